@@ -1,5 +1,6 @@
 //! A cluster on loopback whose links a test can cut.
 
+use crate::clock::FakeClock;
 use crate::config::Config;
 use crate::node::Node;
 use crate::ports::free_port;
@@ -55,6 +56,18 @@ impl Cluster {
         let mut cluster = Self::prepare(count, true);
         cluster.configs = cluster.configs.into_iter().map(customize).collect();
         cluster.start_and_wait(count)
+    }
+
+    /// Starts one node for each of `clocks`.
+    ///
+    /// # Panics
+    /// If a node fails to start.
+    #[track_caller]
+    pub fn start_with_clocks(clocks: &[FakeClock]) -> Self {
+        let mut cluster = Self::prepare(clocks.len(), true);
+        cluster.configs =
+            clocks.iter().zip(cluster.configs).map(|(clock, config)| clock.apply(config)).collect();
+        cluster.start_and_wait(clocks.len())
     }
 
     /// Starts `count` nodes without proxies. Links cannot be cut.

@@ -5,6 +5,7 @@
 //! repeat and hide a bug in the server.
 
 pub mod client;
+pub mod clock;
 pub mod cluster;
 pub mod config;
 pub mod dns;

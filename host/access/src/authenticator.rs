@@ -49,7 +49,11 @@ impl AccessControl {
         // Read before the lookup, so that a concurrent change invalidates the cached result.
         let changes = inner.accounts.change_count();
         let date = inner.clock.date();
-        inner.tokens.authenticate(token, date, changes, || self.look_up_token(token, date))
+        let owner = inner.tokens.authenticate(token, date, changes, || self.look_up_token(token, date))?;
+        if owner.issued.is_some_and(|issued| issued.is_outlived(date, || inner.clock.steady_time())) {
+            return Err(AccessDenied::Expired);
+        }
+        Ok(owner)
     }
 
     fn look_up_token(&self, token: &str, date: Millis) -> Result<TokenOwner, AccessDenied> {
@@ -58,7 +62,7 @@ impl AccessControl {
             let entry = inner.accounts.key(&digest).ok_or(AccessDenied::InvalidToken)?;
             let login =
                 Login { credential: Credential::Key(digest.as_str().into()), expires: entry.key.expires_at };
-            return Ok(TokenOwner { account: entry.account.clone(), login: login.into() });
+            return Ok(TokenOwner { account: entry.account.clone(), login: login.into(), issued: None });
         }
         let key = inner.accounts.token_key().ok_or(AccessDenied::InvalidSignature)?;
         let claims = match (tokens::verify(&key, token, date.0 / 1_000), &inner.options.nacos_tokens) {
@@ -74,7 +78,8 @@ impl AccessControl {
         let entry = inner.accounts.user(&claims.sub).filter(|entry| entry.user.epoch == claims.epoch);
         let entry = entry.ok_or(AccessDenied::Expired)?;
         let expires = Millis(claims.exp.saturating_mul(1_000));
-        Ok(TokenOwner { account: entry.account.clone(), login: entry.login(Some(expires)) })
+        let issued = Some(claims.issuance());
+        Ok(TokenOwner { account: entry.account.clone(), login: entry.login(Some(expires)), issued })
     }
 
     fn look_up_nacos_token(
@@ -86,7 +91,7 @@ impl AccessControl {
         let (user, expires) = nacos.verify(token, date)?;
         let entry = self.0.accounts.user(&user).filter(|entry| may_use_nacos_tokens(&entry.user));
         let entry = entry.ok_or(AccessDenied::Expired)?;
-        Ok(TokenOwner { account: entry.account.clone(), login: entry.login(Some(expires)) })
+        Ok(TokenOwner { account: entry.account.clone(), login: entry.login(Some(expires)), issued: None })
     }
 
     pub(crate) fn principal(&self, account: Arc<Account>, login: Option<Arc<Login>>) -> Principal {
@@ -109,7 +114,7 @@ impl Authenticator for AccessControl {
     fn try_authenticate(&self, credentials: &Credentials<'_>) -> Option<Result<Principal, AccessDenied>> {
         let inner = &*self.0;
         if let Some((signature, signed)) = credentials.signature {
-            let is_valid = files::verify(&inner.cli_key, signature, &signed, inner.clock.date());
+            let is_valid = files::verify(&inner.cli_key, signature, &signed, inner.clock.system_date());
             let account = || Account {
                 name: CLI_ACCOUNT.into(),
                 is_admin: true,

@@ -167,6 +167,11 @@ impl NacosTokens {
         self.since.map(|since| since + Millis::from_secs(self.window.as_secs()))
     }
 
+    /// Returns whether the window began under a date so far ahead that it would last more than twice as long.
+    fn is_in_future(&self, date: Millis) -> bool {
+        self.since.is_some_and(|since| since > date + Millis::from_secs(self.window.as_secs()))
+    }
+
     /// Describes the state of the window at `date`, for operators.
     pub fn describe(&self, date: Millis) -> String {
         let Some(until) = self.until() else {
@@ -175,7 +180,12 @@ impl NacosTokens {
         };
         let seconds = i64::try_from(until.0 / 1_000).unwrap_or(i64::MAX);
         let time = jiff::Timestamp::from_second(seconds).unwrap_or(jiff::Timestamp::MAX);
-        if date < until {
+        if self.is_in_future(date) {
+            format!(
+                "Nacos's tokens are refused, because their window ends only at {time}; if the clock was wrong when it \
+                 began, delete {START_FILE} and restart"
+            )
+        } else if date < until {
             format!("Nacos's tokens are accepted until {time}")
         } else {
             format!(
@@ -191,7 +201,11 @@ impl NacosTokens {
         let (header, key) = known.ok_or(AccessDenied::InvalidToken)?;
         let claims: NacosClaims = tokens::signed_claims(header, key, token)?;
         let expires = Millis(claims.exp.saturating_mul(1_000)).min(self.until().unwrap_or_default());
-        if expires <= date { Err(AccessDenied::Expired) } else { Ok((claims.sub, expires)) }
+        if expires <= date || self.is_in_future(date) {
+            Err(AccessDenied::Expired)
+        } else {
+            Ok((claims.sub, expires))
+        }
     }
 }
 
@@ -302,5 +316,13 @@ mod tests {
         fn signed_garbage_is_refused(payload in prop::collection::vec(any::<u8>(), 0..40)) {
             prop_assert!(started().verify(&sign("HS256", hmac::HMAC_SHA256, &KEY, &payload), Millis(0)).is_err());
         }
+    }
+
+    #[test]
+    fn a_window_that_began_under_a_wrong_clock_is_closed() {
+        let tokens = NacosTokens { since: Some(Millis::from_secs(7_201)), ..started() };
+        assert_eq!(tokens.verify(&token(u64::MAX), Millis::from_secs(3_600)), Err(AccessDenied::Expired));
+        assert!(tokens.describe(Millis::from_secs(3_600)).contains(START_FILE));
+        assert!(tokens.verify(&token(u64::MAX), Millis::from_secs(3_601)).is_ok());
     }
 }

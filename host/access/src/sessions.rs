@@ -39,7 +39,8 @@ impl AccessControl {
         let claims = accounts.token_key().and_then(|key| tokens::verify(&key, token, date.0 / 1_000).ok());
         let Some(Claims { sub, exp, sid: Some(session), .. }) = claims else { return Ok(()) };
         let (name, expires) = (revocation_name(&sub, &session), Millis(exp.saturating_mul(1_000)));
-        let obsolete = obsolete(accounts.revocations(), &sub, date);
+        let obsolete =
+            obsolete(accounts.revocations(), &sub, self.0.clock.deletion_date().unwrap_or_default());
         accounts.put_revocation(&name, Some(expires));
         obsolete.iter().filter(|old| **old != name).for_each(|old| accounts.put_revocation(old, None));
         let digest = hex::encode(rand::random::<[u8; 32]>());

@@ -30,6 +30,28 @@ pub(crate) struct Claims {
     pub(crate) sid: Option<String>,
 }
 
+impl Claims {
+    pub(crate) fn issuance(&self) -> Issuance {
+        let millis = |seconds: u64| Millis(seconds.saturating_mul(1_000));
+        Issuance { at: millis(self.iat), lifetime: millis(self.exp).since(millis(self.iat)) }
+    }
+}
+
+/// When a token was issued, by the date of that moment, and for how long.
+#[derive(Clone, Copy)]
+pub(crate) struct Issuance {
+    at: Millis,
+    lifetime: Millis,
+}
+
+impl Issuance {
+    /// Returns whether the token comes from a date far ahead, which was corrected more than its lifetime ago. It is
+    /// not refused earlier, because most SDKs do not log in again before then.
+    pub(crate) fn is_outlived(self, date: Millis, steady_time: impl FnOnce() -> Millis) -> bool {
+        self.at > date + self.lifetime && steady_time() >= self.lifetime
+    }
+}
+
 pub(crate) fn issue(key: &hmac::Key, claims: &Claims) -> String {
     // Serializing strings and numbers cannot fail.
     let payload = serde_json::to_vec(claims).unwrap_or_default();
@@ -66,6 +88,8 @@ pub(crate) fn signed_claims<C: DeserializeOwned>(
 pub(crate) struct TokenOwner {
     pub(crate) account: Arc<Account>,
     pub(crate) login: Arc<Login>,
+    /// `None` for an API key or a token of Nacos.
+    pub(crate) issued: Option<Issuance>,
 }
 
 /// Maximum number of cached tokens.
@@ -132,7 +156,7 @@ mod tests {
                 let account =
                     Account { name: "nacos".into(), is_admin: true, permissions: PermissionSet::default() };
                 let login = Login { credential: Credential::Key("".into()), expires: Some(Millis(100)) };
-                Ok(TokenOwner { account: account.into(), login: login.into() })
+                Ok(TokenOwner { account: account.into(), login: login.into(), issued: None })
             })
         };
         assert!(owner(1, 7).is_ok() && owner(99, 7).is_ok());
@@ -157,5 +181,12 @@ mod tests {
         for invalid in ["", "abc", "a.b", "a.b.c", &unsigned, &format!("{}.{}.", parts[0], parts[1])] {
             assert!(verify(&key(1), invalid, 1).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn a_token_from_the_future_lasts_one_lifetime_after_the_correction() {
+        let issued = Issuance { at: Millis(10_000), lifetime: Millis(100) };
+        let is_outlived = |date, steady_time| issued.is_outlived(Millis(date), || Millis(steady_time));
+        assert!(is_outlived(500, 100) && !is_outlived(500, 99) && !is_outlived(9_900, 100));
     }
 }

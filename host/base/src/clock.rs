@@ -1,8 +1,10 @@
-//! The node's only clock: monotonic time that excludes process pauses, and slewed wall-clock time.
+//! The node's only clock: monotonic time that excludes process pauses, and the date.
 
 use muster_core::Millis;
+use muster_core::cluster::NodeId;
+use muster_core::cluster::date::DateVote;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
@@ -10,18 +12,15 @@ use tokio::time::Instant;
 pub const TICK_INTERVAL: Duration = Duration::from_millis(200);
 /// A longer gap between two clock reads counts as a process pause.
 const PAUSE_THRESHOLD_MS: u64 = 1_000;
-/// Maximum backward adjustment per tick. A quarter of [`TICK_INTERVAL`], so the date always advances.
-const MAX_SLEW_MS: i64 = 50;
-/// The forward adjustment per tick is up to `MAX_SLEW_MS` or the drift divided by this, whichever is larger.
-/// A brief system clock error moves the date little, yet a weekend's suspend is corrected within two minutes.
-const CATCH_UP_DIVISOR: i64 = 50;
 
 /// The node's clock. Clones are cheap and share their state.
 ///
-/// Timeouts use [`now`](Self::now), which starts at the system time and advances only while the process runs.
-/// Neither a system clock step nor a pause (VM migration, `SIGSTOP`) expires clients whose heartbeats wait in
-/// socket buffers. Timestamps sent to others use [`date`](Self::date), which slews towards the system clock
-/// and never decreases, because clients discard a list older than the one they have.
+/// | purpose | method | when a system clock is set |
+/// |---|---|---|
+/// | timeouts | [`now`](Self::now) | unaffected; nor does it count a pause (VM migration, `SIGSTOP`), which would expire clients whose heartbeats wait in socket buffers |
+/// | stored times, expiry | [`date`](Self::date) | follows it, unless the other members outvote it |
+/// | deleting data by age | [`deletion_date`](Self::deletion_date) | unknown for an hour |
+/// | `lastRefTime` | [`list_time`](Self::list_time) | never decreases |
 #[derive(Clone, Debug)]
 pub struct Clock(Arc<Inner>);
 
@@ -35,21 +34,31 @@ struct Inner {
     /// Total pause time in milliseconds. Written under `resume_lock`.
     paused: AtomicU64,
     resume_lock: Mutex<()>,
-    /// Latest results of `now` and `date`.
+    /// Latest results of `now` and `list_time`.
     last_now: AtomicU64,
-    last_date: AtomicU64,
-    /// System clock adjustment applied to the date so far, in milliseconds.
-    wall_offset: AtomicI64,
+    last_list_time: AtomicU64,
+    /// What to add to the real system clock. Zero except in tests.
+    test_offset: i64,
+    /// Offsets from the time since `start`, as of the last tick. Written under the lock of `vote`.
+    system_offset: AtomicI64,
+    date_offset: AtomicI64,
+    gradual_offset: AtomicI64,
+    vote: Mutex<DateVote>,
 }
 
 impl Clock {
     /// Creates a clock that starts at the system time.
     pub fn system() -> Self {
-        Self::starting_at(system_time())
+        Self::new(system_time(), 0)
     }
 
     /// Creates a clock that starts at `time`, for tests.
     pub fn starting_at(time: Millis) -> Self {
+        Self::new(time, time.offset_from(system_time()))
+    }
+
+    fn new(time: Millis, test_offset: i64) -> Self {
+        let offset = time.0.cast_signed();
         Self(Arc::new(Inner {
             start: Instant::now(),
             start_wall_time: time.0,
@@ -57,8 +66,12 @@ impl Clock {
             paused: AtomicU64::new(0),
             resume_lock: Mutex::new(()),
             last_now: AtomicU64::new(0),
-            last_date: AtomicU64::new(0),
-            wall_offset: AtomicI64::new(0),
+            last_list_time: AtomicU64::new(0),
+            test_offset,
+            system_offset: AtomicI64::new(offset),
+            date_offset: AtomicI64::new(offset),
+            gradual_offset: AtomicI64::new(offset),
+            vote: Mutex::new(DateVote::new(offset)),
         }))
     }
 
@@ -88,20 +101,51 @@ impl Clock {
         Millis(self.0.paused.load(Ordering::Acquire))
     }
 
-    /// Returns the wall-clock time in milliseconds since the Unix epoch.
+    /// Returns the time since the Unix epoch: that of the system clock, or of the other members' clocks if they
+    /// outvote it. It jumps in either direction when they are corrected.
     pub fn date(&self) -> Millis {
-        self.date_at(Instant::now())
+        self.date_and_offset().0
     }
 
-    /// Like [`date`](Self::date), but reuses a recent `Instant`. Reading the clock costs as much as a service
-    /// lookup.
-    pub fn date_at(&self, instant: Instant) -> Millis {
-        Millis(store_max(&self.0.last_date, self.wall_time_at(instant)))
+    /// Returns the date, and an offset that changes by the amount of each of its jumps.
+    pub fn date_and_offset(&self) -> (Millis, i64) {
+        let offset = self.0.date_offset.load(Ordering::Relaxed);
+        (self.0.uptime().shifted(offset), offset)
     }
 
-    fn wall_time_at(&self, at: Instant) -> u64 {
-        let unadjusted = self.0.start_wall_time.saturating_add(self.0.elapsed_at(at));
-        unadjusted.saturating_add_signed(self.0.wall_offset.load(Ordering::Relaxed))
+    /// Returns the date of this machine's clock, for comparing it with others, and with times that other programs on
+    /// this machine took.
+    pub fn system_date(&self) -> Millis {
+        system_time().shifted(self.0.test_offset)
+    }
+
+    /// Returns a date by which data may be deleted, or `None` if the date has not been steady for long enough.
+    pub fn deletion_date(&self) -> Option<Millis> {
+        self.0.vote().deletion_date(self.0.uptime())
+    }
+
+    /// Returns the time since the date last jumped, or since the start.
+    pub fn steady_time(&self) -> Millis {
+        self.0.vote().steady_time(self.0.uptime())
+    }
+
+    /// Returns a date that a brief error of one clock hardly moves, for values that cannot be taken back.
+    pub fn gradual_date(&self) -> Millis {
+        self.0.uptime().shifted(self.0.gradual_offset.load(Ordering::Relaxed))
+    }
+
+    /// Returns the gradual date for an instance list. It never decreases, because clients discard a list older
+    /// than the one they have.
+    pub fn list_time(&self) -> Millis {
+        self.list_time_at(Instant::now())
+    }
+
+    /// Like [`list_time`](Self::list_time), but reuses a recent `Instant`. Reading the clock costs as much as a
+    /// service lookup.
+    pub fn list_time_at(&self, instant: Instant) -> Millis {
+        let time =
+            self.0.elapsed_at(instant).saturating_add_signed(self.0.gradual_offset.load(Ordering::Relaxed));
+        Millis(store_max(&self.0.last_list_time, time))
     }
 
     /// Converts an earlier result of `now` to wall-clock time.
@@ -122,23 +166,39 @@ impl Clock {
         }
     }
 
-    /// Reads the clock, so that idleness is not mistaken for a pause, and slews the date towards the system
-    /// time. Returns the drift in milliseconds.
-    pub fn tick(&self) -> i64 {
-        self.now();
-        self.slew_towards(system_time())
+    /// Records that the system clock of `member` showed `date` at `instant`. It counts from the next tick.
+    pub fn record_member(&self, member: NodeId, date: Millis, instant: Instant) {
+        let uptime = Millis(self.0.elapsed_at(instant));
+        self.0.vote().record(uptime, member, date.offset_from(uptime));
     }
 
-    fn slew_towards(&self, system_time: Millis) -> i64 {
-        let signed = |millis: u64| i64::try_from(millis).unwrap_or(i64::MAX);
-        let drift = signed(system_time.0).saturating_sub(signed(self.wall_time_at(Instant::now())));
-        let max = MAX_SLEW_MS.max(drift / CATCH_UP_DIVISOR);
-        self.0.wall_offset.fetch_add(drift.clamp(-MAX_SLEW_MS, max), Ordering::Relaxed);
-        drift
+    /// Reads the clock, so that idleness is not mistaken for a pause, and updates the date. Returns how many
+    /// milliseconds the system clock is ahead of it.
+    pub fn tick(&self) -> i64 {
+        self.now();
+        let (inner, mut vote) = (&*self.0, self.0.vote());
+        let (before, date, after) = (inner.uptime(), self.system_date(), inner.uptime());
+        // Neither rounding nor a delay between these reads may move the date.
+        let (min, max) = (date.offset_from(after) - 1, date.offset_from(before) + 1);
+        let system = inner.system_offset.load(Ordering::Relaxed).max(min).min(max);
+        vote.count(after, system, inner.last_list_time.load(Ordering::Relaxed) > 0);
+        inner.system_offset.store(system, Ordering::Relaxed);
+        inner.date_offset.store(vote.offset(), Ordering::Relaxed);
+        inner.gradual_offset.store(vote.gradual_offset(), Ordering::Relaxed);
+        system.saturating_sub(vote.offset())
     }
 }
 
 impl Inner {
+    fn vote(&self) -> MutexGuard<'_, DateVote> {
+        self.vote.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the time since the start, including pauses.
+    fn uptime(&self) -> Millis {
+        Millis(self.elapsed_at(Instant::now()))
+    }
+
     fn elapsed_at(&self, at: Instant) -> u64 {
         u64::try_from(at.saturating_duration_since(self.start).as_millis()).unwrap_or(u64::MAX)
     }
@@ -171,27 +231,17 @@ mod tests {
     }
 
     #[test]
-    fn system_clock_step_slews_the_date_and_leaves_now_unchanged() {
-        let clock = Clock::starting_at(Millis(10_000));
-        let soon = Millis(10_200); // The test finishes before this.
-        assert!((1_800..=2_000).contains(&clock.slew_towards(Millis(12_000))));
-        let date = clock.date();
-        assert!(date >= Millis(10_050) && date < soon + Millis(50), "{date:?}");
-        assert!(clock.now() < soon);
-        assert!(clock.date_of(Millis(10_000)) >= Millis(10_049), "{:?}", clock.date_of(Millis(10_000)));
-        assert!(clock.slew_towards(Millis(5_000)) <= -5_050);
-        assert!(clock.wall_time_at(Instant::now()) < date.0 && clock.date() >= date);
-        let drift = clock.slew_towards(Millis(clock.wall_time_at(Instant::now()) + 40));
-        assert!((1..=40).contains(&drift), "{drift}");
-    }
-
-    #[test]
-    fn date_catches_up_within_two_minutes_after_a_long_suspend() {
-        let clock = Clock::starting_at(Millis(0));
-        let monday = Millis::from_secs(60 * 3600);
-        let ticks = (0..600).position(|_| clock.slew_towards(monday) < 1_000);
-        assert!(ticks.is_some(), "{:?}", clock.date());
-        assert!(clock.now() < Millis::from_secs(60));
+    fn only_the_date_follows_members_that_set_it_back() {
+        let (start, earlier) = (Millis::from_secs(9_000), Millis::from_secs(1_000));
+        let clock = Clock::starting_at(start);
+        let listed = clock.list_time();
+        for member in [1, 2] {
+            clock.record_member(NodeId(member), earlier, Instant::now());
+        }
+        assert!(clock.tick() > 7_000_000);
+        assert!((earlier..Millis::from_secs(2_000)).contains(&clock.date()));
+        assert!(clock.now() >= start && clock.list_time() >= listed);
+        assert_eq!(clock.deletion_date(), None);
     }
 
     #[test]

@@ -180,9 +180,14 @@ struct TrackedFailure {
 }
 
 impl TrackedFailure {
+    /// An entry from the future counts as expired: the date was set back.
+    fn is_expired(&self, date: Millis) -> bool {
+        self.expires <= date || date + MIN_RETENTION < self.failure.last
+    }
+
     /// Returns whether the entry may be replaced when there is no room.
     fn is_stale(&self, date: Millis) -> bool {
-        self.expires <= date || (self.failure.count == 1 && self.failure.last + MIN_RETENTION <= date)
+        self.is_expired(date) || (self.failure.count == 1 && self.failure.last + MIN_RETENTION <= date)
     }
 }
 
@@ -210,7 +215,7 @@ impl PluginFailures {
         let first =
             || TrackedFailure { failure: subject.first_failure(date), expires: date + FIRST_RETENTION };
         let entry = entries.entry(key).or_insert_with(first);
-        if entry.expires <= date {
+        if entry.is_expired(date) {
             *entry = first();
         }
         let failure = &mut entry.failure;
@@ -258,7 +263,7 @@ impl PluginFailures {
         let mut all = LastingFailures::default();
         for kind in 0..self.0.entries.len() {
             let mut entries = self.entries(kind);
-            entries.retain(|_, entry| date < entry.expires);
+            entries.retain(|_, entry| !entry.is_expired(date));
             self.0.has_entries[kind].store(!entries.is_empty(), Ordering::Relaxed);
             let failures = entries.values().map(|entry| &entry.failure);
             let mut lasting: Vec<_> = failures.filter(|failure| failure.is_lasting()).collect();
@@ -322,10 +327,13 @@ mod tests {
     #[test]
     fn failure_that_does_not_recur_expires() {
         let failures = PluginFailures::default();
-        fail(&failures, &check(1), &[0, 5, 10]);
-        fail(&failures, &check(2), &[0, 300, 600]);
         let total = |second: u64| failures.lasting(Millis(second * 1_000)).total;
-        assert_eq!([total(39), total(40), total(1_499), total(1_500)], [2, 1, 1, 0]);
+        fail(&failures, &check(1), &[0, 5, 10]);
+        assert_eq!([total(39), total(40)], [1, 0]);
+        fail(&failures, &check(2), &[0, 300, 600]);
+        assert_eq!([total(1_499), total(1_500)], [1, 0]);
+        fail(&failures, &check(3), &[9_000, 9_005, 9_010]);
+        assert_eq!([total(9_010), total(2_000)], [1, 0], "the date was set back");
     }
 
     #[test]

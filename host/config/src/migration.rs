@@ -281,7 +281,7 @@ impl ConfigService {
         operation: HistoryOp,
         source: &SourceVersion,
     ) -> Result<ImportResult, ReadError> {
-        let Some(at) = source.modified.filter(|at| *at >= self.retention().since) else {
+        let Some(at) = source.modified.filter(|at| *at >= self.history_start(self.clock.date())) else {
             return Ok(ImportStatus::Skipped.because("expired"));
         };
         let (records, gray) = (self.history(&source.key, 0, usize::MAX).await?.records, source.gray_name());

@@ -4,6 +4,7 @@ use crate::cache::LARGE_CONTENT_BYTES;
 use crate::error::PublishError;
 use crate::syntax::{self, ContentSyntaxError};
 use crate::{ConfigService, md5_of, offload_if};
+use muster_core::Millis;
 use muster_core::config::{
     ConfigEdit, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, NamespaceOp, PublishMetadata,
     Quota, QuotaScope, SyntaxCheck, check, check_metadata,
@@ -203,15 +204,17 @@ impl ConfigService {
         ConfigEdit { key, op, at, user: author.user, ip: author.ip, retention }.command()
     }
 
-    /// Returns the current limits of the history.
+    /// Returns the current limits of the history. While the date is in doubt, no record is too old.
     pub(crate) fn retention(&self) -> HistoryRetention {
-        let retention = muster_core::Millis(
-            u64::try_from(self.options.history_retention.as_millis()).unwrap_or(u64::MAX),
-        );
         HistoryRetention {
-            since: self.clock.date() - retention,
+            since: self.history_start(self.clock.deletion_date().unwrap_or_default()),
             max_bytes: self.history_limit.fallback_bytes(),
         }
+    }
+
+    /// Returns the time of the oldest history record that is retained at `date`.
+    pub(crate) fn history_start(&self, date: Millis) -> Millis {
+        date - Millis(u64::try_from(self.options.history_retention.as_millis()).unwrap_or(u64::MAX))
     }
 
     /// Creates, updates or deletes a namespace. Returns `true` if a namespace to create already existed.

@@ -20,6 +20,17 @@ impl Millis {
     pub const fn since(self, earlier: Self) -> Self {
         Self(self.0.saturating_sub(earlier.0))
     }
+
+    /// Returns `self - other`, which may be negative.
+    pub const fn offset_from(self, other: Self) -> i64 {
+        self.0.wrapping_sub(other.0).cast_signed()
+    }
+
+    /// Adds a signed number of milliseconds, saturating at the bounds.
+    #[must_use]
+    pub const fn shifted(self, offset: i64) -> Self {
+        Self(self.0.saturating_add_signed(offset))
+    }
 }
 
 impl fmt::Display for Millis {

@@ -10,6 +10,7 @@ use muster_base::member::{HOOKS_INFO, Member, MemberState};
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use muster_cluster::MemberList;
+use muster_core::cluster::date;
 use muster_core::events::{HealthState, ServiceTracker};
 use muster_core::{Instance, Millis};
 use muster_registry::desired_state::DesiredPlugins;
@@ -48,6 +49,8 @@ struct Observer {
     sources: Sources,
     services: ServiceTracker,
     plugins: PluginTracker,
+    /// The offset of the date that the health history is based on.
+    date_offset: i64,
 }
 
 /// Opens the bus and starts the task. The current state causes no events.
@@ -56,10 +59,11 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) {
     let published = sources.naming.published();
     // Start collecting first, so that no change is missed.
     published.updates().take();
-    let (now, services) = (sources.clock.date(), published.all());
+    let ((now, date_offset), services) = (sources.clock.date_and_offset(), published.all());
     let mut plugins = PluginTracker::default();
     plugins.observe(now, &sources.desired, &sources.rollouts);
-    let mut observer = Observer { events, sources, services: ServiceTracker::default(), plugins };
+    let mut observer =
+        Observer { events, sources, services: ServiceTracker::default(), plugins, date_offset };
     observer
         .events
         .history_mut()
@@ -91,7 +95,7 @@ impl Observer {
     async fn run(mut self) {
         loop {
             let goes_live = !self.events.is_live() && self.sources.has_current_data().await;
-            let now = self.sources.clock.date();
+            let now = self.date();
             self.observe_members(now);
             self.observe_services().await;
             self.events.publish(self.plugins.observe(now, &self.sources.desired, &self.sources.rollouts));
@@ -102,6 +106,16 @@ impl Observer {
             }
             tokio::time::sleep(INTERVAL).await;
         }
+    }
+
+    /// Returns the date, and moves the health history along if it has jumped.
+    fn date(&mut self) -> Millis {
+        let (now, offset) = self.sources.clock.date_and_offset();
+        if !date::agree(offset, self.date_offset) {
+            self.events.history_mut().shift(offset.saturating_sub(self.date_offset));
+            self.date_offset = offset;
+        }
+        now
     }
 
     /// Passes events to hooks from now on, and tells the other members so.
@@ -127,7 +141,7 @@ impl Observer {
 
     async fn observe_services(&mut self) {
         let updates = self.sources.naming.published().updates().take();
-        let now = self.sources.clock.date();
+        let now = self.date();
         for (service, update) in updates {
             let reason = |instance: &Instance| self.events.reasons().take(&service, instance);
             let events =

@@ -6,6 +6,7 @@ mod aggregation;
 mod agreement;
 mod backup;
 mod checks;
+mod clocks;
 mod configs;
 mod corruption;
 mod dns_lookup;

@@ -11,6 +11,7 @@
 
 pub mod agreement;
 pub mod lag;
+pub mod date;
 pub mod ledger;
 pub mod members;
 pub mod message;

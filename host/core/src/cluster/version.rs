@@ -1,5 +1,6 @@
 //! Versions of publications: last writer wins, by a hybrid logical clock.
 
+use super::date::TOLERANCE;
 use super::owner::NodeId;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
@@ -10,9 +11,11 @@ const COUNTER_BITS: u32 = 16;
 /// Minimum distance between the stamps of two client writes. A timeout or an objection adds 1 to a publication's stamp, which
 /// must not lift it above a later registration of the same instance.
 const STAMP_STEP: u64 = 64;
-/// Stamps further ahead of the local clock are rejected. Otherwise a node with a wrong clock would win
-/// against all later writes.
-pub const MAX_CLOCK_SKEW: Millis = Millis::from_secs(24 * 3600);
+/// Stamps further ahead of the local clock come from no clock, and are rejected so that stamps cannot overflow. Those of
+/// a wrong clock are accepted, because its writes must not be lost.
+pub const MAX_CLOCK_SKEW: Millis = Millis::from_secs(1_000 * 365 * 24 * 3600);
+/// Subtracted from observed times. Otherwise rounding would let two nodes push each other ahead.
+const ROUNDING: Millis = Millis(2);
 
 /// When and by which node a publication was written. Versions are unique and totally ordered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -31,27 +34,35 @@ impl Version {
 }
 
 /// Issues the versions of one node.
+///
+/// Stamps never decrease. Once one is ahead of the date, because some clock was wrong, all nodes count the time from that
+/// stamp on. So the later of two writes still wins, even if its node has not yet seen the earlier one.
 #[derive(Clone, Debug)]
 pub struct HybridClock {
     node: NodeId,
     last: u64,
+    /// The furthest that the time of a stamp was ahead of this node's running time.
+    lead: i64,
 }
 
 impl HybridClock {
     /// Creates the clock of `node`.
     pub fn new(node: NodeId) -> Self {
-        Self { node, last: 0 }
+        Self { node, last: 0, lead: i64::MIN }
     }
 
-    /// Returns a version above all that were issued or observed.
-    pub fn next(&mut self, now: Millis) -> Version {
-        self.last = (self.last + STAMP_STEP).max(now.0 << COUNTER_BITS);
+    /// Returns a version above all that were issued or observed. `date` is the date at the running time `now`.
+    pub fn next(&mut self, now: Millis, date: Millis) -> Version {
+        let continued = now.shifted(self.lead);
+        let time = if continued > date + TOLERANCE { continued } else { date };
+        self.last = (self.last + STAMP_STEP).max(time.0 << COUNTER_BITS);
         Version { stamp: self.last, node: self.node }
     }
 
-    /// Advances the clock past another node's version.
-    pub fn observe(&mut self, version: Version) {
+    /// Advances the clock past a version that was seen at the running time `now`.
+    pub fn observe(&mut self, now: Millis, version: Version) {
         self.last = self.last.max(version.stamp);
+        self.lead = self.lead.max(Millis(version.stamp >> COUNTER_BITS).offset_from(now + ROUNDING));
     }
 }
 
@@ -62,22 +73,33 @@ mod tests {
     #[test]
     fn later_write_has_a_higher_version_even_if_the_clock_lags() {
         let (mut ahead, mut behind) = (HybridClock::new(NodeId(1)), HybridClock::new(NodeId(2)));
-        let first = ahead.next(Millis(5_000));
-        assert!(ahead.next(Millis(5_000)) > first);
-        behind.observe(first);
-        assert!(behind.next(Millis(10)) > first);
+        let first = ahead.next(Millis(0), Millis(5_000));
+        assert!(ahead.next(Millis(0), Millis(5_000)) > first);
+        behind.observe(Millis(0), first);
+        assert!(behind.next(Millis(0), Millis(10)) > first);
     }
 
     #[test]
     fn two_nodes_never_write_the_same_version() {
         let at = Millis(7);
-        assert_ne!(HybridClock::new(NodeId(1)).next(at), HybridClock::new(NodeId(2)).next(at));
+        assert_ne!(HybridClock::new(NodeId(1)).next(at, at), HybridClock::new(NodeId(2)).next(at, at));
     }
 
     #[test]
-    fn version_days_ahead_is_rejected() {
-        let now = Millis(1_700_000_000_000);
-        assert!(!HybridClock::new(NodeId(1)).next(now + Millis::from_secs(3600)).is_too_far_ahead(now));
-        assert!(HybridClock::new(NodeId(1)).next(now + Millis::from_secs(200_000)).is_too_far_ahead(now));
+    fn later_write_wins_after_a_clock_was_years_ahead() {
+        let date = Millis(1_700_000_000_000);
+        let (mut one, mut other) = (HybridClock::new(NodeId(1)), HybridClock::new(NodeId(2)));
+        let wrong = one.next(Millis(0), date + Millis::from_secs(100_000_000));
+        assert!(!wrong.is_too_far_ahead(date));
+        one.observe(Millis(0), wrong);
+        other.observe(Millis(700), wrong);
+        // Neither sees the other's writes.
+        let earlier = [(); 3].map(|()| one.next(Millis(50), date + Millis(50)));
+        assert!(earlier[0] > wrong && other.next(Millis(760), date + Millis(60)) > earlier[2]);
+    }
+
+    #[test]
+    fn version_from_no_clock_is_rejected() {
+        assert!(Version { stamp: u64::MAX, node: NodeId(1) }.is_too_far_ahead(Millis(1_700_000_000_000)));
     }
 }

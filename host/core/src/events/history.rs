@@ -130,6 +130,20 @@ impl HealthHistory {
         self.recorded_since
     }
 
+    /// Moves all times by `offset` milliseconds, after the date jumped by as much. Everything keeps its age, so a
+    /// wrong date neither pushes the history out of its 24 hours nor leaves part of it in the future.
+    pub fn shift(&mut self, offset: i64) {
+        let tracks = self.instances.all.values_mut().chain(self.services.all.values_mut());
+        tracks.for_each(|track| track.shift(offset));
+        let shift = |time: &mut Millis| *time = time.shifted(offset);
+        self.recorded_since.iter_mut().for_each(shift);
+        self.log.values_mut().for_each(|transition| shift(&mut transition.at));
+        for member in self.members.values_mut() {
+            member.track.shift(offset);
+            member.transitions.iter_mut().for_each(|(at, _)| shift(at));
+        }
+    }
+
     /// Returns the history of a service.
     pub fn service(&self, service: &ServiceKey) -> Track {
         self.services.get(self.service_key(service))

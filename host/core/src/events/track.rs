@@ -165,6 +165,13 @@ impl Track {
         true
     }
 
+    /// Moves the history by `offset` milliseconds.
+    pub(super) fn shift(&mut self, offset: i64) {
+        if self.is_recorded {
+            self.since = self.since.shifted(offset);
+        }
+    }
+
     fn bars(&self, now: Millis) -> impl Iterator<Item = u128> {
         let bars = self.advanced(now);
         (0..BUCKETS).rev().map(move |age| bars >> (2 * age) & 3)

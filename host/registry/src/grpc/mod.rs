@@ -153,7 +153,7 @@ impl GrpcNaming {
             service,
             clusters,
             cache_millis: self.switches.load().default_push_cache_millis,
-            last_ref_time: self.clock.date(),
+            last_ref_time: self.clock.list_time(),
             protected,
         };
         head.write_bare(out);

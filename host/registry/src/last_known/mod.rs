@@ -27,7 +27,7 @@ const DUTY_CYCLE_DIVISOR: u32 = 10;
 /// Older lists are not served, because their addresses may have been reassigned.
 const MAX_AGE: Millis = Millis::from_secs(3_600);
 /// How often the file is touched when nothing changes.
-const TOUCH_INTERVAL: Duration = Duration::from_secs(60);
+const TOUCH_INTERVAL: Millis = Millis::from_secs(60);
 
 /// Loads the last-known instances, unless the file is missing, unreadable or too old.
 pub async fn load(path: PathBuf, now: Millis) -> Vec<(ServiceKey, Vec<Instance>)> {
@@ -111,26 +111,25 @@ struct ListWriter {
     published: Arc<PublishedServices>,
     clock: Clock,
     written_changes: Option<u64>,
-    touched_at: Option<Instant>,
+    /// By the system clock, so that correcting it also corrects the age of the file.
+    touched_at: Option<Millis>,
     failing: bool,
 }
 
 impl ListWriter {
     fn write_once(mut self) -> Self {
-        let changes = self.published.change_count();
+        let (changes, date) = (self.published.change_count(), self.clock.system_date());
         let changed = self.written_changes != Some(changes);
-        if !changed && self.touched_at.is_some_and(|at| at.elapsed() < TOUCH_INTERVAL) {
+        if !changed && self.touched_at.is_some_and(|at| at.0.abs_diff(date.0) < TOUCH_INTERVAL.0) {
             return self;
         }
-        let result =
-            if changed { self.file.write(&self.published.all()) } else { self.file.touch(self.clock.date()) };
+        let result = if changed { self.file.write(&self.published.all()) } else { self.file.touch(date) };
         match result {
             Ok(()) => {
                 if self.failing {
                     tracing::info!("storing last-known instances again");
                 }
-                (self.failing, self.written_changes, self.touched_at) =
-                    (false, Some(changes), Some(Instant::now()));
+                (self.failing, self.written_changes, self.touched_at) = (false, Some(changes), Some(date));
             }
             Err(error) => {
                 if !self.failing {

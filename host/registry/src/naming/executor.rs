@@ -66,7 +66,7 @@ impl ExecutorState {
         }
         let now = self.clock.now();
         if self.wall_time_set_at.replace(now) != Some(now) {
-            self.naming.set_wall_time(now, self.clock.date());
+            self.naming.set_wall_time(now, self.clock.gradual_date());
         }
         work(&mut self.naming, now);
         // Run timers even if the node is never idle.

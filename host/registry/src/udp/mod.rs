@@ -210,7 +210,7 @@ impl UdpPushInner {
             service,
             clusters,
             cache_millis: self.options.switches.load().default_push_cache_millis,
-            last_ref_time: self.options.clock.date(),
+            last_ref_time: self.options.clock.list_time(),
             protected: *protected,
         };
         let mut data = Vec::with_capacity(hosts.len() + 512);

@@ -158,7 +158,7 @@ impl OpenedNode {
         let clock = Clock::system();
         let status = Arc::new(NodeStatus::default());
         durable::spawn_status_updates(&stages.work, store.clone(), Arc::clone(&status));
-        setup::spawn_clock(&stages.work, clock.clone());
+        super::clocks::start_ticking(&stages.work, clock.clone());
         secret_files::watch(&stages.work, secrets.clone());
         setup::watch_store(&stages.work, store.clone());
         let access = setup::access(settings, &secrets, self.accounts, store.clone(), clock.clone())?;

@@ -1,5 +1,6 @@
 //! Joins the cluster.
 
+use super::clocks;
 use super::error::StartError;
 use super::ports::{self, BoundPort};
 use super::registry::RunningRegistry;
@@ -33,7 +34,7 @@ pub(super) async fn join(
         id,
         address: format!("{}:{}", context.host, context.port),
         psk,
-        links,
+        links: links.clone(),
         members: registry.members.clone(),
         store: context.store.clone(),
         bootstrap_expect: context.settings.cluster.bootstrap_expect.map(NonZeroUsize::get),
@@ -44,6 +45,7 @@ pub(super) async fn join(
     hub.start(ports::listen("cluster.bind", socket, address)?).await.map_err(StartError::Cluster)?;
     renewals::start_sending(&context.stages.work, context.access.clone(), registry.services.peers.clone());
     hub.wait_until_current().await;
+    clocks::start_reading(&context.stages.work, context.clock.clone(), links).await;
     Ok(Some(hub))
 }
 
@@ -78,6 +80,7 @@ fn member_handlers(
     registry.lookup.member_requests(&mut handlers);
     registry.activity.member_requests(&mut handlers);
     agreement.member_requests(&mut handlers);
+    clocks::register_handler(&mut handlers, context.clock.clone());
     renewals::register_handler(&mut handlers, context.access.clone());
     let targets = Arc::new(context.settings.health.targets.clone());
     let prober = SecondOpinionProber::new(registry.plugins.clone(), context.secrets.clone(), targets);

@@ -4,6 +4,7 @@
 //! the data: connections, requests, naming loop, pushes, store.
 
 mod assemble;
+mod clocks;
 mod data_dir;
 mod durable;
 mod error;

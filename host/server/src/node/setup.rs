@@ -5,12 +5,11 @@ use super::error::StartError;
 use super::{REQUESTS_SHARE, ShutdownStages};
 use crate::http::METRICS;
 use muster_access::{AccessControl, AccountIndex};
-use muster_base::clock::{Clock, TICK_INTERVAL};
+use muster_base::clock::Clock;
 use muster_base::secret::Secret;
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, MemberList, Psk};
-use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::naming::{Naming, NamingOptions};
 use muster_protocols::http::{ApiCompatibility, HttpLimits};
@@ -273,7 +272,7 @@ pub(super) async fn start_naming(
     }
     if !settings.naming.restart_hold.is_zero() {
         let file = data_dir.file("remembered.jsonl");
-        naming.restore_last_known(now, last_known::load(file.clone(), now).await);
+        naming.restore_last_known(now, last_known::load(file.clone(), clock.system_date()).await);
         last_known::start(&stages.last_known, file, executors.published.clone(), clock.clone());
     }
     naming::start(&stages.naming, clock.clone(), naming, rows, inbox, executors).await
@@ -309,33 +308,6 @@ pub(super) async fn start_lookup(
         return Err(StartError::NoClusterSecret { lookup: settings.lookup.kind.clone() });
     }
     Ok(lookup.start(&stages.work, next))
-}
-
-/// Spawns the task that maintains the clock and logs clock jumps and stalls.
-pub(super) fn spawn_clock(tasks: &Tasks, clock: Clock) {
-    tasks.spawn("clock", |stop| async move {
-        clock.tick(); // Startup time is not a stall.
-        let (mut is_slewing, mut reported_pause) = (false, clock.paused_time());
-        loop {
-            tokio::select! {
-                () = tokio::time::sleep(TICK_INTERVAL) => {}
-                () = stop.cancelled() => return Ok(()),
-            }
-            let offset = clock.tick();
-            let was_slewing = std::mem::replace(&mut is_slewing, offset.unsigned_abs() >= 1_000);
-            if is_slewing && !was_slewing {
-                tracing::warn!(offset_ms = offset, "the system clock jumped; slewing towards it");
-            }
-            let paused = clock.paused_time().since(reported_pause);
-            if paused > Millis(0) {
-                reported_pause = clock.paused_time();
-                tracing::warn!(
-                    paused_ms = paused.0,
-                    "this node was stalled; the time does not count towards client timeouts"
-                );
-            }
-        }
-    });
 }
 
 /// Stops the node if the store fails permanently.

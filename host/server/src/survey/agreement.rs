@@ -103,14 +103,14 @@ impl AgreementMonitor {
 
     async fn ask(&self, links: &MemberLinks, id: Option<NodeId>, is_local: bool) -> Answer {
         let Some(id) = id else { return Answer::Silent };
-        let sent = self.sources.clock.date();
+        let sent = self.sources.clock.system_date();
         let response = if is_local {
             Ok(self.own_notes().await)
         } else {
             links.request(id, NOTES, &(), MEMBER_TIMEOUT).await
         };
         match response {
-            Ok(notes) => Answer::Notes { id, notes, sent, received: self.sources.clock.date() },
+            Ok(notes) => Answer::Notes { id, notes, sent, received: self.sources.clock.system_date() },
             Err(PeerRequestError::Unsupported) => Answer::Unsupported,
             Err(_) => Answer::Silent,
         }
@@ -135,7 +135,7 @@ impl AgreementMonitor {
             ))
         });
         MemberNotes {
-            date: clock.date(),
+            date: clock.system_date(),
             members: roster.members(|_| true).into_iter().enumerate().map(listed).collect(),
             voters: raft
                 .members

@@ -23,7 +23,7 @@ impl Naming {
             );
             return;
         }
-        distro.clock.observe(version);
+        distro.clock.observe(now, version);
         if let Some(known) = distro.ledger.get(&key)
             && known.version >= version
         {

@@ -139,10 +139,10 @@ impl Distro {
                 Version { stamp: known.stamp.saturating_add(1), node: self.id }
             }
             (WriteOrigin::Node, None) | (WriteOrigin::Client | WriteOrigin::Disconnect, _) => {
-                self.clock.next(self.wall_time(now))
+                self.clock.next(now, self.wall_time(now))
             }
         };
-        self.clock.observe(version);
+        self.clock.observe(now, version);
         self.ledger.put(now, &key, version, (!is_live).then_some(origin.removal_reason()));
         for outbox in self.outboxes.values_mut() {
             outbox.add(key.clone());
@@ -152,7 +152,7 @@ impl Distro {
 
     /// Returns the wall-clock time at `now`.
     fn wall_time(&self, now: Millis) -> Millis {
-        Millis(now.0.saturating_add_signed(self.clock_offset))
+        now.shifted(self.clock_offset)
     }
 
     fn next_deadline(&self) -> Option<Millis> {
@@ -179,7 +179,7 @@ impl Naming {
     /// which it was stalled.
     pub fn set_wall_time(&mut self, now: Millis, wall_time: Millis) {
         if let Some(distro) = &mut self.distro {
-            distro.clock_offset = wall_time.0.wrapping_sub(now.0).cast_signed();
+            distro.clock_offset = wall_time.offset_from(now);
         }
     }
 

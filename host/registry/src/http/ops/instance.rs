@@ -183,7 +183,7 @@ pub(crate) fn try_list<'a>(
         return Ok(None);
     }
     let hosts = call.app.lists.unfiltered(&service, clusters, healthy_only);
-    let date = call.app.clock.date_at(call.started);
+    let date = call.app.clock.list_time_at(call.started);
     Ok(hosts.map(|(hosts, protected)| ListResponse {
         service,
         clusters,
@@ -209,7 +209,7 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
     let peer = call.peer.ip().to_string();
     let (hosts, protected) =
         call.app.lists.hosts(&service, clusters, healthy_only, &subscriber_info(call, ip, &peer)).await;
-    Ok(ListResponse { service, clusters, cache_millis, hosts, protected, date: call.app.clock.date() })
+    Ok(ListResponse { service, clusters, cache_millis, hosts, protected, date: call.app.clock.list_time() })
 }
 
 fn subscriber_info<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> SubscriberInfo<'a> {

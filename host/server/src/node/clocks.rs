@@ -1,0 +1,83 @@
+//! Keeps the node's [`Clock`] in step with the system clock and with those of the other members.
+
+use futures_util::future::join_all;
+use muster_base::clock::{Clock, TICK_INTERVAL};
+use muster_base::tasks::Tasks;
+use muster_cluster::{MemberLinks, RequestHandlers, RequestKind};
+use muster_core::Millis;
+use muster_core::cluster::{NodeId, date};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Requests the date of a member's system clock.
+const SYSTEM_DATE: RequestKind = RequestKind { name: "system-date", supported_by_all: false };
+/// Interval between readings of the other members' clocks.
+const READ_INTERVAL: Duration = Duration::from_secs(1);
+/// A reading is off by up to half of its round trip, which must stay well within [`date::TOLERANCE`].
+const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
+
+/// Spawns the task that ticks the clock, and logs jumps and stalls.
+pub(super) fn start_ticking(tasks: &Tasks, clock: Clock) {
+    tasks.spawn("clock", |stop| async move {
+        clock.tick(); // Startup time is not a stall.
+        let (mut offset, mut was_outvoted) = (clock.date_and_offset().1, false);
+        let mut reported_pause = clock.paused_time();
+        while stop.run_until_cancelled(tokio::time::sleep(TICK_INTERVAL)).await.is_some() {
+            let error = clock.tick();
+            let is_outvoted = !date::agree(error, 0);
+            if is_outvoted && !was_outvoted {
+                tracing::warn!(
+                    offset_ms = error,
+                    "the system clock disagrees with the other members; using their date"
+                );
+            }
+            was_outvoted = is_outvoted;
+            let previous = std::mem::replace(&mut offset, clock.date_and_offset().1);
+            if !date::agree(offset, previous) {
+                tracing::warn!(offset_ms = offset.saturating_sub(previous), "the date jumped");
+            }
+            let paused = clock.paused_time().since(reported_pause);
+            if paused > Millis(0) {
+                reported_pause = clock.paused_time();
+                tracing::warn!(
+                    paused_ms = paused.0,
+                    "this node was stalled; the time does not count towards client timeouts"
+                );
+            }
+        }
+        Ok(())
+    });
+}
+
+pub(super) fn register_handler(handlers: &mut RequestHandlers, clock: Clock) {
+    handlers.register(SYSTEM_DATE, move |(): ()| std::future::ready(Some(clock.system_date())));
+}
+
+/// Reads the clocks of the other members, and spawns the task that keeps doing so.
+pub(super) async fn start_reading(tasks: &Tasks, clock: Clock, links: MemberLinks) {
+    read_members(&clock, &links).await;
+    tasks.spawn("member-clocks", |stop| async move {
+        let read = async {
+            loop {
+                tokio::time::sleep(READ_INTERVAL).await;
+                read_members(&clock, &links).await;
+            }
+        };
+        stop.run_until_cancelled(read).await;
+        Ok(())
+    });
+}
+
+async fn read_members(clock: &Clock, links: &MemberLinks) {
+    let readings = links.connected().into_iter().map(NodeId).map(|member| async move {
+        let sent = Instant::now();
+        let response = links.request::<Millis>(member, SYSTEM_DATE, &(), MAX_ROUND_TRIP).await;
+        // The timeout does not catch a response that waited while this process was paused.
+        let round_trip = sent.elapsed();
+        if let Some(date) = response.ok().filter(|_| round_trip <= MAX_ROUND_TRIP) {
+            clock.record_member(member, date, sent + round_trip / 2);
+        }
+    });
+    join_all(readings).await;
+    clock.tick();
+}
