@@ -4,6 +4,9 @@
 //! behind one address working: a wrong password counts once, however often it is repeated, and a password
 //! that the address has used before is still accepted. The second rule would give other clients at that
 //! address unlimited guesses, so it has a larger budget of its own.
+//!
+//! So that a guesser cannot lock others out, each user and address has a second budget, the reserve. It admits only
+//! attempts whose user has hardly failed at their address, so hammering one name does not drain it.
 
 use muster_core::Millis;
 use muster_protocols::rate_limit::address_key;
@@ -24,24 +27,55 @@ const USER_BURST: u64 = 50;
 /// throttled.
 const USER_AT_ADDRESS_BURST: u64 = 1_000;
 
+/// A user may fail this often at an address before that pair loses the use of the reserves.
+const NEWCOMER_FAILURES: u64 = 3;
+/// Time after which one such failure is forgotten, in milliseconds.
+const NEWCOMER_REFILL_MILLIS: u64 = 600_000;
+
 /// Token buckets, each stored as the time at which it is full again.
 struct TokenBuckets<K> {
     full_at: Cache<K, u64>,
     burst: u64,
+    refill_millis: u64,
 }
 
 impl<K: Hash + Eq> TokenBuckets<K> {
-    fn new(burst: u64) -> Self {
-        Self { full_at: Cache::new(MAX_ENTRIES), burst }
+    fn new(burst: u64, refill_millis: u64) -> Self {
+        Self { full_at: Cache::new(MAX_ENTRIES), burst, refill_millis }
     }
 
     fn wait_millis(&self, key: &K, now: Millis) -> u64 {
-        self.full_at.get(key).unwrap_or_default().saturating_sub(now.0 + self.burst * REFILL_MILLIS)
+        self.full_at.get(key).unwrap_or_default().saturating_sub(now.0 + self.burst * self.refill_millis)
     }
 
+    /// The debt is limited to twice the burst, so that a bucket recovers soon after the guessing stops.
     fn charge(&self, key: K, now: Millis) {
-        let full_at = self.full_at.get(&key).unwrap_or_default().max(now.0) + REFILL_MILLIS;
-        self.full_at.insert(key, full_at);
+        let full_at = self.full_at.get(&key).unwrap_or_default().max(now.0) + self.refill_millis;
+        self.full_at.insert(key, full_at.min(now.0 + 2 * self.burst * self.refill_millis));
+    }
+}
+
+/// The wrong passwords that each user and each address may have.
+struct Budgets {
+    users: TokenBuckets<u64>,
+    addresses: TokenBuckets<IpAddr>,
+}
+
+impl Budgets {
+    fn new() -> Self {
+        Self {
+            users: TokenBuckets::new(USER_BURST, REFILL_MILLIS),
+            addresses: TokenBuckets::new(ADDRESS_BURST, REFILL_MILLIS),
+        }
+    }
+
+    fn wait_millis(&self, attempt: &LoginAttempt, now: Millis) -> u64 {
+        self.users.wait_millis(&attempt.user, now).max(self.addresses.wait_millis(&attempt.network, now))
+    }
+
+    fn charge(&self, attempt: &LoginAttempt, now: Millis) {
+        self.users.charge(attempt.user, now);
+        self.addresses.charge(attempt.network, now);
     }
 }
 
@@ -56,8 +90,10 @@ pub(crate) struct LoginAttempt {
 
 pub(crate) struct LoginThrottle {
     hasher: RandomState,
-    users: TokenBuckets<u64>,
-    addresses: TokenBuckets<IpAddr>,
+    regular: Budgets,
+    reserve: Budgets,
+    /// Failures by user and address, which decide who may use the reserve.
+    newcomers: TokenBuckets<(u64, IpAddr)>,
     users_at_addresses: TokenBuckets<(u64, IpAddr)>,
     accepted: Cache<LoginAttempt, ()>,
     rejected: Cache<LoginAttempt, ()>,
@@ -69,9 +105,11 @@ impl LoginThrottle {
     pub(crate) fn new() -> Self {
         Self {
             hasher: RandomState::new(),
-            users: TokenBuckets::new(USER_BURST),
-            addresses: TokenBuckets::new(ADDRESS_BURST),
-            users_at_addresses: TokenBuckets::new(USER_AT_ADDRESS_BURST),
+            regular: Budgets::new(),
+            reserve: Budgets::new(),
+            // A bucket admits one more than its burst.
+            newcomers: TokenBuckets::new(NEWCOMER_FAILURES - 1, NEWCOMER_REFILL_MILLIS),
+            users_at_addresses: TokenBuckets::new(USER_AT_ADDRESS_BURST, REFILL_MILLIS),
             accepted: Cache::new(MAX_ENTRIES),
             rejected: Cache::new(MAX_ENTRIES),
             counted: Cache::new(MAX_ENTRIES),
@@ -104,15 +142,22 @@ impl LoginThrottle {
 
     /// Returns how long the caller must wait before a password is verified, if at all.
     pub(crate) fn retry_after(&self, attempt: &LoginAttempt, now: Millis) -> Option<Duration> {
-        let longest =
-            self.users.wait_millis(&attempt.user, now).max(self.addresses.wait_millis(&attempt.network, now));
-        (longest > 0).then(|| Duration::from_millis(longest))
+        let mut wait = self.regular.wait_millis(attempt, now);
+        if self.is_newcomer(attempt, now) {
+            wait = wait.min(self.reserve.wait_millis(attempt, now));
+        }
+        (wait > 0).then(|| Duration::from_millis(wait))
+    }
+
+    fn is_newcomer(&self, attempt: &LoginAttempt, now: Millis) -> bool {
+        self.newcomers.wait_millis(&(attempt.user, attempt.network), now) == 0
     }
 
     /// Counts a verification that did not succeed.
     pub(crate) fn charge(&self, attempt: &LoginAttempt, now: Millis) {
-        self.users.charge(attempt.user, now);
-        self.addresses.charge(attempt.network, now);
+        let used_reserve = self.regular.wait_millis(attempt, now) > 0 && self.is_newcomer(attempt, now);
+        if used_reserve { &self.reserve } else { &self.regular }.charge(attempt, now);
+        self.newcomers.charge((attempt.user, attempt.network), now);
     }
 
     /// Caches the result of a verification.
@@ -133,22 +178,40 @@ mod tests {
         throttle.attempt(name, digest, IpAddr::from([127, 0, 0, host]))
     }
 
+    /// Tries a wrong password, and returns whether it was verified.
+    fn guess(throttle: &LoginThrottle, name: &str, host: u8, now: Millis) -> bool {
+        let attempt = attempt(throttle, name, 0, host);
+        let is_admitted = throttle.retry_after(&attempt, now).is_none();
+        if is_admitted {
+            throttle.charge(&attempt, now);
+        }
+        is_admitted
+    }
+
     #[test]
-    fn failed_logins_throttle_only_their_address_and_user() {
+    fn guesses_for_one_name_do_not_throttle_other_names_or_addresses() {
         let throttle = LoginThrottle::new();
         let wait = |name, host, now| throttle.retry_after(&attempt(&throttle, name, 0, host), now);
-        for password in 0..=ADDRESS_BURST {
-            assert_eq!(wait("dana", 1, NOW), None);
-            throttle.charge(&attempt(&throttle, "dana", password, 1), NOW);
-        }
+        assert!((0..=ADDRESS_BURST).all(|_| guess(&throttle, "dana", 1, NOW)));
         assert_eq!(wait("dana", 1, NOW), Some(Duration::from_millis(REFILL_MILLIS)));
-        assert_eq!(wait("lee", 1, NOW), Some(Duration::from_millis(REFILL_MILLIS)));
-        assert_eq!(wait("dana", 2, NOW), None);
         assert_eq!(wait("dana", 1, NOW + Millis(REFILL_MILLIS)), None);
-        for host in 0..=USER_BURST {
-            throttle.charge(&attempt(&throttle, "lee", 0, 100 + u8::try_from(host).unwrap()), NOW);
+        for now in (0..36_000).map(|tenths| NOW + Millis(100 * tenths)) {
+            for host in 1..=40 {
+                guess(&throttle, "dana", host, now);
+            }
+            if now > NOW + Millis::from_secs(600) && now.0.is_multiple_of(60_000) {
+                assert_eq!((wait("lee", 1, now), wait("dana", 99, now)), (None, None));
+            }
         }
-        assert!(wait("lee", 2, NOW).is_some());
+    }
+
+    #[test]
+    fn the_reserves_at_most_double_the_guesses_of_an_address_or_for_a_user() {
+        let throttle = LoginThrottle::new();
+        let names = (0..1_000).filter(|name| guess(&throttle, &name.to_string(), 1, NOW));
+        assert_eq!(names.count() as u64, 2 * (ADDRESS_BURST + 1));
+        let hosts = (2..=255).filter(|host| guess(&throttle, "dana", *host, NOW));
+        assert_eq!(hosts.count() as u64, 2 * (USER_BURST + 1));
     }
 
     #[test]

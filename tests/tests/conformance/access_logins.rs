@@ -51,6 +51,19 @@ fn login_throttling_applies_to_cached_passwords() {
 }
 
 #[test]
+fn a_guesser_does_not_keep_others_from_logging_in() {
+    let node = start_with_auth(Config::new());
+    let mut guesses = (0..).map(|number| format!("{number:0100}"));
+    let mut exhaust = |address: &str, user| {
+        assert!((0..200).any(|_| log_in_from(&node, address, user, &guesses.next().unwrap()).status == 429));
+    };
+    exhaust("127.3.0.1", "nobody");
+    assert_eq!(log_in_from(&node, "127.3.0.1", "nacos", &admin_password()).status, 200);
+    (2..6).for_each(|host| exhaust(&format!("127.3.0.{host}"), "nacos"));
+    assert_eq!(log_in_from(&node, "127.3.0.9", "nacos", &admin_password()).status, 200);
+}
+
+#[test]
 fn clients_with_an_outdated_password_do_not_throttle_their_neighbours() {
     let node = start_with_auth(Config::new());
     for _ in 0..100 {
