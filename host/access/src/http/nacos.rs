@@ -36,7 +36,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
         [(V1, "/v1/auth/users", "/v1/auth/users/admin"), (V3, "/v3/auth/user", "/v3/auth/user/admin")]
     {
         table.public(family, POST, bootstrap, async_handler!(bootstrap_admin));
-        table.write(family, POST, users, async_handler!(create_user));
+        table.write(family.without_login_params(), POST, users, async_handler!(create_user));
         table.write(family, DELETE, users, async_handler!(delete_user));
         table.authenticated(family, PUT, users, async_handler!(set_password));
         table.read(family, GET, format!("{users}/search"), RouteHandler::Immediate(search_users));

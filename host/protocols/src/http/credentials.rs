@@ -25,6 +25,7 @@ pub(super) struct AuthorizationHeader<'a> {
     signature: Option<&'a str>,
     basic: Option<(String, String)>,
     session: Option<&'a str>,
+    has_login_params: bool,
 }
 
 impl<'a> AuthorizationHeader<'a> {
@@ -37,6 +38,7 @@ impl<'a> AuthorizationHeader<'a> {
             signature: after(SIGNATURE_SCHEME),
             basic: after("Basic ").and_then(basic),
             session: None,
+            has_login_params: true,
         }
     }
 
@@ -57,6 +59,11 @@ impl<'a> AuthorizationHeader<'a> {
         Ok(Self { session, ..Self::parse(&head.headers) })
     }
 
+    /// Sets whether the parameters `username` and `password` count as credentials.
+    pub(super) fn with_login_params(self, has_login_params: bool) -> Self {
+        Self { has_login_params, ..self }
+    }
+
     /// Returns the credentials, with Nacos's order of precedence.
     pub(super) fn credentials(
         &'a self,
@@ -67,9 +74,9 @@ impl<'a> AuthorizationHeader<'a> {
             |name: &HeaderName| header_text(&head.headers, name).filter(|value| !value.trim().is_empty());
         let lookup = |name: &HeaderName| params.credential(name.as_str()).or_else(|| header(name));
         let token = self.token.or_else(|| lookup(&TOKEN).map(str::trim));
-        // The cookie precedes `username` and `password`, which are also the parameters of a new user.
         let token = token.or(self.session.filter(|_| self.basic.is_none()));
-        let login = || lookup(&USERNAME).map(str::trim).zip(lookup(&PASSWORD));
+        let field = |name: &HeaderName| if self.has_login_params { lookup(name) } else { header(name) };
+        let login = || field(&USERNAME).map(str::trim).zip(field(&PASSWORD));
         let basic = || self.basic.as_ref().map(|(name, password)| (&**name, &**password));
         let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
         let signed = SignedRequest { method: head.method.as_str(), target, body };

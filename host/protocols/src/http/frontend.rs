@@ -266,6 +266,7 @@ impl HttpFrontend {
             Ok(authorization) => authorization,
             Err(denied) => return Some(Err(denied.into())),
         };
+        let authorization = authorization.with_login_params(routed.route.family.has_login_params);
         let from = || self.client_ip(routed);
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);
@@ -291,6 +292,7 @@ impl HttpFrontend {
             routed.route.requirement,
             self.settings.allows_foreign_origins,
         )?;
+        let authorization = authorization.with_login_params(routed.route.family.has_login_params);
         let from = || self.client_ip(routed);
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);

@@ -183,6 +183,8 @@ pub struct RouteFamily {
     pub checks_charset: bool,
     /// Whether a form may contain a file. Otherwise a file is rejected with a hint to send it as a field.
     pub accepts_file: bool,
+    /// Whether the parameters `username` and `password` are the caller's credentials.
+    pub has_login_params: bool,
 }
 
 impl RouteFamily {
@@ -195,12 +197,18 @@ impl RouteFamily {
             replacement: "",
             checks_charset: true,
             accepts_file: false,
+            has_login_params: true,
         }
     }
 
     /// Ignores the body's declared charset.
     pub const fn ignoring_charset(self) -> Self {
         Self { checks_charset: false, ..self }
+    }
+
+    /// Leaves the parameters `username` and `password` to the handler.
+    pub const fn without_login_params(self) -> Self {
+        Self { has_login_params: false, ..self }
     }
 
     /// Allows a file in forms.
