@@ -249,3 +249,17 @@ fn failed_logins_are_throttled() {
     // The correct password is still accepted.
     assert_eq!(log_in(&node, "nacos", &admin_password()).status, 200);
 }
+
+#[test]
+fn oversized_fields_are_not_echoed() {
+    let node = Node::start();
+    let detail = Request::new("GET", "/nacos/v3/admin/muster/services/detail");
+    let reply = node.send(&detail.form(format!("serviceName={}", "n".repeat(1 << 20))));
+    assert!(reply.status == 404 && reply.body.len() < 20_000, "{}: {} bytes", reply.status, reply.body.len());
+
+    let planned: serde_json::Map<_, _> = (0..100_001).map(|scope| (scope.to_string(), 1.into())).collect();
+    let batch = serde_json::json!({"dryRun": true, "planned": planned});
+    let reply = node.send(&Request::new("POST", "/nacos/v3/admin/muster/import").json(&batch));
+    assert_eq!(reply.status, 400);
+    assert!(reply.body.contains("planned may have at most"), "{}", reply.body);
+}

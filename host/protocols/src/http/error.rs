@@ -42,6 +42,16 @@ pub(super) enum ApiErrorKind {
     Denied(AccessDenied, Option<Box<RequiredPermission>>),
 }
 
+/// Maximum length of a message, which may quote a parameter.
+const MAX_MESSAGE_BYTES: usize = 16 << 10;
+
+fn truncated(text: Cow<'static, str>) -> Cow<'static, str> {
+    if text.len() <= MAX_MESSAGE_BYTES {
+        return text;
+    }
+    format!("{}…", &text[..text.floor_char_boundary(MAX_MESSAGE_BYTES)]).into()
+}
+
 /// The permission that a denied caller lacks.
 #[derive(Clone, Debug, PartialEq, serde::Serialize)]
 pub(super) struct RequiredPermission {
@@ -108,7 +118,7 @@ impl ApiError {
 
     /// An error with a specific status and code.
     pub fn coded(status: StatusCode, code: ResultCode, text: impl Into<Cow<'static, str>>) -> Self {
-        Self { status, kind: ApiErrorKind::Coded { code, text: text.into() } }
+        Self { status, kind: ApiErrorKind::Coded { code, text: truncated(text.into()) } }
     }
 
     /// A bad request (400) with a specific code.
@@ -123,7 +133,10 @@ impl ApiError {
 
     /// A server error (500) whose text the client may see.
     pub fn server_error(error: &impl fmt::Display) -> Self {
-        Self { status: StatusCode::INTERNAL_SERVER_ERROR, kind: ApiErrorKind::Server(error.to_string()) }
+        Self {
+            status: StatusCode::INTERNAL_SERVER_ERROR,
+            kind: ApiErrorKind::Server(truncated(error.to_string().into()).into()),
+        }
     }
 
     /// A server error (500) whose cause is logged. The client gets an incident id.
@@ -133,7 +146,10 @@ impl ApiError {
 
     /// The node is overloaded, stopping or without a quorum (503).
     pub fn unavailable(error: &impl fmt::Display) -> Self {
-        Self { status: StatusCode::SERVICE_UNAVAILABLE, kind: ApiErrorKind::Server(error.to_string()) }
+        Self {
+            status: StatusCode::SERVICE_UNAVAILABLE,
+            kind: ApiErrorKind::Server(truncated(error.to_string().into()).into()),
+        }
     }
 
     /// The caller may not perform `action` on `resource` (403).

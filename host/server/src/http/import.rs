@@ -12,11 +12,14 @@ use muster_protocols::http::router::{GET, HttpResult, HttpRoutes, POST};
 use muster_protocols::http::{HttpCall, RouteHandler, Unchanged, reply};
 use muster_raft::{AuditContext, ProposeError, Store};
 use serde::Deserialize;
+use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::json;
 
 const MAX_CONFIG_ITEMS: usize = 1_000;
 /// Each may cost a bcrypt verification and a commit of its own.
 const MAX_ACCESS_ITEMS: usize = 32;
+/// Maximum number of namespaces and groups with a quota that a dry run counts.
+const MAX_PLANNED_SCOPES: usize = 100_000;
 /// A batch with more writes gets one audit entry, so that an import does not fill the audit log.
 const MAX_AUDITED_WRITES: usize = 20;
 
@@ -32,9 +35,33 @@ pub(super) struct ImportApi {
 struct Batch {
     dry_run: bool,
     overwrite: bool,
+    #[serde(deserialize_with = "bounded_counts")]
     planned: PlannedCounts,
     configs: Vec<ConfigItem>,
     access: Vec<AccessItem>,
+}
+
+/// Keeps at most one entry more than [`MAX_PLANNED_SCOPES`], because an entry takes 20 times its JSON in memory.
+fn bounded_counts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PlannedCounts, D::Error> {
+    struct CountsVisitor;
+    impl<'de> Visitor<'de> for CountsVisitor {
+        type Value = PlannedCounts;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("counts by scope")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<PlannedCounts, A::Error> {
+            let mut counts = PlannedCounts::new();
+            while let Some((scope, count)) = map.next_entry()? {
+                if counts.len() <= MAX_PLANNED_SCOPES {
+                    counts.insert(scope, count);
+                }
+            }
+            Ok(counts)
+        }
+    }
+    deserializer.deserialize_map(CountsVisitor)
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, ImportApi>) {
@@ -64,6 +91,9 @@ async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
         return Err(ApiError::illegal(format!(
             "a batch may have at most {MAX_CONFIG_ITEMS} items in configs and {MAX_ACCESS_ITEMS} in access"
         )));
+    }
+    if planned.len() > MAX_PLANNED_SCOPES {
+        return Err(ApiError::illegal(format!("planned may have at most {MAX_PLANNED_SCOPES} entries")));
     }
     call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
     let mut results = call.app.configs.assess_import(&configs, &mut planned).await?;
