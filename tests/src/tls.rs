@@ -89,6 +89,18 @@ impl TlsFiles {
         std::fs::write(self.path(name), text).expect("written");
     }
 
+    /// Replaces the server's certificate and key with ones that expired in 2020.
+    ///
+    /// # Panics
+    /// If key generation fails.
+    pub fn expire_server(&self) {
+        let key = KeyPair::generate().expect("a key");
+        let mut params = CertificateParams::new(["localhost".to_owned()]).expect("names");
+        params.not_after = rcgen::date_time_ymd(2020, 1, 2);
+        self.write("server.pem", &params.signed_by(&key, &self.issuer).expect("a certificate").pem());
+        self.write("server.key", &key.serialize_pem());
+    }
+
     /// Returns settings for a node that serves TLS, and optionally plaintext.
     pub fn config(&self, plaintext: bool) -> Config {
         Config::new()

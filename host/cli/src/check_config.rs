@@ -57,15 +57,17 @@ fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure>
     findings.hints.extend(settings.hints.iter().map(ToString::to_string));
     let secrets = findings.record(SecretStore::load(&settings.secrets));
     let secrets = secrets.map(|secrets| secrets.with_grants(settings.plugins.granted_secrets()));
-    findings.record(muster_server::node::grpc_tls(settings));
-    findings.record(muster_server::node::http_tls(settings));
+    let date = muster_base::clock::Clock::system().date();
+    for tls in [muster_server::node::grpc_tls(settings), muster_server::node::http_tls(settings)] {
+        let expired = findings.record(tls).flatten().and_then(|tls| tls.check_expiry(date).err());
+        findings.warnings.extend(expired.map(|expired| expired.to_string()));
+    }
     findings.record(muster_server::node::rate_limits(settings));
     if let Some(secrets) = &secrets {
         findings.record(member_key(settings, secrets));
         findings.record(muster_server::node::bootstrap_password(settings, secrets));
         if let Some(tokens) = findings.record(muster_server::node::nacos_tokens(settings, secrets)).flatten()
         {
-            let date = muster_base::clock::Clock::system().date();
             findings.warnings.push(tokens.describe(date));
         }
     }

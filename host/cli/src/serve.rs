@@ -5,12 +5,14 @@ use super::log::LogControl;
 use super::signals::Signals;
 use super::systemd::Notifier;
 use super::{Failure, exit, print_line};
+use muster_base::clock::Clock;
 use muster_base::log_dedup;
 use muster_registry::secrets::SecretStore;
 use muster_server::node::{Node, PortsTls};
 use muster_settings::Settings;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::convert::Infallible;
+use std::fmt::Display;
 use std::path::Path;
 use std::time::Duration;
 
@@ -106,29 +108,40 @@ struct Reloader {
 impl Reloader {
     /// Reloads the log settings, certificates and secrets. Whatever fails to load keeps its previous value.
     fn reload(&mut self) {
+        let mut is_complete = true;
+        let mut fail = |what: &str, error: &dyn Display| {
+            is_complete = false;
+            tracing::error!(%error, "failed to reload {what}; keeping the previous values");
+        };
         match self.settings.file.as_deref().map_or_else(Settings::from_environment, Settings::load) {
             Ok(settings) => self.settings = settings,
-            Err(error) => tracing::error!(%error, "failed to reload settings; keeping the previous values"),
+            Err(error) => fail("settings", &error),
         }
+        let date = Clock::system().date();
         let http_tls = muster_server::node::http_tls(&self.settings);
-        if http_tls.is_ok() {
+        if http_tls.as_ref().is_ok_and(|tls| tls.iter().all(|tls| tls.check_expiry(date).is_ok())) {
             self.endpoint.update_tls(&self.settings);
         }
         for (current, read) in
             [(&self.tls.grpc, muster_server::node::grpc_tls(&self.settings)), (&self.tls.http, http_tls)]
         {
             match read {
-                Ok(tls) => current.replace(tls),
-                Err(error) => {
-                    tracing::error!(%error, "failed to reload certificates; keeping the previous ones")
-                }
+                Ok(tls) => match tls.as_ref().map_or(Ok(()), |tls| tls.check_expiry(date)) {
+                    Ok(()) => current.replace(tls),
+                    Err(expired) => fail("certificates", &expired),
+                },
+                Err(error) => fail("certificates", &error),
             }
         }
         if let Err(error) = self.secrets.reload(&self.settings.secrets) {
-            tracing::error!(%error, "failed to reload secrets; keeping the previous values");
+            fail("secrets", &error);
         }
         // Log before the level changes, so that the old level applies.
-        tracing::info!(log = self.settings.log.level, "reloaded log settings, certificates and secrets");
+        if is_complete {
+            tracing::info!(log = self.settings.log.level, "reloaded log settings, certificates and secrets");
+        } else {
+            tracing::warn!("the reload is incomplete; fix the errors above and send SIGHUP again");
+        }
         self.log.set(&self.settings.log);
     }
 }

@@ -3,7 +3,9 @@
 //! Source: Nacos `RpcServerTlsConfig`, `OptionalTlsProtocolNegotiator`.
 
 use arc_swap::ArcSwapOption;
+use muster_base::date::format_utc;
 use muster_base::text::decode_bom;
+use muster_core::Millis;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::WebPkiClientVerifier;
@@ -14,6 +16,7 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use x509_cert::der::Decode as _;
 
 /// Content type of a TLS handshake record, the first byte of a client hello. An HTTP/2 preface starts with a `P`.
 const HANDSHAKE_RECORD: u8 = 0x16;
@@ -116,11 +119,25 @@ pub enum TlsError {
     },
 }
 
+/// The certificate of a port has expired.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "{section}.certificate: the certificate expired at {}, so clients refuse it; replace it, or correct the clock",
+    format_utc(*expiry, "%FT%TZ")
+)]
+pub struct CertificateExpired {
+    section: &'static str,
+    expiry: Millis,
+}
+
 /// The loaded TLS configuration of a port.
 #[derive(Clone)]
 pub struct TlsTerminator {
     acceptor: TlsAcceptor,
     plaintext: bool,
+    section: &'static str,
+    /// When the server's certificate expires; `None` if that cannot be parsed.
+    expiry: Option<Millis>,
 }
 
 impl std::fmt::Debug for TlsTerminator {
@@ -167,9 +184,26 @@ impl TlsTerminator {
         } else {
             builder.with_no_client_auth()
         };
+        let expiry = chain.first().and_then(expiry);
         let mut config = builder.with_single_cert(chain, key).map_err(key_mismatch)?;
         config.alpn_protocols = options.protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-        Ok(Self { acceptor: TlsAcceptor::from(Arc::new(config)), plaintext: options.plaintext })
+        Ok(Self {
+            acceptor: TlsAcceptor::from(Arc::new(config)),
+            plaintext: options.plaintext,
+            section,
+            expiry,
+        })
+    }
+
+    /// Checks that the certificate has not expired by `date`.
+    ///
+    /// # Errors
+    /// [`CertificateExpired`]
+    pub fn check_expiry(&self, date: Millis) -> Result<(), CertificateExpired> {
+        match self.expiry {
+            Some(expiry) if expiry < date => Err(CertificateExpired { section: self.section, expiry }),
+            _ => Ok(()),
+        }
     }
 
     /// Performs the TLS handshake, or passes plaintext through if that is allowed.
@@ -194,6 +228,11 @@ impl ReloadableTls {
     /// Replaces the configuration.
     pub fn replace(&self, tls: Option<TlsTerminator>) {
         self.0.store(tls.map(Arc::new));
+    }
+
+    /// Returns when the current certificate expires, or `None` without TLS.
+    pub fn expiry(&self) -> Option<Millis> {
+        self.get()?.expiry
     }
 
     pub(crate) fn get(&self) -> Option<Arc<TlsTerminator>> {
@@ -234,6 +273,11 @@ fn certificates(key: String, path: &Path) -> Result<Vec<CertificateDer<'static>>
         return Err(TlsError::NoCertificate { key, path: path.into() });
     }
     Ok(all)
+}
+
+fn expiry(certificate: &CertificateDer<'_>) -> Option<Millis> {
+    let validity = x509_cert::Certificate::from_der(certificate).ok()?.tbs_certificate.validity;
+    Some(Millis::from_secs(validity.not_after.to_unix_duration().as_secs()))
 }
 
 fn private_key(key: String, path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {

@@ -96,6 +96,25 @@ fn certificate_is_reloaded_without_a_restart() {
 }
 
 #[test]
+fn an_expired_certificate_is_refused_at_a_reload_and_is_a_warning_at_the_start() {
+    const EXPIRED: &str = "http.tls.certificate: the certificate expired at 2020-01-02T00:00:00Z";
+    let files = TlsFiles::new();
+    let mut node = Node::with(settings(&files, true).env("MUSTER_LOG", "info"));
+    let wait_for_log = |node: &Node, text: &str| {
+        eventually(Duration::from_secs(20), || ensure(node.log().contains(text), || node.log()));
+    };
+    files.expire_server();
+    node.signal("HUP");
+    wait_for_log(&node, "the reload is incomplete");
+    assert!(node.log().contains(EXPIRED) && !node.log().contains("reloaded"), "{}", node.log());
+    assert!(is_live_over_tls(&node, files.client(None, &[])).unwrap());
+
+    node.stop();
+    node.start_again();
+    wait_for_log(&node, EXPIRED);
+}
+
+#[test]
 fn http_check_supports_tls() {
     let files = TlsFiles::new();
     let node = Node::with(settings(&files, true));

@@ -18,7 +18,6 @@ use muster_cluster::{MemberLinks, Psk};
 use muster_config::{ConfigIndex, ConfigService};
 use muster_core::persist::{RowChange, RowFamily};
 use muster_events::Events;
-use muster_protocols::tls::ReloadableTls;
 use muster_raft::{ChangeFeed, InitialRows, RowObserver, Store, Transport};
 use muster_registry::dns::DnsSockets;
 use muster_registry::naming::{self, NamingInbox, NamingSender};
@@ -85,8 +84,8 @@ impl OpenedNode {
         let ready = ReadyFile::new(data_dir.file("muster.ready"))?;
         let secrets = SecretStore::load(&settings.secrets)?.with_grants(settings.plugins.granted_secrets());
         let tls = PortsTls {
-            http: ReloadableTls::new(setup::http_tls(settings)?),
-            grpc: ReloadableTls::new(setup::grpc_tls(settings)?),
+            http: setup::initial_tls(setup::http_tls(settings)?),
+            grpc: setup::initial_tls(setup::grpc_tls(settings)?),
         };
         setup::bootstrap_password(settings, &secrets)?;
         setup::nacos_tokens(settings, &secrets)?;

@@ -29,6 +29,7 @@ use assemble::OpenedNode;
 use muster_base::status::NodeStatus;
 use muster_base::tasks::{Tasks, UnfinishedTasks};
 use muster_config::ConfigService;
+use muster_core::Millis;
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::Store;
 use muster_registry::naming::NamingHandle;
@@ -74,6 +75,14 @@ pub struct PortsTls {
     pub http: ReloadableTls,
     /// For `grpc.bind`.
     pub grpc: ReloadableTls,
+}
+
+impl PortsTls {
+    /// Returns when the certificate of each port with TLS expires. The ports are `http` and `grpc`.
+    pub fn expiries(&self) -> Vec<(&'static str, Millis)> {
+        let ports = [("http", &self.http), ("grpc", &self.grpc)];
+        ports.into_iter().filter_map(|(port, tls)| Some((port, tls.expiry()?))).collect()
+    }
 }
 
 /// Groups of tasks, in shutdown order.

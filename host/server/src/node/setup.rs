@@ -14,7 +14,7 @@ use muster_core::cluster::NodeId;
 use muster_core::naming::{Naming, NamingOptions};
 use muster_protocols::http::{ApiCompatibility, HttpLimits};
 use muster_protocols::rate_limit::RateLimits;
-use muster_protocols::tls::{TlsConfig, TlsTerminator};
+use muster_protocols::tls::{ReloadableTls, TlsConfig, TlsTerminator};
 use muster_protocols::{grpc, http};
 use muster_raft::{InitialRows, OpenError, RaftOptions, Store};
 use muster_registry::http::ParamLimits;
@@ -75,6 +75,14 @@ pub fn grpc_tls(settings: &Settings) -> Result<Option<TlsTerminator>, StartError
 /// Loads the TLS configuration of the HTTP port, if enabled.
 pub fn http_tls(settings: &Settings) -> Result<Option<TlsTerminator>, StartError> {
     port_tls("http.tls", &settings.http.tls, &["h2", "http/1.1"])
+}
+
+/// An expired certificate does not prevent the start: the node may also serve plaintext, or its clock may be wrong.
+pub(super) fn initial_tls(tls: Option<TlsTerminator>) -> ReloadableTls {
+    if let Some(Err(expired)) = tls.as_ref().map(|tls| tls.check_expiry(Clock::system().date())) {
+        tracing::warn!("{expired}");
+    }
+    ReloadableTls::new(tls)
 }
 
 fn port_tls(
