@@ -117,6 +117,33 @@ paths:
                         type: array
                         items: {$ref: '#/components/schemas/MissingMember'}
                         description: Present only if the result is incomplete
+  /v3/admin/muster/clients/disconnect:
+    post:
+      tags: [Clients]
+      summary: Close the gRPC connections whose credentials were revoked, on all members
+      parameters:
+        - {name: user, in: query, description: 'Only those of this user, or of key:NAME', schema: {type: string}}
+        - {name: dryRun, in: query, description: Only list them, schema: {type: boolean}}
+      responses:
+        '200':
+          description: Success
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [code, message, data]
+                properties:
+                  code: {type: integer}
+                  message: {type: string}
+                  data:
+                    type: object
+                    required: [clients]
+                    properties:
+                      clients: {type: array, items: {$ref: '#/components/schemas/ClientSummary'}, description: Their instances and subscriptions are not counted}
+                      missingMembers:
+                        type: array
+                        items: {$ref: '#/components/schemas/MissingMember'}
+                        description: Present only if the result is incomplete
   /v3/admin/muster/clients/detail:
     get:
       tags: [Clients]
@@ -688,6 +715,8 @@ components:
         connectedAt: {type: [integer, 'null']}
         lastActiveAt: {type: [integer, 'null']}
         tls: {type: boolean}
+        user: {type: [string, 'null'], description: 'The user, or key:NAME, of a gRPC connection, if the caller may list that user'}
+        loginEnded: {type: [string, 'null'], description: 'expired or revoked, if clients must log in and this login has ended'}
         instances: {type: integer}
         subscriptions: {type: integer}
     ClientDetail:

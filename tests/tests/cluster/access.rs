@@ -1,8 +1,13 @@
 //! Users and permissions are replicated to all members.
 
+use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, bootstrap_admin};
+use muster_tests::node::binary;
 use muster_tests::observe::{SHORT_TIMEOUT, wait_for_leader};
-use muster_tests::{Cluster, Node, Request, eventually, wait::ensure};
+use muster_tests::process::Process;
+use muster_tests::{Cluster, Grpc, Node, Request, eventually, wait::ensure};
+use serde_json::{Value, json};
+use std::process::Command;
 
 /// Sends a request that appears to be proxied from another machine.
 fn send_as_remote(node: &Node, method: &str, target: &str) -> u16 {
@@ -85,4 +90,47 @@ fn a_browser_session_and_its_logout_apply_on_all_members() {
 
 fn bootstrap_token(node: &Node) -> String {
     std::fs::read_to_string(node.data().join("first-administrator.token")).expect("each member has a file")
+}
+
+#[test]
+fn one_command_closes_the_connections_of_a_removed_user() {
+    let cluster = Cluster::start_with(2, |config| config.text("access", "clients", "login"));
+    bootstrap_admin(cluster.node(0));
+    let admin = UserSession::admin(cluster.node(0));
+    let [dana, lee] = ["dana", "lee"].map(|name| admin.create_user(name, &[("*", "rw")]));
+    let [of_dana, of_lee] = [&dana, &lee].map(|user| {
+        let grpc = Grpc::connect(cluster.node(1).grpc()).set_up(SETUP);
+        let request = r#"{"namespace":"public","groupName":"G","serviceName":"orders"}"#;
+        eventually(SHORT_TIMEOUT, || {
+            let response = grpc.call_with_token(&user.token, "ServiceQueryRequest", request);
+            ensure(response.json["resultCode"] == 200, || format!("{response:?}"))
+        });
+        grpc
+    });
+    let wait_for_logins = |viewer: &UserSession<'_>, expected: Value| {
+        eventually(SHORT_TIMEOUT, || {
+            let clients = viewer.data("/nacos/v3/admin/muster/clients")["clients"].clone();
+            let logins = clients.as_array().unwrap().iter();
+            let logins: Value = logins.map(|client| json!([client["user"], client["loginEnded"]])).collect();
+            ensure(logins == expected, || clients.to_string())
+        });
+    };
+    admin.send("DELETE", "/nacos/v1/auth/users?username=dana").json();
+    wait_for_logins(&admin, json!([["dana", "revoked"], ["lee", null]]));
+    assert_eq!(lee.send("POST", "/nacos/v3/admin/muster/clients/disconnect").status, 403);
+
+    let disconnect = |arguments: &[&str]| {
+        let mut command = Command::new(binary());
+        command.args(["access", "disconnect", "--server", &format!("http://{}", admin.node.addr)]);
+        let (status, output) = Process::start(command.args(arguments), None).finish(SHORT_TIMEOUT);
+        assert!(status.success(), "{output}");
+        output
+    };
+    assert!(disconnect(&["lee"]).contains("connections closed: 0"));
+    assert!(disconnect(&["--dry-run"]).contains("connections to close: 1"));
+    assert!(disconnect(&[]).contains("dana"));
+    eventually(SHORT_TIMEOUT, || ensure(of_dana.is_closed(), || "still open".into()));
+    wait_for_logins(&admin, json!([["lee", null]]));
+    wait_for_logins(&lee, json!([[null, null]]));
+    assert!(!of_lee.is_closed());
 }

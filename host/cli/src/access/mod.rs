@@ -1,6 +1,7 @@
 //! `muster access`, `muster login` and `muster audit`: access control and the audit log.
 
 mod audit;
+mod disconnect;
 mod key;
 pub(crate) mod lockouts;
 mod login;
@@ -56,6 +57,10 @@ pub(super) enum Command {
         #[command(flatten)]
         output: OutputArgs,
     },
+    /// Close the gRPC connections of removed users and keys, and of changed passwords
+    ///
+    /// Their ephemeral instances are removed. Connections with a valid login stay open.
+    Disconnect(disconnect::DisconnectArgs),
     /// Manage users
     User {
         #[command(subcommand)]
@@ -107,6 +112,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     run_async(async {
         match command {
             Command::Bootstrap(bootstrap) => bootstrap.run().await?,
+            Command::Disconnect(disconnect) => disconnect.run().await?,
             Command::Whoami { server, output } => {
                 let principal = form(&server, Method::GET, "/v3/admin/muster/access/me", &[]).await?;
                 let name = principal["name"].as_str().unwrap_or("anonymous");

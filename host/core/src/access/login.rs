@@ -1,6 +1,7 @@
 //! The login behind a request, kept by subscriptions that outlive the request.
 
 use crate::time::Millis;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// The credential that a client authenticated with. It holds no secret.
@@ -27,7 +28,8 @@ pub struct Login {
 }
 
 /// Why a login is no longer valid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
 pub enum LoginEnded {
     /// The token expired. The password is still valid, so the client can get a new token.
     Expired,

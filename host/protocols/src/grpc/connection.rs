@@ -193,6 +193,16 @@ impl Connection {
         self.session.may_receive(&resource.into())
     }
 
+    /// Returns the user, or `key:NAME`, of the latest authenticated request.
+    pub fn user(&self) -> Option<Arc<str>> {
+        self.session.user()
+    }
+
+    /// Returns why that login has ended, if it has and clients must log in.
+    pub fn login_ended(&self) -> Option<access::LoginEnded> {
+        self.session.login_ended()
+    }
+
     fn outbox(&self) -> MutexGuard<'_, Outbox> {
         self.outbox.lock().unwrap_or_else(PoisonError::into_inner)
     }

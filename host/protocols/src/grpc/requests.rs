@@ -129,9 +129,7 @@ async fn dispatch(
     // Users and keys are durable data: until they are loaded, an unknown caller may be valid.
     let principal =
         principal.map_err(|denied| not_loaded(server, connection).unwrap_or_else(|| denied.into()))?;
-    if let Some(login) = &principal.login {
-        connection.session.log_in(login);
-    }
+    connection.session.log_in(&principal);
     route.run(connection, request, principal).await
 }
 

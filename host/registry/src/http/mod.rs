@@ -158,6 +158,7 @@ pub fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
     register_handler(handlers, api, survey::causes::CAUSES, survey::causes::respond);
     register_handler(handlers, api, v3::clients::local::CLIENTS, v3::clients::local::respond_list);
     register_handler(handlers, api, v3::clients::local::CLIENT, v3::clients::local::respond_detail);
+    register_handler(handlers, api, v3::clients::local::DISCONNECT, v3::clients::local::respond_disconnect);
     register_handler(handlers, api, v3::seeds::SEED, v3::seeds::respond);
     register_handler(handlers, api, v3::explain::INSTANCE, v3::explain::respond_instance);
     register_handler(handlers, api, v3::explain::SUBSCRIBER, v3::explain::respond_subscriber);

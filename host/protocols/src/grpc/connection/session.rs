@@ -7,7 +7,7 @@
 
 use crate::access::Authenticator;
 use arc_swap::ArcSwapOption;
-use muster_core::access::{Lockout, Login, LoginEnded, ResourceRef};
+use muster_core::access::{Account, Lockout, Login, LoginEnded, Principal, ResourceRef};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,6 +17,8 @@ pub(in crate::grpc) struct ConnectionSession {
     address: IpAddr,
     authenticator: OnceLock<Arc<dyn Authenticator>>,
     login: ArcSwapOption<Login>,
+    /// The account of `login` when it was presented, which keeps the name of a removed key.
+    account: ArcSwapOption<Account>,
     /// Why the client would be refused if logins were required.
     lockout: ArcSwapOption<Lockout>,
     missed_push: AtomicBool,
@@ -35,6 +37,7 @@ impl ConnectionSession {
             address,
             authenticator: OnceLock::new(),
             login: ArcSwapOption::empty(),
+            account: ArcSwapOption::empty(),
             lockout: ArcSwapOption::empty(),
             missed_push: AtomicBool::new(false),
             reconnecting: AtomicBool::new(false),
@@ -46,14 +49,20 @@ impl ConnectionSession {
         self.authenticator.get_or_init(|| authenticator.clone());
     }
 
-    /// Records the login of the latest request.
-    pub(in crate::grpc) fn log_in(&self, login: &Arc<Login>) {
+    /// Records the login of the latest request, if it has one.
+    pub(in crate::grpc) fn log_in(&self, principal: &Principal) {
+        let Some(login) = &principal.login else { return };
         if self.login.load().as_ref().is_none_or(|current| !Arc::ptr_eq(current, login)) {
             self.login.store(Some(login.clone()));
+            self.account.store(principal.account.clone());
         }
     }
 
-    fn login_ended(&self) -> Option<LoginEnded> {
+    pub(super) fn user(&self) -> Option<Arc<str>> {
+        self.account.load().as_ref().map(|account| account.name.clone())
+    }
+
+    pub(super) fn login_ended(&self) -> Option<LoginEnded> {
         let authenticator = self
             .authenticator
             .get()

@@ -4,6 +4,7 @@ use crate::http::NamingApi;
 use crate::http::ops::push_state::PushState;
 use arcstr::ArcStr;
 use muster_cluster::{BoundedList, RequestKind};
+use muster_core::access::LoginEnded;
 use muster_core::naming::ClientUsage;
 use muster_core::{ClientId, Millis, ServiceKey};
 use muster_protocols::grpc::Connection;
@@ -16,6 +17,18 @@ use std::sync::atomic::Ordering;
 pub(crate) const CLIENTS: RequestKind = RequestKind { name: "clients", supported_by_all: false };
 /// Requests what a member knows about one client.
 pub(crate) const CLIENT: RequestKind = RequestKind { name: "client", supported_by_all: false };
+/// Asks a member to close the connections whose credentials were revoked.
+pub(crate) const DISCONNECT: RequestKind =
+    RequestKind { name: "disconnect-revoked", supported_by_all: false };
+
+/// Selects among the connections whose credentials were revoked.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct DisconnectQuery {
+    /// Only those of this user.
+    pub(super) user: Option<String>,
+    /// Only list them.
+    pub(super) dry_run: bool,
+}
 
 /// Selects clients.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,6 +53,8 @@ pub(crate) struct ClientSummary {
     pub(super) connected_at: Option<Millis>,
     pub(super) last_active_at: Option<Millis>,
     pub(super) tls: bool,
+    pub(super) user: Option<String>,
+    pub(super) login_ended: Option<LoginEnded>,
     pub(super) instances: usize,
     pub(super) subscriptions: usize,
 }
@@ -92,6 +107,8 @@ impl ClientSummary {
             connected_at: Some(app.clock.date_of(connection.since)),
             last_active_at: Some(app.clock.date_of(connection.last_active())),
             tls: connection.tls.load(Ordering::Relaxed),
+            user: connection.user().map(|user| user.to_string()),
+            login_ended: connection.login_ended(),
             ..Self::default()
         }
     }
@@ -142,6 +159,27 @@ pub(super) async fn list(app: &NamingApi, query: ClientsQuery) -> Option<Bounded
             || [&*client.client_id, &*client.app].iter().any(|text| text.to_lowercase().contains(&search))
     };
     Some(connections.chain(addresses).filter(matches).collect())
+}
+
+/// Handles [`DISCONNECT`].
+pub(crate) async fn respond_disconnect(
+    app: Arc<NamingApi>,
+    query: DisconnectQuery,
+) -> Option<BoundedList<ClientSummary>> {
+    Some(disconnect(&app, &query))
+}
+
+/// Closes the selected connections, and returns them.
+pub(super) fn disconnect(app: &NamingApi, query: &DisconnectQuery) -> BoundedList<ClientSummary> {
+    let mut connections = app.grpc.clients_newest_first();
+    connections.retain(|connection| {
+        connection.login_ended() == Some(LoginEnded::Revoked)
+            && (query.user.is_none() || query.user.as_deref() == connection.user().as_deref())
+    });
+    if !query.dry_run {
+        connections.iter().for_each(|connection| connection.close.cancel());
+    }
+    connections.iter().map(|connection| ClientSummary::of_connection(app, connection)).collect()
 }
 
 /// Handles [`CLIENT`].

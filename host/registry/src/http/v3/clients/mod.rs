@@ -6,19 +6,24 @@ use super::V3;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::client;
-use crate::http::router::{GET, HttpResult, Table};
+use crate::http::router::{GET, HttpResult, POST, Table};
 use crate::http::survey::ServiceName;
 use crate::http::{long_reply, reply};
-use local::{CLIENT, CLIENTS, ClientRecord, ClientSummary, ClientsQuery};
+use local::{CLIENT, CLIENTS, ClientRecord, ClientSummary, ClientsQuery, DISCONNECT, DisconnectQuery};
 use muster_cluster::{Aggregated, MissingMember, fits_in_response};
+use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::{ClientId, ServiceKey};
 use muster_protocols::async_handler;
+use muster_protocols::http::Unchanged;
+use muster_protocols::http::params::BoolSyntax;
 use serde::Serialize;
 use serde_json::{Value, json};
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.read(V3, GET, "/v3/admin/muster/clients", async_handler!(list));
     table.read(V3, GET, "/v3/admin/muster/clients/detail", async_handler!(detail));
+    let path = "/v3/admin/muster/clients/disconnect";
+    table.for_resource(ResourceKind::Users).write(V3, POST, path, async_handler!(disconnect));
 }
 
 /// A client and the address at which this node knows its member.
@@ -27,6 +32,17 @@ struct ClientView {
     #[serde(flatten)]
     client: ClientSummary,
     member: String,
+}
+
+impl ClientView {
+    /// Omits the user unless the caller may list that user, because names help to guess passwords.
+    fn new(call: &Call<'_>, mut client: ClientSummary, member: String) -> Self {
+        let may_read = |user: &String| {
+            call.principal.allows(Action::Read, &ResourceRef::global(ResourceKind::Users, user))
+        };
+        client.user = client.user.filter(may_read);
+        Self { client, member }
+    }
 }
 
 #[derive(Serialize)]
@@ -52,7 +68,7 @@ async fn list(call: &Call<'_>) -> HttpResult {
         if response.value.truncated {
             missing.push(MissingMember::new(&response.member, "it has too many clients; narrow the search"));
         }
-        let view = |client| ClientView { client, member: response.member.clone() };
+        let view = |client| ClientView::new(call, client, response.member.clone());
         clients.extend(response.value.items.into_iter().map(view));
     }
     // An HTTP client that polls several members is known to each. Keep the one that has its instances.
@@ -72,6 +88,33 @@ async fn list(call: &Call<'_>) -> HttpResult {
     });
     let count = clients.len();
     long_reply::json(call, count, reply::enveloped(Aggregated { value: ListView { clients }, missing })).await
+}
+
+/// Closes the connections whose credentials were revoked, on all members.
+async fn disconnect(call: &Call<'_>) -> HttpResult {
+    let user = call.params.get("user");
+    call.authorize(ResourceRef::global(ResourceKind::Users, user.unwrap_or("*")))?;
+    let dry_run = call.params.flag("dryRun", BoolSyntax::Strict)?.unwrap_or(false);
+    let query = DisconnectQuery { user: user.map(Into::into), dry_run };
+    if !fits_in_response(&query) {
+        return Err(ApiError::illegal("the user name is too long"));
+    }
+    let own = std::future::ready(Some(local::disconnect(call.app, &query)));
+    let Aggregated { value: responses, mut missing } = call.app.peers.gather(DISCONNECT, &query, own).await;
+    let mut clients = Vec::new();
+    for response in responses {
+        if response.value.truncated {
+            missing.push(MissingMember::new(&response.member, "it has too many such clients to list"));
+        }
+        let view = |client| ClientView { client, member: response.member.clone() };
+        clients.extend(response.value.items.into_iter().map(view));
+    }
+    let is_unchanged = dry_run || clients.is_empty();
+    let mut response = reply::data(&Aggregated { value: ListView { clients }, missing })?;
+    if is_unchanged {
+        response.extensions_mut().insert(Unchanged);
+    }
+    Ok(response)
 }
 
 async fn detail(call: &Call<'_>) -> HttpResult {
@@ -98,7 +141,7 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         if matches!(id, ClientId::Connection(_)) && !record.truncated { Vec::new() } else { missing };
     let truncated = record.truncated.then(|| MissingMember::new(&member, "the client has too many services"));
     let missing = missing.into_iter().chain(truncated).collect();
-    reply::data(&Aggregated { value: detail_view(member, record), missing })
+    reply::data(&Aggregated { value: detail_view(call, member, record), missing })
 }
 
 fn unknown(id: &ClientId, missing: &[MissingMember]) -> ApiError {
@@ -110,7 +153,7 @@ fn unknown(id: &ClientId, missing: &[MissingMember]) -> ApiError {
     }
 }
 
-fn detail_view(member: String, record: ClientRecord) -> Value {
+fn detail_view(call: &Call<'_>, member: String, record: ClientRecord) -> Value {
     let ClientRecord { client, labels, instances, subscriptions, .. } = record;
     let client = ClientSummary { instances: instances.len(), subscriptions: subscriptions.len(), ..client };
     let instances = instances.into_iter().map(|instance| {
@@ -126,7 +169,7 @@ fn detail_view(member: String, record: ClientRecord) -> Value {
         )
     });
     json!({
-        "client": ClientView { client, member },
+        "client": ClientView::new(call, client, member),
         "labels": labels,
         "instances": instances.collect::<Vec<_>>(),
         "subscriptions": subscriptions.collect::<Vec<_>>(),
