@@ -246,21 +246,34 @@ async fn exchange<T>(
     let has_credentials = identity.has_credentials()
         || request.payload.headers.iter().any(|(name, _)| *name == AUTHORIZATION.as_str());
     let (response, connection) = send(server, &request, &identity).await?;
-    if response.status() != StatusCode::FORBIDDEN || has_credentials || !identity::is_local(&server.url) {
+    let is_redacted = response.headers().contains_key(muster_protocols::access::REDACTED_HEADER);
+    let needs_key = is_redacted || response.status() == StatusCode::FORBIDDEN;
+    if !needs_key || has_credentials || !identity::is_local(&server.url) {
         return read_response(response, connection, read).await;
     }
+    let identity = match key_identity(server, context).await {
+        Ok(identity) => identity,
+        Err(_) if is_redacted => return read_response(response, connection, read).await,
+        Err(reason) => {
+            let denial = read_response(response, connection, read_envelope).await.err().unwrap_or_default();
+            return Err(reason.map_or_else(|| denial.clone(), |reason| format!("{denial} ({reason})")));
+        }
+    };
     drop(connection);
-    let auth_error = read_envelope(response).await.err().unwrap_or_default();
+    let (response, connection) = send(server, &request, &identity).await?;
+    read_response(response, connection, read).await
+}
+
+/// Reads the key file of a local node. The error has no reason if the node does not name the file.
+async fn key_identity(server: &NodeClient, context: &str) -> Result<CliIdentity, Option<String>> {
     let file = AdminRequest {
         method: Method::GET,
         target: format!("{context}{}", identity::KEY_FILE_PATH),
         payload: RequestPayload::default(),
     };
-    let (response, connection) = send(server, &file, &identity).await?;
-    let file = read_response(response, connection, read_envelope).await.map_err(|_| auth_error.clone())?;
-    let identity = CliIdentity::from_key_file(&file).map_err(|reason| format!("{auth_error} ({reason})"))?;
-    let (response, connection) = send(server, &request, &identity).await?;
-    read_response(response, connection, read).await
+    let (response, connection) = send(server, &file, &CliIdentity::Anonymous).await?;
+    let file = read_response(response, connection, read_envelope).await.map_err(|_| None)?;
+    Ok(CliIdentity::from_key_file(&file)?)
 }
 
 /// A request that can be sent again.

@@ -32,6 +32,9 @@ impl Credentials<'_> {
 /// The `Authorization` scheme of requests signed with the node's CLI key.
 pub const SIGNATURE_SCHEME: &str = "Muster ";
 
+/// Marks a response from which something was left out that a caller with credentials would get.
+pub const REDACTED_HEADER: &str = "muster-redacted";
+
 /// Prefix of the token that a failed login receives while clients need not log in. Such a token grants nothing.
 pub const ANONYMOUS_TOKEN_PREFIX: &str = "anonymous-";
 

@@ -284,6 +284,13 @@ fn status_lists_the_clients_that_logins_would_lock_out() {
         r#"- 127.4.0.5 fails to log in as "later""#,
     ];
     wait_listed(&expected);
+    for scope in ["node", "cluster"] {
+        let target = format!("/nacos/v3/admin/muster/status?scope={scope}");
+        admin.send("GET", &target).has(200, "127.4.0.5");
+        for reply in [node.get(&target), ready.send("GET", &target)] {
+            assert!(!reply.has(200, r#""lockedOutCount":6"#).body.contains("127.4.0."), "{}", reply.body);
+        }
+    }
 
     admin.send("POST", "/nacos/v1/auth/permissions?role=role-of-lacking&resource=dev:*:*&action=r").json();
     admin.create_user("later", &[]);

@@ -55,6 +55,11 @@ pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
     let unlisted: usize =
         reports().map(|report| report.locked_out_count.saturating_sub(report.locked_out.len())).sum();
     let more = unlisted + clients.len().saturating_sub(MAX_PRINTED);
+    if clients.is_empty() && unlisted > 0 {
+        return vec![format!(
+            "\nUp to {unlisted} clients would be locked out by access.clients = \"login\". To list them, use `muster login`."
+        )];
+    }
     let title = match (is_open, clients.is_empty()) {
         (false, true) => return Vec::new(),
         (false, false) => "\nRefused in the last 5 minutes:",

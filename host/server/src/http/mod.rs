@@ -5,6 +5,7 @@ mod console;
 mod core;
 mod import;
 mod loader;
+mod lockouts;
 mod members;
 mod metrics;
 mod openapi;

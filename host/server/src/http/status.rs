@@ -1,15 +1,16 @@
 //! `/v3/admin/muster/status`: the status of this node or of all members, and the problems of the cluster.
 
 use super::V3;
+use super::lockouts::reply_redacted;
 use super::overview::{self, OverviewApi};
 use crate::survey::activity::View;
 use crate::survey::health::ClusterHealth;
 use muster_protocols::async_handler;
 use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::reply;
 use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
 use muster_registry::http::survey as services;
+use serde_json::json;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -26,13 +27,14 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, OverviewApi>) {
 /// the latter in a [`ClusterHealth`].
 async fn status(call: &Call<'_>) -> HttpResult {
     let with_problems = call.params.flag("problems", call.bool_syntax())?.unwrap_or(false);
-    match (call.params.or("scope", "node"), with_problems) {
-        ("node", false) => reply::data(&call.app.surveyor.overview.to_json().await),
-        ("node", true) => Err(ApiError::illegal("problems: needs scope=cluster")),
-        ("cluster", false) => reply::data(&call.app.surveyor.reports().await),
-        ("cluster", true) => reply::data(&health(call).await),
-        (other, _) => Err(ApiError::illegal(format!("scope: must be node or cluster, is {other:?}"))),
-    }
+    let data = match (call.params.or("scope", "node"), with_problems) {
+        ("node", false) => call.app.surveyor.overview.to_json().await,
+        ("node", true) => return Err(ApiError::illegal("problems: needs scope=cluster")),
+        ("cluster", false) => json!(call.app.surveyor.reports().await),
+        ("cluster", true) => json!(health(call).await),
+        (other, _) => return Err(ApiError::illegal(format!("scope: must be node or cluster, is {other:?}"))),
+    };
+    reply_redacted(call, data).await
 }
 
 async fn health(call: &Call<'_>) -> ClusterHealth {
