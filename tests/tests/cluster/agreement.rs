@@ -177,3 +177,17 @@ fn a_service_that_is_down_is_a_warning() {
     let route = "/nacos/v3/admin/muster/status?scope=cluster&problems=true";
     assert_eq!(OpenApi::of(&node).data("GET", route, &node.get(route))["warnings"], status["warnings"]);
 }
+
+#[test]
+fn a_different_secret_is_named_on_both_sides() {
+    let mut cluster = Cluster::start(3);
+    cluster.stop(0);
+    cluster.revive_with(0, |config| config.text("cluster", "secret", "Marked-Secret of another cluster"));
+    for index in [0, 1] {
+        wait_status(cluster.node(index), |status| {
+            let down = select(&status["findings"], "code", "member-down");
+            let names_it = |key: &str, text| down.iter().any(|one| one[key].to_string().contains(text));
+            names_it("what", "the same cluster.secret") && names_it("do", "cluster.previous-secret")
+        });
+    }
+}

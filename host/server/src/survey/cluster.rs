@@ -8,7 +8,8 @@ use futures_util::future::join_all;
 use muster_base::clock::Clock;
 use muster_base::member::{Member, MemberState};
 use muster_cluster::{
-    MemberClient, MemberLinks, MemberRoster, MissingMember, PeerRequestError, PeerResponse, raft_address,
+    ConnectFailure, MemberClient, MemberLinks, MemberRoster, MissingMember, PeerRequestError, PeerResponse,
+    raft_address,
 };
 use muster_core::Millis;
 use muster_core::cluster::agreement::Comparison;
@@ -46,7 +47,8 @@ pub(crate) struct SurveyedMember {
     pub(crate) status: Option<Status>,
     /// Why there is no status.
     pub(crate) error: Option<String>,
-    pub(crate) connect_failure: Option<String>,
+    /// How to fix that, if its cause is known.
+    pub(crate) advice: Option<String>,
     pub(crate) activity: Option<Activity>,
     /// Whether its release does not report a status.
     pub(crate) is_older: bool,
@@ -97,17 +99,31 @@ impl Surveyor {
             Ok(status) => (status, None),
             Err(error) => (Value::Null, Some(MissingMember::failed(&member.address, error))),
         };
+        let failure = missing.as_ref().and_then(|_| self.links.as_ref()?.connect_failure(&member.address));
         let report = MemberReport {
             member: member.address.clone(),
             id: member.id,
             state: member.state,
             version: member.extend_info.get("version").and_then(Value::as_str).map(str::to_owned),
             older: missing.as_ref().is_some_and(MissingMember::is_older_release),
-            error: missing.as_ref().map(|missing| missing.reason.clone()),
-            connect_failure: None,
+            error: failure
+                .map(|failure| failure.to_string())
+                .or_else(|| Some(missing.as_ref()?.reason.clone())),
+            advice: failure.map(|failure| connection_advice(failure).to_owned()),
             status,
         };
         (report, missing)
+    }
+}
+
+const fn connection_advice(failure: ConnectFailure) -> &'static str {
+    match failure {
+        ConnectFailure::SecretMismatch => {
+            "give both the same secret; while you change it, keep the old one as cluster.previous-secret"
+        }
+        ConnectFailure::WrongNode => {
+            "correct the record or the member list; the members then connect by themselves"
+        }
     }
 }
 
@@ -123,8 +139,8 @@ impl SurveyedMember {
             Err(error) => (None, Some(format!("its response cannot be read: {error}"))),
         };
         let is_up = !report.status.is_null() || activity.is_some() || report.older;
-        let connect_failure = report.connect_failure.clone();
-        Self { listed, status, error, connect_failure, activity, is_older: report.older, is_up }
+        let advice = report.advice.clone();
+        Self { listed, status, error, advice, activity, is_older: report.older, is_up }
     }
 
     /// Returns the state. The member list learns of a change only with the next periodic report.

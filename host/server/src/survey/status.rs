@@ -24,9 +24,9 @@ pub struct MemberReport {
     pub older: bool,
     /// Why there is no status.
     pub error: Option<String>,
-    /// Why the queried node cannot connect to it, and the fix, if that is known.
+    /// How to fix the error, if its cause is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub connect_failure: Option<String>,
+    pub advice: Option<String>,
     /// Its status, including the keys of newer releases; null if there is none.
     #[serde(default)]
     pub status: Value,

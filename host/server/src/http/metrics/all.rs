@@ -85,7 +85,7 @@ metrics! { CURRENT:
     PEERS_CONNECTED = Gauge "muster_peers_connected" [] "Other members that this node is connected to";
     PEER_SENT = Counter "muster_peer_sent_bytes_total" [] "Bytes sent to other members, before encryption";
     PEER_RECEIVED = Counter "muster_peer_received_bytes_total" [] "Bytes received from other members, after decryption";
-    PEER_DROPPED = Counter "muster_peer_dropped_total" [] "Messages to other members that were dropped";
+    PEER_DROPPED = Counter "muster_peer_dropped_total" [] "Distro messages to or from other members that were dropped; they are sent again";
     LOOKUP = Gauge "muster_lookup" ["type"] "Always 1; the label names the member lookup";
     LOOKUP_HEALTHY = Gauge "muster_lookup_healthy" [] "0 after twelve consecutive failed lookups, until one succeeds";
     LOOKUP_CACHED = Gauge "muster_lookup_from_kept_list" [] "1 while the member list is the cached one from before the restart";

@@ -48,8 +48,8 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
         );
     }
     // Removing a member takes a quorum, and is wrong for one that runs.
-    let advice = if let Some(cause) = &member.connect_failure {
-        cause.clone()
+    let advice = if let Some(advice) = &member.advice {
+        advice.clone()
     } else if member.listed.id.is_some_and(|id| survey.comparison.reached.contains(&id)) {
         format!("{START}; if it runs, check the network between it and this member")
     } else if survey.quorum().available {
@@ -61,7 +61,7 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
     };
     Problem::of_member(Code::MemberDown, name, format!("{name} is DOWN: {reason}"), advice)
         .with_since(member.last_report())
-        .with_detail(member.connect_failure.as_ref().map(|_| reason))
+        .with_detail(member.advice.as_ref().map(|_| reason))
 }
 
 fn staleness(name: &str, status: &Status) -> Option<Problem> {
