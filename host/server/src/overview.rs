@@ -8,6 +8,7 @@ use muster_base::clock::Clock;
 use muster_base::member::Member;
 use muster_base::status::NodeStatus;
 use muster_cluster::RequestKind;
+use muster_core::Millis;
 use muster_core::naming::NamingCounters;
 use muster_core::rollout::RolloutStage;
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
@@ -38,6 +39,8 @@ pub(crate) struct OverviewSources {
     pub(crate) rollouts: RolloutHandle,
     /// The member list; this node is the first.
     pub(crate) members: Arc<ArcSwap<Vec<Member>>>,
+    /// Returns when the certificate of each port with TLS expires.
+    pub(crate) certificates: Box<dyn Fn() -> Vec<(&'static str, Millis)> + Send + Sync>,
     pub(crate) clock: Clock,
 }
 
@@ -111,6 +114,11 @@ impl NodeOverview {
         timeout(NAMING_TIMEOUT, request).await.ok()?.ok()
     }
 
+    /// Returns when the certificate of each port with TLS expires.
+    pub(crate) fn certificates(&self) -> Vec<(&'static str, Millis)> {
+        (self.0.sources.certificates)()
+    }
+
     /// Returns the status as the API shows it.
     pub(crate) async fn to_json(&self) -> Value {
         let (durable, counters) = tokio::join!(self.durable(), self.counters());
@@ -136,6 +144,11 @@ impl NodeOverview {
         });
         json["access"] = self.0.sources.access.status();
         json["pluginFailures"] = json!(status.plugin_failures.lasting(self.0.sources.clock.date()));
+        let certificates = self.certificates().into_iter().map(|(port, not_after)| {
+            let seconds_left = not_after.since(self.0.sources.clock.date()).0.div_ceil(1_000);
+            json!({"port": port, "notAfter": not_after, "secondsLeft": seconds_left})
+        });
+        json["certificates"] = certificates.collect();
         json["quarantinedPlugins"] = quarantined.map(|info| info.name).collect();
         let views = self.0.sources.rollouts.views();
         let paused = views.iter().filter(|view| {

@@ -1,5 +1,6 @@
 //! The members compare notes, and `muster status`, the console, the metrics and the events report what differs.
 
+use muster_tests::clock::FakeClock;
 use muster_tests::node::binary;
 use muster_tests::observe::{ports, wait_all_list_ports, wait_for_leader};
 use muster_tests::openapi::OpenApi;
@@ -190,4 +191,42 @@ fn a_different_secret_is_named_on_both_sides() {
             names_it("what", "the same cluster.secret") && names_it("do", "cluster.previous-secret")
         });
     }
+}
+
+#[test]
+fn a_wrong_clock_is_reported_until_it_is_corrected() {
+    let clocks = [FakeClock::new(), FakeClock::new(), FakeClock::new()];
+    let cluster = Cluster::start_with_clocks(&clocks);
+    clocks[1].set_offset(3_600);
+    let status = wait_status(cluster.node(0), |status| {
+        select(&status["findings"], "code", "clock-differs").len() == 1
+    });
+    let what = select(&status["findings"], "code", "clock-differs")[0]["what"].as_str().unwrap();
+    let (member, _) = what.split_once(' ').unwrap();
+    let address = &select(&status["members"], "member", member)[0]["status"]["address"];
+    assert!(
+        *address == format!("127.0.0.1:{}", cluster.ports()[1]) && what.contains("s ahead of"),
+        "{status}"
+    );
+    let offset =
+        cluster.node(0).metric(&format!("muster_member_clock_offset_seconds{{address=\"{member}\"}}"));
+    assert!((offset - 3_600.0).abs() < 5.0, "{offset}");
+    clocks[1].set_offset(0);
+    wait_agreed(&cluster);
+}
+
+#[test]
+fn an_expired_certificate_is_a_problem_and_a_metric() {
+    let files = muster_tests::tls::TlsFiles::new();
+    files.expire_server();
+    let node = Node::with(
+        muster_tests::Config::new()
+            .set("http.tls", "enabled", "true")
+            .text("http.tls", "certificate", &files.path("server.pem"))
+            .text("http.tls", "key", &files.path("server.key")),
+    );
+    let status = wait_status(&node, |status| status["findings"][0]["code"] == "certificate-expired");
+    assert!(status["findings"][0]["what"].to_string().contains("http.tls expired at 2020-01-02"), "{status}");
+    let expiry = node.metric(r#"muster_certificate_expiry_timestamp_seconds{port="http"}"#);
+    assert!((expiry - 1_577_923_200.0).abs() < 0.5, "{expiry}");
 }

@@ -187,6 +187,7 @@ impl OpenedNode {
         let inputs = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
         let registry = registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone()).await?;
         events::start_hooks(&context, &registry).await?;
+        let served_tls = tls.clone();
         let overview = NodeOverview::new(overview::OverviewSources {
             status: Arc::clone(&status),
             store: store.clone(),
@@ -196,6 +197,7 @@ impl OpenedNode {
             plugins: registry.plugins.clone(),
             rollouts: registry.rollouts.clone(),
             members: registry.members.list(),
+            certificates: Box::new(move || served_tls.expiries()),
             clock: clock.clone(),
         });
         let agreement = members::agreement_monitor(&context, &registry);

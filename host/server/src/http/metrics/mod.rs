@@ -102,6 +102,9 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     let (process, health) = measured.map_err(|error| ApiError::internal(&error))?;
     let naming_counters = naming_counters.ok().and_then(Result::ok);
     write_node(&mut scrape, &app.status, &durable);
+    for (port, not_after) in app.overview.certificates() {
+        scrape.metric(&all::CERTIFICATE_EXPIRY).add(&[port], not_after.0 / 1_000);
+    }
     scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
     if let Some((counters, distro, facts)) = &naming_counters {
         write_registry(&mut scrape, counters);
