@@ -10,8 +10,8 @@
 //! the members end up equal.
 
 pub mod agreement;
-pub mod lag;
 pub mod date;
+pub mod lag;
 pub mod ledger;
 pub mod members;
 pub mod message;
