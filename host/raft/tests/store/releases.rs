@@ -76,8 +76,8 @@ async fn assert_rows_preserved(
 #[tokio::test]
 async fn files_of_every_release_keep_their_rows() {
     let releases = releases();
-    for first_of_its_format in ["0.1.0", "0.1.0-appended", "2651325", "0.1.0-checksums"] {
-        assert!(releases.iter().any(|release| release.ends_with(first_of_its_format)), "{releases:?}");
+    for required in ["0.1.0", "0.1.0-appended", "2651325", "0.1.0-checksums", "79605e55"] {
+        assert!(releases.iter().any(|release| release.ends_with(required)), "{releases:?}");
     }
     for release in releases {
         assert_opens(&release, "muster.redb").await;
