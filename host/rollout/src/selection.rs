@@ -16,7 +16,7 @@ use muster_core::plugin::PluginKind;
 use muster_settings::Settings;
 use muster_trust::{TrustPolicy, sha256};
 use muster_wasm::PluginHost;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
@@ -27,6 +27,8 @@ pub struct PluginSelection {
     pub components: Vec<PluginComponent>,
     /// The files of `plugins.directory` that are not used.
     pub skipped: Vec<SkippedFile>,
+    /// The plugins of the admitted files.
+    admitted: BTreeSet<PluginIdentity>,
     /// Selected files that the data directory does not have yet.
     new_files: BTreeMap<PluginIdentity, PluginPackage>,
     store: PluginStore,
@@ -63,10 +65,16 @@ impl PluginSelection {
     pub fn from_settings(settings: &Settings) -> Result<Self, PluginsError> {
         let (store, trust) =
             (PluginStore::load(&settings.node.data_dir)?, TrustPolicy::from_settings(settings));
-        let mut selection =
-            Self { components: Vec::new(), skipped: Vec::new(), new_files: BTreeMap::new(), store };
+        let mut selection = Self {
+            components: Vec::new(),
+            skipped: Vec::new(),
+            admitted: BTreeSet::new(),
+            new_files: BTreeMap::new(),
+            store,
+        };
         let files = selection.read_directory(settings)?;
         let files = selection.admit_files(files, &trust)?;
+        selection.admitted = files.keys().cloned().collect();
         selection.forget_removed(&files, settings);
 
         let bundled = plugins::bundled()?;
@@ -131,7 +139,8 @@ impl PluginSelection {
 
     /// Returns whether `plugins.directory` has a file of this plugin, even a skipped one.
     pub fn has_file(&self, identity: &PluginIdentity) -> bool {
-        self.store.get(identity).is_some_and(|entry| entry.directory_file.is_some())
+        self.admitted.contains(identity)
+            || self.store.get(identity).is_some_and(|entry| entry.directory_file.is_some())
             || self.skipped.iter().any(|file| file.contains(identity))
     }
 
