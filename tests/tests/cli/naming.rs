@@ -233,7 +233,7 @@ fn named_check_applies_until_one_is_set_through_the_api() {
 #[test]
 fn invalid_named_checks_are_refused() {
     let (succeeded, output) = check_config(&NAMED_CHECK.replace("check = \"web\"", "check = \"wbe\""));
-    assert!(!succeeded && output.contains(":7: health.rule.check: [health.checks.wbe] is not"), "{output}");
+    assert!(!succeeded && output.contains(":9: health.rule.check: [health.checks.wbe] is not"), "{output}");
     let more =
         "[health.checks.a]\ntype = 'NOSUCH'\n[health.checks.b]\ntype = 'HTTP'\nsettings.token = 'secret:t'";
     let (succeeded, output) = check_config(&(NAMED_CHECK.replace("path", "paht") + more));

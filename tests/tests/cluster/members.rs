@@ -99,7 +99,12 @@ fn a_removed_member_that_still_runs_and_is_listed_stays_out() {
     let leader_index = wait_for_leader(&cluster, 3);
     let (leader, removed) = (cluster.node(leader_index), cluster.node((leader_index + 1) % 3));
     let body = json!({"command": "removePeer", "value": format!("127.0.0.1:{}", removed.port() - 1_000)});
-    leader.send(&Request::new("POST", "/nacos/v3/admin/core/ops/raft").json(&body)).data();
+    // The third member is listed before its admission is committed, and until then the group refuses another change.
+    let removal = eventually(Duration::from_secs(60), || {
+        let reply = leader.send(&Request::new("POST", "/nacos/v3/admin/core/ops/raft").json(&body));
+        ensure(!reply.body.contains("already undergoing"), || reply.body.clone()).map(|()| reply)
+    });
+    removal.data();
 
     eventually(Duration::from_secs(60), || {
         let is_ready = removed.get("/nacos/actuator/health/readiness").status == 200;
