@@ -54,9 +54,15 @@ pub struct RolloutContext {
 }
 
 impl RolloutContext {
-    /// Compiles the health checks that stored services use, so that their first probes do not wait.
-    pub async fn compile_checks_in_use(&self) {
-        for name in crate::validation::checks_in_use(&*self.registry) {
+    /// Compiles the health checks that stored services use, so that their first probes do not wait. With second
+    /// opinions it compiles all: a member that is asked for one may never have run the check, and must answer at once.
+    pub async fn compile_checks(&self, settings: &Settings) {
+        let names = if settings.health.uses_second_opinions {
+            self.plugins.names(PluginKind::HealthCheck).into_iter().collect()
+        } else {
+            crate::validation::checks_in_use(&*self.registry)
+        };
+        for name in names {
             if let Some(version) = self.plugins.active(PluginKind::HealthCheck, &name)
                 && let Err(error) = version.compile().await
             {

@@ -21,6 +21,8 @@ pub struct HealthSettings {
     /// Parameters for all checks, overridden by `[[health.rule]]`. Unset ones come from the switches, which
     /// have Nacos's defaults.
     pub rules: CheckRules,
+    /// Whether any of the rules sets `second-opinions` above zero.
+    pub uses_second_opinions: bool,
     /// The allow-list of probe targets.
     pub targets: TargetAllowList,
     /// Maximum number of concurrent probes on this node.
@@ -33,6 +35,7 @@ impl Default for HealthSettings {
     fn default() -> Self {
         Self {
             rules: CheckRules::new(vec![CheckRule::default()]),
+            uses_second_opinions: false,
             targets: TargetAllowList::default(),
             max_in_flight: NonZeroUsize::MIN.saturating_add(511),
             max_in_flight_per_host: NonZeroUsize::MIN.saturating_add(31),
@@ -51,6 +54,7 @@ impl HealthSettings {
             overrides: CheckOverrides { check: check_name(section, &checks), ..read_overrides(section) },
         }));
         Self {
+            uses_second_opinions: rules.iter().any(|rule| rule.overrides.second_opinions > Some(0)),
             rules: CheckRules::new(rules).with_checks(checks),
             targets: section.get("targets", default.targets),
             max_in_flight: section.get("max-in-flight", default.max_in_flight),

@@ -44,6 +44,15 @@ fn start_compiles_only_what_the_settings_and_stored_checks_name() {
 }
 
 #[test]
+fn every_check_is_ready_for_a_second_opinion() {
+    let cache = TempDir::new().expect("a temporary directory");
+    let node = Node::with(with_cache(cache.path()).set("health", "second-opinions", "1"));
+    let plugins = node.get("/nacos/v3/admin/muster/plugins").data();
+    let checks = plugins.as_array().expect("a list").iter().filter(|plugin| plugin["kind"] == "health-check");
+    assert_eq!(compiled(cache.path()), checks.count() + 1, "the checks and the lookup");
+}
+
+#[test]
 fn check_that_waits_for_its_plugin_never_makes_an_instance_unhealthy() {
     let cache = TempDir::new().expect("a temporary directory");
     // Compiling takes several of these timeouts.

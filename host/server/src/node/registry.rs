@@ -156,7 +156,7 @@ pub(super) async fn start(
         member: links.is_some().then_some(id),
     };
     setup::start_naming(settings, stages, context.data_dir, clock, inputs).await?;
-    rollout_context.compile_checks_in_use().await;
+    rollout_context.compile_checks(settings).await;
     push.start(&stages.push);
     services.start(&stages.push);
     serve_grpc(&server, &services, configs, context);
