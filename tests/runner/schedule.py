@@ -4,8 +4,9 @@ import os
 import sys
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -24,6 +25,27 @@ class SuiteResult:
     name: str
     totals: Totals
     seconds: float
+
+
+class Machine:
+    """Lets the two busy lanes share the cores, or one of them have all."""
+
+    def __init__(self) -> None:
+        self._lanes = {Lane.WAITING: threading.Lock(), Lane.COMPUTING: threading.Lock()}
+        # Held while waiting for a lane, so that its next program cannot overtake.
+        self._queue = threading.Lock()
+
+    @contextmanager
+    def occupy(self, *lanes: Lane) -> Iterator[None]:
+        with ExitStack() as held:
+            if locks := [lock for lane, lock in self._lanes.items() if lane in lanes]:
+                with self._queue:
+                    for lock in locks:
+                        held.enter_context(lock)
+            yield
+
+
+MACHINE = Machine()
 
 
 def clock_time(seconds: float) -> str:
@@ -82,17 +104,22 @@ def timed(label: str, work: Callable[[], T]) -> T:
 def run_suite(suite: Suite, built: Sequence[Program]) -> SuiteResult:
     began, totals = time.monotonic(), Totals()
     for step in suite.before:
-        totals.add(run_step(step))
+        with MACHINE.occupy(suite.lane):
+            totals.add(run_step(step))
     for program in built:
         tests = suites.select(suite, program)
         heavy = set(program.matching(suites.CPU_HEAVY))
         label = f"{suite.name} {program.name}"
         if light := [test for test in tests if test not in heavy]:
-            totals.add(programs.run_tests(program, light, suites.THREADS.get(program.name, suites.DEFAULT_THREADS), label))
+            threads = suites.THREADS.get(program.name, suites.DEFAULT_THREADS)
+            with MACHINE.occupy(suite.lane):
+                totals.add(programs.run_tests(program, light, threads, label))
         if rest := [test for test in tests if test in heavy]:
-            totals.add(programs.run_tests(program, rest, suites.HEAVY_THREADS, f"{label} (heavy)"))
+            with MACHINE.occupy(*Lane):
+                totals.add(programs.run_tests(program, rest, suites.HEAVY_THREADS, f"{label} (heavy)"))
     for step in suite.steps:
-        totals.add(run_step(step))
+        with MACHINE.occupy(suite.lane):
+            totals.add(run_step(step))
     return SuiteResult(suite.name, totals, time.monotonic() - began)
 
 

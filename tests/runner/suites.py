@@ -219,12 +219,14 @@ ON_REQUEST = [
 THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4, "servers": 4}
 DEFAULT_THREADS = 2
 
-# Tests that keep a core busy run after the others of their program, so that they do not delay timers that those observe.
+# Tests that need the cores, or would delay timers that others observe. They run after the rest of their program, and the
+# other lane pauses meanwhile.
 CPU_HEAVY = (
     "cli::host_limits::the_plugin_pool_fits*",
     "cli::import::a_killed_import_*",
     "clients::drills::*",
     "cluster::forwarding::*",
+    "cluster::configs::c073_*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
     "servers::kubernetes::*",
@@ -233,6 +235,7 @@ CPU_HEAVY = (
     "conformance::*::service_that_crashes_both_versions*",
     "conformance::*::stalled_subscriber_uses_constant_memory*",
     "conformance::*::malformed_requests_do_not_leak_memory",
+    "conformance::plugin_compilation::*",
     "conformance::config_large::*",
     "conformance::config_disk::*",
     "conformance::naming_limits::oversized_*",
