@@ -127,9 +127,25 @@ EXTENDED = [
         tests=("cluster::*",),
     ),
     Suite(
+        "cli",
+        "the command line, shipping plugins through a real OCI registry, and the commands of the manual",
+        Lane.COMPUTING,
+        tools=("oci-registry",),
+        tests=("cli::*", "manual::*"),
+    ),
+    Suite("authoring", "the plugin tutorial and templates", Lane.COMPUTING, tests=("tutorial::*",)),
+    Suite(
+        "deploy",
+        "the tarball, the Debian package, the image, the Compose file and the Helm chart",
+        Lane.COMPUTING,
+        tools=("kubernetes", "packaging"),
+        steps=(scenarios.deployment,),
+    ),
+    # The following suites start many processes, and have deadlines that a second suite would make them miss.
+    Suite(
         "sdks",
         "nine unmodified SDKs in five languages, the admin SDK, and the compatibility matrix",
-        Lane.WAITING,
+        Lane.COMPUTING,
         tools=(*SDKS, "java-2.3", "java-maintainer"),
         tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
         before=(scenarios.clear_sdk_results,),
@@ -138,7 +154,7 @@ EXTENDED = [
     Suite(
         "drills",
         "clusters under load while members are killed, cut off, replaced and added",
-        Lane.WAITING,
+        Lane.COMPUTING,
         tools=("java-2", "java-3", "go-grpc", "python-http", "python-3"),
         tests=("clients::drills::*",),
         steps=(scenarios.drill_table,),
@@ -146,16 +162,9 @@ EXTENDED = [
     Suite(
         "servers",
         "bundled plugins against real third-party servers",
-        Lane.WAITING,
+        Lane.COMPUTING,
         tools=("postgresql", "redis", "dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
         tests=("servers::*",),
-    ),
-    Suite(
-        "cli",
-        "the command line, shipping plugins through a real OCI registry, and the commands of the manual",
-        Lane.COMPUTING,
-        tools=("oci-registry",),
-        tests=("cli::*", "manual::*"),
     ),
     Suite(
         "console",
@@ -165,13 +174,6 @@ EXTENDED = [
         steps=(console.console_sources, console.console_assets, console.browser_tests),
     ),
     Suite(
-        "deploy",
-        "the tarball, the Debian package, the image, the Compose file and the Helm chart",
-        Lane.COMPUTING,
-        tools=("kubernetes", "packaging"),
-        steps=(scenarios.deployment,),
-    ),
-    Suite(
         "spring",
         "Spring Cloud Alibaba applications, and the syntax check against Java's parsers",
         Lane.COMPUTING,
@@ -179,7 +181,6 @@ EXTENDED = [
         tests=("spring_cloud::*", "java_parsers::*"),
     ),
     Suite("dubbo", "Dubbo 3 providers and consumers", Lane.COMPUTING, tools=("dubbo",), tests=("dubbo::*",)),
-    Suite("authoring", "the plugin tutorial and templates", Lane.COMPUTING, tests=("tutorial::*",)),
     Suite(
         "languages",
         "plugins in Rust, C, Go, JavaScript and Python",
