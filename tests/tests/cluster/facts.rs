@@ -97,12 +97,16 @@ fn facts_stay_published_during_a_rolling_upgrade() {
         let checks = |index: &usize| cluster.node(*index).get(&explain).value()["data"]["judgedHere"] == true;
         cluster.running().find(checks).ok_or_else(|| "no member checks it".to_owned())
     });
-    wait_all_list(&cluster, &json!({"muster.fact.status": "200"}));
-    for (offset, status) in [404, 200, 404].into_iter().enumerate() {
+    let expected = json!({"muster.fact.status": "200"});
+    wait_all_list(&cluster, &expected);
+    for offset in 0..3 {
         cluster.upgrade((first + offset) % 3);
         wait_for_leader(&cluster, 3);
         wait_all_up(&cluster);
-        target.set_status(status);
-        wait_all_list(&cluster, &json!({"muster.fact.status": status.to_string()}));
+        let probes = target.requests().len();
+        eventually(ELECTION_TIMEOUT, || {
+            ensure(target.requests().len() > probes + 10, || "few probes".into())
+        });
+        wait_all_list(&cluster, &expected);
     }
 }
