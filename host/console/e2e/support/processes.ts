@@ -15,7 +15,11 @@ export interface Started {
 }
 
 async function stop(child: ChildProcess): Promise<void> {
-  if (child.kill()) await once(child, 'exit');
+  if (!child.kill()) return;
+  // The demo can outlive one signal, and the test run would wait for it forever.
+  const again = setInterval(() => child.kill(), 10_000);
+  await once(child, 'exit');
+  clearInterval(again);
 }
 
 /** Starts a process, and resolves when its output matches `ready`. */
