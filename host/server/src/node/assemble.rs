@@ -156,7 +156,7 @@ impl OpenedNode {
         let (http_socket, http) = http;
         let clock = Clock::system();
         let status = Arc::new(NodeStatus::default());
-        durable::spawn_status_updates(&stages.work, store.clone(), Arc::clone(&status));
+        durable::StoreConditions::read(&store).apply(&status);
         super::clocks::start_ticking(&stages.work, clock.clone());
         secret_files::watch(&stages.work, secrets.clone());
         setup::watch_store(&stages.work, store.clone());
@@ -186,6 +186,12 @@ impl OpenedNode {
         };
         let inputs = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
         let registry = registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone()).await?;
+        let updater = durable::StatusUpdater {
+            store: store.clone(),
+            status: Arc::clone(&status),
+            binder: registry.binder.clone(),
+        };
+        updater.clone().spawn(&stages.work);
         events::start_hooks(&context, &registry).await?;
         let served_tls = tls.clone();
         let overview = NodeOverview::new(overview::OverviewSources {
@@ -218,12 +224,12 @@ impl OpenedNode {
             dns_address = Some(sockets.serve(&stages.front, responder, &settings.dns));
         }
         let listener = ports::listen("http.bind", http_socket, http)?;
-        durable::update_status(&store, &status);
+        updater.update().await;
         events::start_observer(&context, &registry).await;
         agreement.start(&stages.front);
         registry.members.mark_ready();
         hub.iter().for_each(muster_cluster::ClusterHub::ready);
-        durable::update_status(&store, &status);
+        updater.update().await;
         status.set(ServerStatus::Up, None);
         let http_tls = tls.http.clone();
         stages.front.spawn("http", |stop| muster_protocols::http::serve(listener, frontend, http_tls, stop));

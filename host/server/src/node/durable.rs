@@ -4,43 +4,93 @@ use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use muster_core::cluster::lag::Lag;
 use muster_raft::{JoinState, ProposeError, RaftRole, RaftStatus, Store};
+use muster_registry::filters::FilterBinder;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Updates the status now, and spawns a task that keeps it up to date.
-pub(super) fn spawn_status_updates(tasks: &Tasks, store: Store, status: Arc<NodeStatus>) {
-    update_status(&store, &status);
-    tasks.spawn("durable data", |stop| async move {
-        let mut join_state = store.join_state();
-        loop {
-            tokio::select! {
-                () = sleep(POLL_INTERVAL) => update_status(&store, &status),
-                Ok(()) = join_state.changed() => update_status(&store, &status),
-                () = stop.cancelled() => return Ok(()),
-            }
-        }
-    });
+/// Keeps the node's status in step with the store.
+#[derive(Clone)]
+pub(super) struct StatusUpdater {
+    pub(super) store: Store,
+    pub(super) status: Arc<NodeStatus>,
+    pub(super) binder: FilterBinder,
 }
 
-pub(super) fn update_status(store: &Store, status: &NodeStatus) {
-    let (raft, stall) = (store.status(), store.stall());
-    let lag = stall.as_ref().map(|stall| stall.lag).unwrap_or_default();
-    // Read in this order, because current data is always loaded.
-    let not_current = not_current_reason(&store.join_state().borrow());
-    let not_loaded = store.check_loaded().err().map(|error| error.to_string());
-    // A withdrawn node knows better why it has not caught up.
-    let not_current = not_current.filter(|_| lag != Lag::Withdrawn).or_else(|| not_loaded.clone());
-    let stuck = || stall.as_ref().map(ToString::to_string);
-    let no_leader = || raft.leader.is_none().then(|| "it is not in contact with a leader".to_owned());
-    status.data_fresh.set(stuck().or_else(|| not_current.clone()).or_else(no_leader));
-    status.data_current.set(not_current);
-    status.data_loaded.set(not_loaded);
-    status.writes_possible.set(unwritable_reason(store.is_writable().err(), &raft).or_else(stuck));
-    status.set_lag(lag);
-    store.set_ready(status.readiness_error().is_none());
+impl StatusUpdater {
+    /// Spawns a task that keeps the status up to date.
+    pub(super) fn spawn(self, tasks: &Tasks) {
+        tasks.spawn("durable data", |stop| async move {
+            let mut join_state = self.store.join_state();
+            while stop.run_until_cancelled(self.update()).await.is_some() {
+                tokio::select! {
+                    () = sleep(POLL_INTERVAL) => {}
+                    Ok(()) = join_state.changed() => {}
+                }
+            }
+            Ok(())
+        });
+    }
+
+    pub(super) async fn update(&self) {
+        let publish_lists = async {
+            // A step runs after every committed change. It fails only during shutdown.
+            let _ = self.binder.naming.step(|_, _| ()).await;
+            self.binder.sync_bindings().await;
+        };
+        StoreConditions::read(&self.store).apply_after(publish_lists, &self.status).await;
+        self.store.set_ready(self.status.readiness_error().is_none());
+    }
+}
+
+/// The reason why each condition of [`NodeStatus`] is not met.
+#[derive(Default)]
+pub(super) struct StoreConditions {
+    not_loaded: Option<String>,
+    not_current: Option<String>,
+    not_fresh: Option<String>,
+    not_writable: Option<String>,
+    lag: Lag,
+}
+
+impl StoreConditions {
+    pub(super) fn read(store: &Store) -> Self {
+        let (raft, stall) = (store.status(), store.stall());
+        let lag = stall.as_ref().map(|stall| stall.lag).unwrap_or_default();
+        // Read in this order, because current data is always loaded.
+        let not_current = not_current_reason(&store.join_state().borrow());
+        let not_loaded = store.check_loaded().err().map(|error| error.to_string());
+        // A withdrawn node knows better why it has not caught up.
+        let not_current = not_current.filter(|_| lag != Lag::Withdrawn).or_else(|| not_loaded.clone());
+        let stuck = || stall.as_ref().map(ToString::to_string);
+        let no_leader = || raft.leader.is_none().then(|| "it is not in contact with a leader".to_owned());
+        Self {
+            not_fresh: stuck().or_else(|| not_current.clone()).or_else(no_leader),
+            not_writable: unwritable_reason(store.is_writable().err(), &raft).or_else(stuck),
+            not_loaded,
+            not_current,
+            lag,
+        }
+    }
+
+    /// Like [`Self::apply`]. The instance lists follow the store asynchronously, so a store that has just caught
+    /// up counts as current only after `publish_lists`.
+    async fn apply_after(self, publish_lists: impl Future<Output = ()>, status: &NodeStatus) {
+        if self.not_current.is_none() && status.data_current.failure().is_some() {
+            publish_lists.await;
+        }
+        self.apply(status);
+    }
+
+    pub(super) fn apply(self, status: &NodeStatus) {
+        status.data_fresh.set(self.not_fresh);
+        status.data_current.set(self.not_current);
+        status.data_loaded.set(self.not_loaded);
+        status.writes_possible.set(self.not_writable);
+        status.set_lag(self.lag);
+    }
 }
 
 /// Explains to operators why writes fail, with more detail than clients get.
@@ -92,6 +142,15 @@ mod tests {
             purged: None,
             members,
         }
+    }
+
+    #[tokio::test]
+    async fn data_is_current_only_once_the_lists_are_published() {
+        let (status, mut was_current) = (NodeStatus::default(), None);
+        status.data_current.set(Some("it is catching up".into()));
+        let publish_lists = async { was_current = Some(status.data_current.failure().is_none()) };
+        StoreConditions::default().apply_after(publish_lists, &status).await;
+        assert_eq!((was_current, status.data_current.failure()), (Some(false), None));
     }
 
     #[test]
