@@ -1,16 +1,22 @@
 //! Rolling upgrade from the previous release under write load.
 
+use super::data_dirs::is_ready;
+use super::load::poll_during;
 use super::{drill, wait_all_up, wait_for_leader};
 use muster_tests::client::{GO_GRPC, JAVA_3};
-use muster_tests::wait::{ensure, eventually};
+use muster_tests::node::binary;
+use muster_tests::wait::{ensure, eventually, never};
 use muster_tests::{Cluster, Request, name};
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 /// Path of the last release's binary, which `tests/run upgrade` builds.
 const RELEASE_BIN: &str = "MUSTER_RELEASE_BIN";
 /// Number of requests that [`publish_everywhere`] sends to three members.
 const PUBLISHES: usize = 21;
+/// Longer than a difference between members must last to be reported.
+const OBSERVATION_TIME: Duration = Duration::from_secs(20);
 
 /// Returns the content of a configuration on every node.
 fn contents(cluster: &Cluster, data_id: &str) -> Vec<String> {
@@ -37,6 +43,20 @@ fn wait_history_len(cluster: &Cluster, count: usize) {
     }
 }
 
+/// Asserts that `muster status` exits with 0 at every member, and keeps doing so.
+fn assert_no_alarm(cluster: &Cluster) {
+    let is_well = || {
+        cluster.all().try_for_each(|node| {
+            let server = format!("http://{}", node.addr);
+            let output =
+                Command::new(binary()).args(["status", "--server", &server]).output().expect("it starts");
+            ensure(output.status.success(), || format!("{output:?}"))
+        })
+    };
+    eventually(Duration::from_secs(20), is_well);
+    never(OBSERVATION_TIME, is_well);
+}
+
 #[test]
 #[ignore = "needs the last release, which `tests/run upgrade` builds"]
 fn rolling_upgrade_from_the_previous_release() {
@@ -49,10 +69,15 @@ fn rolling_upgrade_from_the_previous_release() {
         assert_eq!(publish_everywhere(cluster), PUBLISHES);
         for node in 0..3 {
             load.record_event();
-            cluster.upgrade(node);
-            wait_for_leader(cluster, 3);
-            wait_all_up(cluster);
-            load.wait_converged(cluster);
+            let others = [1, 2].map(|step| cluster.node((node + step) % 3).http());
+            let assert_ready = || others.iter().for_each(|other| assert!(is_ready(other), "{}", other.addr));
+            poll_during(assert_ready, || {
+                cluster.upgrade(node);
+                wait_for_leader(cluster, 3);
+                wait_all_up(cluster);
+                load.wait_converged(cluster);
+                assert_no_alarm(cluster);
+            });
             assert_eq!(publish_everywhere(cluster), PUBLISHES);
             wait_history_len(cluster, PUBLISHES * (node + 2));
         }
