@@ -369,8 +369,12 @@ impl Cluster {
     /// Makes the address under which `from` lists `to` lead to `target`, like a changed DNS record. Open
     /// connections stay.
     pub fn repoint(&self, from: usize, to: usize, target: usize) {
-        let proxies = self.proxies.iter().filter(|proxy| (proxy.0, proxy.1) == (from, to));
-        proxies.for_each(|(_, _, proxy)| proxy.repoint(self.ports[target]));
+        self.proxy(from, to).inspect(|proxy| proxy.repoint(self.ports[target]));
+    }
+
+    /// Drops the packets of the connections that `from` opens to `to`, until [`Cluster::heal`].
+    pub fn silence(&self, from: usize, to: usize) {
+        self.proxy(from, to).inspect(|proxy| proxy.silence());
     }
 
     /// Stops propagating connection closes between `index` and the others, until [`Cluster::heal`].
@@ -386,6 +390,10 @@ impl Cluster {
     /// Limits each link of `index` to `bytes` per second in each direction. `None` removes the limit.
     pub fn throttle(&self, index: usize, bytes: Option<u64>) {
         self.proxies_of(index).for_each(|proxy| proxy.throttle(bytes));
+    }
+
+    fn proxy(&self, from: usize, to: usize) -> Option<&Proxy> {
+        self.proxies.iter().find(|proxy| (proxy.0, proxy.1) == (from, to)).map(|(_, _, proxy)| proxy)
     }
 
     fn proxies_of(&self, index: usize) -> impl Iterator<Item = &Proxy> {

@@ -46,7 +46,13 @@ impl Request {
     /// Extends the timeout for a request that the node holds open.
     #[must_use]
     pub fn long_poll(self) -> Self {
-        Self { timeout: LONG_POLL_TIMEOUT, ..self }
+        self.timeout(LONG_POLL_TIMEOUT)
+    }
+
+    /// Sets the timeout for the response.
+    #[must_use]
+    pub fn timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
     }
 
     /// Adds a header.

@@ -1,6 +1,7 @@
 //! Clusters of real processes: discovery, replication and failover.
 
 mod access;
+mod accidents;
 mod addresses;
 mod aggregation;
 mod agreement;
