@@ -37,7 +37,7 @@ struct Inner {
     /// Latest results of `now` and `list_time`.
     last_now: AtomicU64,
     last_list_time: AtomicU64,
-    /// What to add to the real system clock. Zero except in tests.
+    /// Offset from the real system clock. Zero except in tests.
     test_offset: i64,
     /// Offsets from the time since `start`, as of the last tick. Written under the lock of `vote`.
     system_offset: AtomicI64,

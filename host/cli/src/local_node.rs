@@ -24,7 +24,7 @@ pub(super) fn default_url() -> &'static str {
     &URL
 }
 
-/// How this machine reaches a node's HTTP port.
+/// The route from this machine to a node's HTTP port.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Endpoint {

@@ -1,4 +1,4 @@
-//! What this node has learned by dialing one address of the member list, and when it dials again.
+//! Results of dialing one address of the member list, and the time of the next attempt.
 //!
 //! An address that is not the one that its node advertises leads there through DNS or a proxy, which may
 //! change at any time. Such an address is therefore checked again even while the node is connected.

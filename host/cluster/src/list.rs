@@ -21,7 +21,7 @@ pub struct MemberList {
     listing: Arc<Mutex<Listing>>,
 }
 
-/// What the other members are derived from.
+/// The inputs from which the other members are derived.
 #[derive(Debug, Default)]
 struct Listing {
     /// The last result of the lookup.

@@ -87,7 +87,7 @@ impl<'de> Deserialize<'de> for CallBody {
     }
 }
 
-/// Produces a response. With `None`, the caller is told that the request failed.
+/// Produces a response. `None` fails the request.
 type RequestHandler = Arc<dyn Fn(CallBody) -> BoxFuture<'static, Option<CallBody>> + Send + Sync>;
 
 /// This node's handlers for requests from other members.

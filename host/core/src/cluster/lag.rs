@@ -32,7 +32,7 @@ pub struct SnapshotProgress {
     pub is_complete: bool,
 }
 
-/// What a member has learned since its previous observation.
+/// The progress of a member and its peers since the previous observation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
     /// The index that it has applied.

@@ -67,7 +67,7 @@ impl CodePage {
     }
 }
 
-/// What the stored MD5s of contents that are not ASCII tell about the dump's encoding.
+/// Evidence of the dump's encoding, from the stored MD5s of contents that are not ASCII.
 #[derive(Default)]
 pub(super) struct EncodingEvidence {
     has_match: bool,

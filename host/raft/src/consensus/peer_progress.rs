@@ -1,11 +1,11 @@
-//! What this member has heard of the others' progress; `store::lag` acts on it.
+//! The progress that the other members have reported; `store::lag` acts on it.
 
 use crate::consensus::snapshot_progress::Chunk;
 use muster_core::cluster::lag::{Observation, SnapshotProgress};
 use serde::{Deserialize, Serialize};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// What a member tells all others about its durable data.
+/// A member's report on its durable data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProgressReport {
     /// Last applied index.

@@ -30,7 +30,7 @@ const NAMING_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout of a request to another member.
 pub(super) const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the notes are taken from, and where they go.
+/// The sources of the notes, and the receivers of the result.
 pub(crate) struct AgreementSources {
     pub(crate) roster: MemberRoster,
     /// `None` on a standalone node.

@@ -20,7 +20,7 @@ pub struct ClusterHealth {
     pub agreed: bool,
     /// The problems of the cluster, worst first.
     pub findings: Vec<CodedFinding>,
-    /// What is normal during a rolling change, then the problems of services and configurations.
+    /// Differences that are normal during a rolling change, then the problems of services and configurations.
     pub warnings: Vec<CodedFinding>,
     /// Number of warnings, including those that are not listed.
     pub warning_count: usize,

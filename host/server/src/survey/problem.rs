@@ -47,7 +47,7 @@ pub(crate) enum Code {
     ConfigStale,
 }
 
-/// What a problem means for the cluster as a whole.
+/// The effect of a problem on the cluster as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Impact {
     /// The cluster needs attention: `muster status` exits with 1.

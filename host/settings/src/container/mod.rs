@@ -20,7 +20,7 @@ const SWITCH: &str = "MUSTER_CONTAINER";
 const DATA_DIR: &str = "/var/lib/muster";
 const DEFAULT_PORT: u16 = 8848;
 
-/// What the translation reads besides variables.
+/// The inputs of the translation besides variables.
 pub(super) struct Machine<'a> {
     /// Returns the addresses of the network interfaces.
     addresses: &'a dyn Fn() -> Vec<IpAddr>,

@@ -1,4 +1,4 @@
-//! What a member tells the others about itself.
+//! The state that a member reports to the others.
 
 use crate::cluster::NodeId;
 use crate::time::Millis;

@@ -12,7 +12,7 @@ pub const CLOCK_TOLERANCE: Millis = Millis::from_secs(5);
 pub(super) fn compare(samples: &[Sample], responders: &[Responder<'_>]) -> Vec<Observation> {
     let mut found: Vec<_> = samples.iter().filter_map(missing_notes).collect();
     found.extend(member_lists(responders));
-    // Nobody reaches a member that is down.
+    // A member that is down is unreachable for all.
     if !samples.iter().any(|sample| matches!(sample.answer, Answer::Silent)) {
         found.extend(responders.iter().filter_map(|responder| contact(responder, responders)));
     }

@@ -2,7 +2,7 @@
 
 use crate::time::Millis;
 
-/// How long a difference must last. Anti-entropy runs twice in this time.
+/// Minimum duration of a difference. Anti-entropy runs twice in this time.
 pub const SETTLE_TIME: Millis = Millis::from_secs(10);
 
 /// The subject of a difference.

@@ -8,7 +8,7 @@ use muster_core::Millis;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What the members report about one plugin.
+/// The members' reports on one plugin.
 #[derive(Default)]
 struct Reports {
     members: BTreeSet<String>,
