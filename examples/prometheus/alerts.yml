@@ -31,6 +31,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not caught up with the Raft log since it started"
 
+      - alert: MusterReloadFailed
+        expr: muster_last_reload_successful == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} rejected its settings or a certificate on SIGHUP"
+          description: "It keeps the previous values, but may not start again. Its log has the cause."
+
       - alert: MusterElections
         expr: increase(muster_raft_elections_total[10m]) > 5
         labels: {severity: warning}

@@ -91,6 +91,8 @@ pub struct NodeStatus {
     pub data_fresh: StatusCondition,
     /// Durable writes are possible now.
     pub writes_possible: StatusCondition,
+    /// The latest reload of the settings and certificates, if any, succeeded.
+    pub reload: StatusCondition,
     /// Plugins that keep failing.
     pub plugin_failures: PluginFailures,
 }
@@ -171,6 +173,7 @@ impl NodeStatus {
             "dataFresh": condition_json(&self.data_fresh),
             "lag": self.lag(),
             "writesPossible": condition_json(&self.writes_possible),
+            "reload": condition_json(&self.reload),
         })
     }
 }

@@ -72,8 +72,9 @@ enum Command {
     /// When the node is ready, it prints `muster ready http=IP:PORT udp=IP:PORT grpc=IP:PORT` on standard
     /// output and keeps that line in DATA-DIR/muster.ready while it stays ready. Logs go to standard error.
     /// SIGTERM and SIGINT start a graceful shutdown: accepted requests finish within http.shutdown-timeout. A
-    /// second signal, more than a second later, exits immediately. SIGHUP reloads [log], [secrets],
-    /// [grpc.tls] and [http.tls], including the certificates. Files of secrets are also reloaded when they change.
+    /// second signal, more than a second later, exits immediately. SIGHUP reloads health checks, hooks,
+    /// filters, secrets, grants, TLS and the log level; an invalid file changes nothing. Files of secrets are also
+    /// reloaded when they change.
     ///
     /// Without a settings file, the node listens on 127.0.0.1:8848 and keeps its data in ~/.local/share/muster.
     Serve {

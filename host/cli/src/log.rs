@@ -18,7 +18,6 @@ const LIBRARY_DIRECTIVES: &str = "openraft=warn,wasmtime=warn,cranelift_codegen=
 /// Handle for changing the log level at runtime.
 pub(super) struct LogControl {
     filter: reload::Handle<EnvFilter, Registry>,
-    format: LogFormat,
 }
 
 impl LogControl {
@@ -35,18 +34,14 @@ impl LogControl {
         };
         let result = tracing_subscriber::registry().with(filter).with(LogDedupLayer).with(layer).try_init();
         result.map_err(|error| Failure::new(exit::FAILED, format!("cannot initialize logging: {error}")))?;
-        Ok(Self { filter: handle, format: settings.format })
+        Ok(Self { filter: handle })
     }
 
-    /// Applies a new level. A new format needs a restart.
-    pub(super) fn set(&self, settings: &LogSettings) {
-        let result = filter(&settings.level).map_err(|error| error.to_string());
+    pub(super) fn set_level(&self, level: &str) {
+        let result = filter(level).map_err(|error| error.to_string());
         let result = result.and_then(|filter| self.filter.reload(filter).map_err(|error| error.to_string()));
         if let Err(error) = result {
             tracing::error!(error, "failed to change the log level; keeping the previous one");
-        }
-        if settings.format != self.format {
-            tracing::warn!("log.format takes effect after a restart");
         }
     }
 }

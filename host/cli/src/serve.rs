@@ -5,14 +5,11 @@ use super::log::LogControl;
 use super::signals::Signals;
 use super::systemd::Notifier;
 use super::{Failure, exit, print_line};
-use muster_base::clock::Clock;
 use muster_base::log_dedup;
-use muster_registry::secrets::SecretStore;
-use muster_server::node::{Node, PortsTls};
+use muster_server::node::Node;
 use muster_settings::Settings;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::convert::Infallible;
-use std::fmt::Display;
 use std::path::Path;
 use std::time::Duration;
 
@@ -60,11 +57,19 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
         let code = if error.is_caused_by_settings() { exit::USAGE } else { exit::FAILED };
         Failure::new(code, error)
     })?;
-    let endpoint = EndpointFile::create(&settings, node.http());
+    let mut endpoint = EndpointFile::create(&settings, node.http());
     print_line(node.ready_line());
     let (status, naming) = (node.status(), node.naming());
     systemd.ready(&status);
-    let mut reloader = Reloader { settings, log, tls: node.tls(), secrets: node.secrets(), endpoint };
+    let mut reloader = node.reloader();
+    let reload = async || {
+        systemd.reloading();
+        let settings = reloader.reload().await;
+        endpoint.update_tls(&settings);
+        // Last, so that the result is logged at the previous level.
+        log.set_level(&settings.log.level);
+        systemd.reloaded();
+    };
     let (stop_tx, stop_rx) = tokio::sync::oneshot::channel();
     let running = node.run(async {
         // A dropped sender also stops the node.
@@ -72,7 +77,7 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
     });
     let signalled = async {
         tokio::select! {
-            () = signals.stop_or(|| systemd.reload(|| reloader.reload())) => systemd.stopping(),
+            () = signals.stop_or(reload) => systemd.stopping(),
             never = systemd.report_status(&status) => match never {},
         }
         // The node may have stopped already.
@@ -92,56 +97,5 @@ async fn release_memory_periodically(release_memory: fn()) -> Infallible {
     loop {
         release_memory();
         tokio::time::sleep(MEMORY_RELEASE_INTERVAL).await;
-    }
-}
-
-/// State that is reloaded on SIGHUP.
-struct Reloader {
-    /// The settings as last read. Other sections take effect only after a restart.
-    settings: Settings,
-    log: LogControl,
-    tls: PortsTls,
-    secrets: SecretStore,
-    endpoint: EndpointFile,
-}
-
-impl Reloader {
-    /// Reloads the log settings, certificates and secrets. Whatever fails to load keeps its previous value.
-    fn reload(&mut self) {
-        let mut is_complete = true;
-        let mut fail = |what: &str, error: &dyn Display| {
-            is_complete = false;
-            tracing::error!(%error, "failed to reload {what}; keeping the previous values");
-        };
-        match self.settings.file.as_deref().map_or_else(Settings::from_environment, Settings::load) {
-            Ok(settings) => self.settings = settings,
-            Err(error) => fail("settings", &error),
-        }
-        let date = Clock::system().date();
-        let http_tls = muster_server::node::http_tls(&self.settings);
-        if http_tls.as_ref().is_ok_and(|tls| tls.iter().all(|tls| tls.check_expiry(date).is_ok())) {
-            self.endpoint.update_tls(&self.settings);
-        }
-        for (current, read) in
-            [(&self.tls.grpc, muster_server::node::grpc_tls(&self.settings)), (&self.tls.http, http_tls)]
-        {
-            match read {
-                Ok(tls) => match tls.as_ref().map_or(Ok(()), |tls| tls.check_expiry(date)) {
-                    Ok(()) => current.replace(tls),
-                    Err(expired) => fail("certificates", &expired),
-                },
-                Err(error) => fail("certificates", &error),
-            }
-        }
-        if let Err(error) = self.secrets.reload(&self.settings.secrets) {
-            fail("secrets", &error);
-        }
-        // Log before the level changes, so that the old level applies.
-        if is_complete {
-            tracing::info!(log = self.settings.log.level, "reloaded log settings, certificates and secrets");
-        } else {
-            tracing::warn!("the reload is incomplete; fix the errors above and send SIGHUP again");
-        }
-        self.log.set(&self.settings.log);
     }
 }

@@ -54,24 +54,25 @@ impl Signals {
         self.stop().await;
     }
 
-    /// Like [`Signals::stop`], but calls `hangup` for every SIGHUP.
-    pub(super) async fn stop_or(&mut self, mut hangup: impl FnMut()) {
+    /// Like [`Signals::stop`], but runs `hangup` for every SIGHUP. A stop signal cancels it.
+    pub(super) async fn stop_or(&mut self, mut hangup: impl AsyncFnMut()) {
         loop {
             let [quit, user1, user2] = &mut self.ignored;
             let name = tokio::select! {
                 _ = self.terminate.recv() => return,
                 _ = self.interrupt.recv() => return,
-                _ = self.hangup.recv() => {
-                    hangup();
-                    continue;
-                }
+                _ = self.hangup.recv() => tokio::select! {
+                    () = hangup() => continue,
+                    _ = self.terminate.recv() => return,
+                    _ = self.interrupt.recv() => return,
+                },
                 _ = quit.1.recv() => quit.0,
                 _ = user1.1.recv() => user1.0,
                 _ = user2.1.recv() => user2.0,
             };
             tracing::info!(
                 signal = name,
-                "ignoring signal; SIGTERM stops the node, SIGHUP reloads certificates, secrets and log settings"
+                "ignoring signal; SIGTERM stops the node, SIGHUP reloads its settings and certificates"
             );
         }
     }

@@ -79,10 +79,12 @@ impl Notifier {
         }
     }
 
-    pub(super) fn reload(&self, reload: impl FnOnce()) {
+    pub(super) fn reloading(&self) {
         let now = Duration::try_from(clock_gettime(ClockId::Monotonic)).unwrap_or_default();
         self.send(&format!("RELOADING=1\nMONOTONIC_USEC={}", now.as_micros()));
-        reload();
+    }
+
+    pub(super) fn reloaded(&self) {
         self.send("READY=1");
     }
 

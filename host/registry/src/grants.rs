@@ -60,13 +60,24 @@ pub enum GrantError {
 pub struct PluginGrants(Arc<GrantsInner>);
 
 struct GrantsInner {
-    local: BTreeMap<String, settings::GrantSettings>,
+    local: ArcSwap<LocalGrants>,
     cluster_wide: ArcSwap<BTreeMap<String, ClusterGrants>>,
     cluster_grants_enabled: bool,
-    /// Secrets referenced by the node's settings.
-    reserved_secrets: BTreeSet<String>,
     plugins: PluginHost,
     secrets: SecretStore,
+}
+
+/// The part that comes from this node's settings.
+struct LocalGrants {
+    grants: BTreeMap<String, settings::GrantSettings>,
+    /// Secrets referenced by the node's settings.
+    reserved_secrets: BTreeSet<String>,
+}
+
+impl LocalGrants {
+    fn new(settings: &settings::Settings) -> Self {
+        Self { grants: settings.plugins.grants.clone(), reserved_secrets: reserved_secrets(settings) }
+    }
 }
 
 impl std::fmt::Debug for PluginGrants {
@@ -79,13 +90,20 @@ impl PluginGrants {
     /// Creates the grants from the settings.
     pub fn new(settings: &settings::Settings, plugins: PluginHost, secrets: SecretStore) -> Self {
         Self(Arc::new(GrantsInner {
-            local: settings.plugins.grants.clone(),
+            local: ArcSwap::from_pointee(LocalGrants::new(settings)),
             cluster_wide: ArcSwap::default(),
             cluster_grants_enabled: settings.plugins.cluster_grants,
-            reserved_secrets: reserved_secrets(settings),
             plugins,
             secrets,
         }))
+    }
+
+    /// Applies the grants of reloaded settings. Call it in the naming loop, which also applies the cluster's.
+    pub fn replace_local(&self, settings: &settings::Settings) {
+        let mut names = self.names();
+        self.0.local.store(Arc::new(LocalGrants::new(settings)));
+        names.extend(self.names());
+        names.iter().for_each(|name| self.enforce(name));
     }
 
     /// Applies the cluster's grants for a plugin.
@@ -113,6 +131,10 @@ impl PluginGrants {
         for error in granted.hosts.iter().filter_map(|text| text.parse::<HostRule>().err()) {
             tracing::warn!(plugin = name, %error, "ignoring cluster grant that this node cannot parse");
         }
+        self.enforce(name);
+    }
+
+    fn enforce(&self, name: &str) {
         let all = self.effective(name);
         self.0.plugins.grant_hosts(name, all.hosts);
         self.0.secrets.grant(name, all.secrets);
@@ -120,7 +142,7 @@ impl PluginGrants {
 
     /// Returns the grants from this node's settings.
     pub(crate) fn local(&self, name: &str) -> settings::GrantSettings {
-        self.0.local.get(name).cloned().unwrap_or_default()
+        self.0.local.load().grants.get(name).cloned().unwrap_or_default()
     }
 
     /// Returns the cluster's grants, even if they are disabled here.
@@ -135,15 +157,14 @@ impl PluginGrants {
             let granted = self.cluster_wide(name);
             all.hosts.extend(granted.hosts.iter().filter_map(|text| text.parse().ok()));
             // The member that accepted the grant may reserve different secrets.
-            all.secrets
-                .extend(granted.secrets.into_iter().filter(|name| !self.0.reserved_secrets.contains(name)));
+            all.secrets.extend(granted.secrets.difference(&self.0.local.load().reserved_secrets).cloned());
         }
         all
     }
 
     /// Returns the names of all plugins with grants.
     pub(crate) fn names(&self) -> BTreeSet<String> {
-        self.0.local.keys().chain(self.0.cluster_wide.load().keys()).cloned().collect()
+        self.0.local.load().grants.keys().chain(self.0.cluster_wide.load().keys()).cloned().collect()
     }
 
     /// Returns whether cluster grants apply on this node.
@@ -173,7 +194,7 @@ impl PluginGrants {
             if self.0.secrets.get(name).is_none() {
                 return Err(GrantError::UnknownSecret { name: name.clone() });
             }
-            if self.0.reserved_secrets.contains(name) {
+            if self.0.local.load().reserved_secrets.contains(name) {
                 return Err(GrantError::ReservedSecret { plugin: plugin(), name: name.clone() });
             }
         }
@@ -290,6 +311,18 @@ mod tests {
         grants.apply_cluster_grants(PluginKind::HealthCheck, "PING", &ClusterGrants::default());
         assert!(password(&grants, "probe").is_err() && password(&grants, "file").is_ok());
         assert_eq!(hosts(&grants), ["a.example:443"]);
+    }
+
+    #[test]
+    fn reload_revokes_local_grants_and_reserves_newly_used_secrets() {
+        let grants = with_cluster_grants();
+        grants.apply_cluster_grants(PluginKind::HealthCheck, "PING", &granted(&[], &["probe"]));
+        let reload = |text| grants.replace_local(&settings::Settings::parse("m.toml", text, []).unwrap());
+        reload("");
+        assert!(password(&grants, "file").is_err() && password(&grants, "probe").is_ok());
+        assert_eq!(grants.effective("PING").hosts, []);
+        reload("[[filter]]\nplugin = 'own'\nsettings = { token = 'secret:probe' }");
+        assert!(password(&grants, "probe").is_err());
     }
 
     #[test]

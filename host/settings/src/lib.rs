@@ -1,4 +1,4 @@
-//! The settings of a node: typed, read once, and fully validated before anything is opened.
+//! The settings of a node: typed, and fully validated before anything is opened.
 //!
 //! They come from a TOML file (documented in `host/server/reference.toml`), overridden by environment
 //! variables: `MUSTER_HTTP__BIND` sets `http.bind`. An unknown or invalid value is an error that names the
@@ -23,6 +23,7 @@ mod node;
 pub mod plugin_secrets;
 mod plugins;
 mod reader;
+mod reload;
 mod renamed;
 mod secrets;
 mod shared;
@@ -45,6 +46,7 @@ pub use plugins::{FILTER_TIMEOUT, FILTER_TIMEOUT_RANGE, STANDALONE};
 pub use plugins::{
     FilterPolicy, FilterSettings, GrantSettings, LookupSettings, PluginSettings, SubscriberSettings,
 };
+pub use reload::{CurrentSettings, SettingsChanges, WrittenValues};
 pub use tree::{InvalidSetting, SettingLocation};
 pub use values::ByteSize;
 
@@ -111,6 +113,8 @@ pub struct Settings {
     pub directory: PathBuf,
     /// The settings file, if any. Some settings are reloaded from it at runtime.
     pub file: Option<PathBuf>,
+    /// The values in that file, from which a reload tells what has changed.
+    pub written: WrittenValues,
     /// Warnings about likely mistakes, one sentence each.
     pub hints: Vec<String>,
 }
@@ -253,6 +257,11 @@ impl Settings {
         settings.resolve_paths(directory.unwrap_or_else(|| Path::new(".")));
         settings.split_member_file();
         settings.file = Some(path.to_owned());
+        if let Ok(mut table) = tree::parse(&text) {
+            // Its problems were reported above.
+            renamed::normalize(&mut table);
+            settings.written = WrittenValues::new(&table);
+        }
         Ok(settings)
     }
 
@@ -317,6 +326,7 @@ impl Settings {
             compat: root.section("compat", CompatSettings::read),
             directory: PathBuf::new(),
             file: None,
+            written: WrittenValues::default(),
             hints,
         };
         settings.hints.extend(settings.misspelled_variables(&variables, diagnostics));

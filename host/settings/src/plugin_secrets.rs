@@ -170,14 +170,10 @@ impl SecretStore {
         }
     }
 
-    /// Reloads the secrets for all clones. Subsequent plugin calls use the new values.
-    ///
-    /// # Errors
-    /// As for [`SecretStore::load`]. The previous values stay in use.
-    pub fn reload(&self, sources: &BTreeMap<String, SecretSource>) -> Result<(), SecretError> {
-        let loaded = Self::load(sources)?.all.load_full();
+    /// Replaces the secrets with those of `other`, for all clones. Subsequent plugin calls use the new values.
+    pub fn copy_all(&self, other: &Self) {
+        let loaded = other.all.load_full();
         self.update(|all| all.clone_from(&loaded));
-        Ok(())
     }
 
     /// Copies the secrets that `settings` reference from `other`, for all clones.
@@ -361,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn reload_updates_all_clones_or_keeps_old_values() {
+    fn copied_secrets_reach_all_clones() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("password");
         let write = |text: &str| std::fs::write(&path, text).unwrap();
@@ -370,12 +366,9 @@ mod tests {
         let secrets = SecretStore::load(&sources).unwrap();
         let (other, granted) = (secrets.clone(), secrets.granted());
         write("new");
-        secrets.reload(&sources).unwrap();
+        secrets.copy_all(&SecretStore::load(&sources).unwrap());
         assert_eq!(resolve(&other, "secret:db").unwrap(), "new");
         assert!(!Arc::ptr_eq(&granted, &other.granted()), "resolved settings are invalidated");
-        std::fs::remove_file(&path).unwrap();
-        assert!(secrets.reload(&sources).is_err());
-        assert_eq!(resolve(&other, "secret:db").unwrap(), "new");
     }
 
     #[test]

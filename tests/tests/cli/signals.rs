@@ -24,7 +24,7 @@ fn sighup_reloads_log_settings_and_other_signals_are_ignored() {
     assert!(!node.log().contains("DEBUG"));
     node.write_settings(config.clone().text("log", "level", "debug"));
     node.signal("HUP");
-    wait_for_log(&node, "reloaded log settings");
+    wait_for_log(&node, "reloaded the settings");
     eventually(SHORT_TIMEOUT, || {
         node.get("/nacos/v1/ns/nonsense");
         node.post("/nacos/v1/ns/instance");

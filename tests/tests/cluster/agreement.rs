@@ -131,6 +131,17 @@ fn a_different_setting_is_a_warning_that_names_its_member_and_key() {
             json!([false, 1, "settings-differ", what])
         );
     }
+
+    // A reload changes what the members compare, except for settings that need a restart.
+    let file = cluster.node(0).directory().join("muster.toml");
+    let text = std::fs::read_to_string(&file).unwrap().replace("\"off\"", "\"nacos\"");
+    std::fs::write(&file, text + "[health.checks.web]\ntype = \"TCP\"\n").unwrap();
+    cluster.node(0).signal("HUP");
+    wait_status(cluster.node(1), |status| {
+        status["warnings"][0]["what"]
+            .as_str()
+            .is_some_and(|what| what.ends_with("health.checks, naming.protection"))
+    });
 }
 
 #[test]

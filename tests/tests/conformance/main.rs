@@ -61,6 +61,7 @@ mod plugin_failures;
 mod privileged_checks;
 mod prometheus;
 mod query;
+mod reload;
 mod route_permissions;
 mod service;
 mod sessions;

@@ -2,7 +2,7 @@
 
 use super::binding::{ActiveBinding, bind, validate_settings};
 use super::retries::RETRY_POLL_INTERVAL;
-use super::{FilterError, PushFilters, covers, lock};
+use super::{FilterError, LocalFilters, PushFilters, covers, lock};
 use crate::desired_state::DesiredPlugins;
 use crate::naming::NamingHandle;
 use crate::plugins::PluginIdentity;
@@ -103,6 +103,14 @@ impl FilterBinder {
             })
             .await;
         }
+    }
+
+    /// Replaces the bindings and labels of this node's settings, and pushes the lists whose filter changed.
+    pub async fn replace_local(&self, local: LocalFilters) {
+        let guard = self.sync_lock.lock().await;
+        self.filters.set_local(local);
+        drop(guard);
+        self.sync_bindings().await;
     }
 
     /// Pushes the lists that this plugin filters, because its results may have changed.

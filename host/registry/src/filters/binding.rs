@@ -31,7 +31,7 @@ pub(super) struct ActiveBinding {
 
 impl ActiveBinding {
     /// Returns whether both bindings behave the same.
-    fn is_equivalent(&self, other: &Self) -> bool {
+    pub(super) fn is_equivalent(&self, other: &Self) -> bool {
         let key = |item: &Self| (item.policy(), item.timeout, item.is_cluster_wide);
         self.plugin == other.plugin
             && self.scope == other.scope
@@ -61,7 +61,8 @@ impl PushFilters {
         let find_existing = |new: &ActiveBinding| before.iter().find(|old| new.is_equivalent(old)).cloned();
         let cluster_wide =
             cluster_wide.into_iter().map(|new| find_existing(&new).unwrap_or_else(|| Arc::new(new)));
-        let mut bindings: Vec<_> = cluster_wide.chain(self.0.local_bindings.iter().cloned()).collect();
+        let local = self.0.local.load();
+        let mut bindings: Vec<_> = cluster_wide.chain(local.bindings.iter().cloned()).collect();
         bindings.sort_by_key(|binding| std::cmp::Reverse(specificity(&binding.scope)));
         let is_missing = |item: &&Arc<ActiveBinding>, list: &[Arc<ActiveBinding>]| {
             !list.iter().any(|other| Arc::ptr_eq(item, other))
@@ -81,7 +82,8 @@ impl PushFilters {
     /// A binding whose secret is no longer defined keeps the previous value.
     pub(super) fn refresh_secrets(&self, secrets: &SecretStore) -> Vec<ServiceScope> {
         // Only bindings from the settings file may have secrets.
-        let changed = self.0.local_bindings.iter().filter_map(|binding| {
+        let local = self.0.local.load();
+        let changed = local.bindings.iter().filter_map(|binding| {
             let resolved =
                 secrets.resolve(&binding.filter.descriptor(), &binding.configured_settings).ok()?;
             (**binding.settings.load() != resolved).then(|| {

@@ -74,7 +74,8 @@ impl PushFilters {
         let cluster_wide = cluster_wide.iter().filter_map(|(cidr, labels)| {
             Some(LabelledNetwork { cidr: cidr.parse().ok()?, labels: labels.clone(), is_cluster_wide: true })
         });
-        let mut networks: Vec<_> = cluster_wide.chain(self.0.local_networks.iter().cloned()).collect();
+        let local = self.0.local.load();
+        let mut networks: Vec<_> = cluster_wide.chain(local.networks.iter().cloned()).collect();
         networks.sort_by_key(|network| std::cmp::Reverse(network.cidr.prefix_len()));
         let has_changed = **self.0.networks.load() != networks;
         self.0.networks.store(Arc::new(networks));

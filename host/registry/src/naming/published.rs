@@ -5,6 +5,7 @@ use super::dns_names::{NameIndex, NameMatch};
 use super::sorted_keys::SortedKeys;
 use super::updates::ServiceUpdates;
 use crate::encoded::EncodedLists;
+use arc_swap::ArcSwap;
 use dashmap::DashMap;
 use muster_core::ServiceKey;
 use muster_core::health::CheckRules;
@@ -23,7 +24,7 @@ pub struct PublishedServices {
     /// Present if the DNS interface is on.
     dns_names: OnceLock<RwLock<NameIndex>>,
     change_count: AtomicU64,
-    check_rules: CheckRules,
+    check_rules: ArcSwap<CheckRules>,
     updates: ServiceUpdates,
 }
 
@@ -53,12 +54,17 @@ impl PublishedService {
 impl PublishedServices {
     /// Creates an empty set of services, whose checks follow `check_rules`.
     pub fn new(check_rules: CheckRules) -> Self {
-        Self { check_rules, ..Self::default() }
+        Self { check_rules: ArcSwap::from_pointee(check_rules), ..Self::default() }
     }
 
     /// Returns the rules that select the check of a service cluster.
-    pub fn check_rules(&self) -> &CheckRules {
-        &self.check_rules
+    pub fn check_rules(&self) -> Arc<CheckRules> {
+        self.check_rules.load_full()
+    }
+
+    /// Replaces those rules. The naming state has its own copy.
+    pub fn set_check_rules(&self, rules: CheckRules) {
+        self.check_rules.store(Arc::new(rules));
     }
 
     /// Returns the current snapshot of a service.

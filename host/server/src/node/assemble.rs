@@ -6,11 +6,13 @@ use super::limits::rate_limits;
 use super::ports::{self, BoundPort, GrpcPorts, Ports};
 use super::ready::{self, ReadyFile};
 use super::{
-    Node, PortsTls, ShutdownStages, durable, events, frontend, members, registry, secret_files, setup,
+    Node, PortsTls, SettingsReloader, ShutdownStages, durable, events, frontend, members, registry,
+    secret_files, setup,
 };
 use crate::http::{ConsoleFiles, WebConsole};
 use crate::overview::{self, NodeOverview};
 use crate::survey::activity::MemberPorts;
+use arc_swap::ArcSwap;
 use muster_access::AccountIndex;
 use muster_base::clock::Clock;
 use muster_base::status::{NodeStatus, ServerStatus};
@@ -166,6 +168,7 @@ impl OpenedNode {
             ConfigService::new(self.configs, store.clone(), clock.clone(), setup::config_options(settings));
         let context = setup::StartContext {
             settings,
+            current_settings: Arc::new(ArcSwap::from_pointee(settings.clone())),
             stages: &stages,
             data_dir: &data_dir,
             clock: clock.clone(),
@@ -192,7 +195,18 @@ impl OpenedNode {
             binder: registry.binder.clone(),
         };
         updater.clone().spawn(&stages.work);
-        events::start_hooks(&context, &registry).await?;
+        let hooks = events::start_hooks(&context, &registry).await?;
+        let reloader = SettingsReloader {
+            current: context.current_settings.clone(),
+            status: Arc::clone(&status),
+            tls: tls.clone(),
+            secrets,
+            grants: registry.grants.clone(),
+            binder: registry.binder.clone(),
+            hooks,
+            rollouts: registry.rollout_context.clone(),
+            clock: clock.clone(),
+        };
         let served_tls = tls.clone();
         let overview = NodeOverview::new(overview::OverviewSources {
             status: Arc::clone(&status),
@@ -256,8 +270,7 @@ impl OpenedNode {
             shutdown_timeout,
             http,
             udp,
-            tls,
-            secrets,
+            reloader,
             status,
             naming: registry.naming.clone(),
             data_dir,

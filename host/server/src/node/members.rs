@@ -60,7 +60,7 @@ pub(super) fn agreement_monitor(
         store: context.store.clone(),
         naming: registry.naming.clone(),
         rollouts: registry.rollouts.clone(),
-        settings: context.settings.shared_digests(),
+        settings: context.current_settings.clone(),
         events: context.events.clone(),
         clock: context.clock.clone(),
     })
@@ -80,6 +80,7 @@ fn member_handlers(
     registry.lookup.member_requests(&mut handlers);
     registry.activity.member_requests(&mut handlers);
     agreement.member_requests(&mut handlers);
+    context.events.member_requests(&mut handlers);
     clocks::register_handler(&mut handlers, context.clock.clone());
     renewals::register_handler(&mut handlers, context.access.clone());
     let targets = Arc::new(context.settings.health.targets.clone());

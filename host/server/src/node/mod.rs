@@ -15,6 +15,7 @@ mod members;
 mod ports;
 mod ready;
 mod registry;
+mod reload;
 mod renewals;
 mod secret_files;
 mod setup;
@@ -23,6 +24,7 @@ pub use data_dir::DataDirError;
 pub use data_dir::{DATA_FILE, DataDir, LOCK_FILE, ReadOnlyDataDir};
 pub use error::{RunError, StartError};
 pub use limits::rate_limits;
+pub use reload::SettingsReloader;
 pub use setup::{bootstrap_password, grpc_tls, http_tls, member_key, nacos_tokens};
 
 use assemble::OpenedNode;
@@ -33,7 +35,6 @@ use muster_core::Millis;
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::Store;
 use muster_registry::naming::NamingHandle;
-use muster_registry::secrets::SecretStore;
 use muster_settings::Settings;
 use ready::ReadyFile;
 use std::net::SocketAddr;
@@ -60,8 +61,7 @@ pub struct Node {
     shutdown_timeout: Duration,
     http: SocketAddr,
     udp: SocketAddr,
-    tls: PortsTls,
-    secrets: SecretStore,
+    reloader: SettingsReloader,
     status: Arc<NodeStatus>,
     naming: NamingHandle,
     /// Dropped last.
@@ -70,16 +70,14 @@ pub struct Node {
 
 /// The TLS configurations of both ports.
 #[derive(Clone, Debug)]
-pub struct PortsTls {
-    /// For `http.bind`.
-    pub http: ReloadableTls,
-    /// For `grpc.bind`.
-    pub grpc: ReloadableTls,
+struct PortsTls {
+    http: ReloadableTls,
+    grpc: ReloadableTls,
 }
 
 impl PortsTls {
     /// Returns when the certificate of each port with TLS expires. The ports are `http` and `grpc`.
-    pub fn expiries(&self) -> Vec<(&'static str, Millis)> {
+    fn expiries(&self) -> Vec<(&'static str, Millis)> {
         let ports = [("http", &self.http), ("grpc", &self.grpc)];
         ports.into_iter().filter_map(|(port, tls)| Some((port, tls.expiry()?))).collect()
     }
@@ -88,15 +86,15 @@ impl PortsTls {
 /// Groups of tasks, in shutdown order.
 #[derive(Clone)]
 struct ShutdownStages {
-    /// Writes the last-known instances while connections are still open.
+    /// Writes the last-known instances and derives the last events while connections are still open.
     last_known: Tasks,
-    /// The accept loop and all connections.
+    /// The accept loop, all connections, and hooks.
     front: Tasks,
     /// Health checks, proposals, lookups and the clock.
     work: Tasks,
     /// The naming loop.
     naming: Tasks,
-    /// Pushes.
+    /// Pushes, and saving undelivered events.
     push: Tasks,
 }
 
@@ -161,14 +159,9 @@ impl Node {
         self.udp
     }
 
-    /// Returns the TLS configurations, for reloading certificates.
-    pub fn tls(&self) -> PortsTls {
-        self.tls.clone()
-    }
-
-    /// Returns the secrets, for reloading them.
-    pub fn secrets(&self) -> SecretStore {
-        self.secrets.clone()
+    /// Returns the handle that reloads the settings and certificates.
+    pub fn reloader(&self) -> SettingsReloader {
+        self.reloader.clone()
     }
 
     /// Returns the node's readiness conditions.

@@ -48,6 +48,7 @@ pub(super) struct RunningRegistry {
     pub(super) grants: PluginGrants,
     pub(super) binder: FilterBinder,
     pub(super) rollouts: RolloutHandle,
+    pub(super) rollout_context: rollout::RolloutContext,
     pub(super) files: PluginFiles,
     pub(super) plugin_status: VersionReporter,
     pub(super) members: MemberList,
@@ -106,6 +107,7 @@ pub(super) async fn start(
         server.clone(),
     );
     let (rollouts, rollout_requests) = RolloutHandle::new();
+    filters.follow_trials(rollouts.trials().clone());
     let desired = DesiredPlugins::default();
     let binder = FilterBinder {
         filters,
@@ -116,8 +118,9 @@ pub(super) async fn start(
         sync_lock: Arc::default(),
     };
     let members = MemberList::new(&context.host, context.port);
-    let active_lookup = ActiveLookup::new(members.clone());
+    let active_lookup = ActiveLookup::new(members.clone(), rollouts.trials().clone());
     let rollout_context = rollout::RolloutContext {
+        settings: context.current_settings.clone(),
         plugins: plugins.clone(),
         secrets: secrets.clone(),
         desired: desired.clone(),
@@ -180,7 +183,7 @@ pub(super) async fn start(
             .await?;
     // Record new plugin files as active only now that the filters and the lookup work.
     installed.save().map_err(PluginsError::from)?;
-    rollouts.start(&stages.work, rollout_requests, rollout_context, installed, settings);
+    rollouts.start(&stages.work, rollout_requests, rollout_context.clone(), installed, settings);
     let plugin_status =
         VersionReporter::new(plugins.clone(), rollouts.clone(), members.list(), clock.clone());
     members.set_id(id);
@@ -241,6 +244,7 @@ pub(super) async fn start(
         grants,
         binder,
         rollouts,
+        rollout_context,
         files,
         plugin_status,
         members,

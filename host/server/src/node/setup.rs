@@ -49,6 +49,8 @@ pub fn member_key(settings: &Settings, secrets: &SecretStore) -> Result<Option<P
 /// Shared inputs of the startup steps.
 pub(super) struct StartContext<'a> {
     pub(super) settings: &'a Settings,
+    /// The same settings, for components that follow a reload.
+    pub(super) current_settings: muster_settings::CurrentSettings,
     pub(super) stages: &'a ShutdownStages,
     pub(super) data_dir: &'a DataDir,
     pub(super) clock: Clock,

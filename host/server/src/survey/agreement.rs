@@ -17,7 +17,8 @@ use muster_events::Events;
 use muster_raft::Store;
 use muster_registry::naming::NamingHandle;
 use muster_registry::rollout::RolloutHandle;
-use std::collections::{BTreeMap, BTreeSet};
+use muster_settings::CurrentSettings;
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -38,8 +39,7 @@ pub(crate) struct AgreementSources {
     pub(crate) store: Store,
     pub(crate) naming: NamingHandle,
     pub(crate) rollouts: RolloutHandle,
-    /// Digests of the settings that must be equal.
-    pub(crate) settings: BTreeMap<String, u64>,
+    pub(crate) settings: CurrentSettings,
     pub(crate) events: Events,
     pub(crate) clock: Clock,
 }
@@ -147,7 +147,7 @@ impl AgreementMonitor {
             ephemeral: ephemeral.flatten(),
             last_known,
             plugins: plugins.collect(),
-            settings: settings.clone(),
+            settings: settings.load().shared_digests(),
         }
     }
 

@@ -41,6 +41,7 @@ pub(crate) struct Status {
     pub(crate) data_fresh: Condition,
     pub(crate) lag: Lag,
     pub(crate) writes_possible: Condition,
+    pub(crate) reload: Option<Condition>,
     pub(crate) raft: Raft,
     pub(crate) disk: Disk,
     pub(crate) quarantined_plugins: Vec<String>,

@@ -159,7 +159,7 @@ impl Serialize for ServiceList {
                 let detail = service::detail_for(
                     &self.principal,
                     &self.plugins,
-                    self.published.check_rules(),
+                    &self.published.check_rules(),
                     snapshot,
                 );
                 let mut instances: Vec<_> = detail.snapshot.instances.iter().cloned().collect();

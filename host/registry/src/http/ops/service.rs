@@ -8,7 +8,7 @@ use crate::http::error::ApiError;
 use crate::http::forms::{self, ServiceForm};
 use crate::http::views::SelectorView;
 use muster_core::access::{Action, Principal};
-use muster_core::facts::{self, KEY_FACTS, KEY_METRICS};
+use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::health::CheckRules;
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
@@ -37,6 +37,9 @@ fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), ApiError> {
     for key in [KEY_FACTS, KEY_METRICS] {
         let names = facts::split(metadata.get(key).unwrap_or_default());
         facts::validate(names).map_err(|error| ApiError::illegal(format!("metadata {key}: {error}")))?;
+    }
+    if metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| !matches!(value, "true" | "false")) {
+        return Err(ApiError::illegal(format!("metadata {KEY_SINGLE_PRIMARY}: must be true or false")));
     }
     Ok((
         service,
@@ -92,7 +95,7 @@ pub(crate) struct ClusterDetail {
 }
 
 pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> ServiceDetail {
-    detail_for(&call.principal, &call.app.plugins, call.app.published().check_rules(), snapshot)
+    detail_for(&call.principal, &call.app.plugins, &call.app.published().check_rules(), snapshot)
 }
 
 /// Returns the details of a service, redacted for `principal`.

@@ -87,7 +87,7 @@ async fn detail(call: &Call<'_>) -> HttpResult {
     let summary = ServiceSummary::new(
         &snapshot,
         call.app.lists.protection(),
-        call.app.published().check_rules(),
+        &call.app.published().check_rules(),
         &counts,
     );
     let instances = snapshot.instances.iter().map(|instance| InstanceView {
@@ -98,7 +98,7 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         enabled: instance.enabled,
         ephemeral: instance.ephemeral,
         healthy: instance.healthy,
-        effective_healthy: instance.healthy || (instance.enabled && summary.health.protected),
+        effective_healthy: instance.is_shown_healthy(instance.enabled && summary.health.protected),
         metadata: instance.metadata.clone(),
         cause: causes.value.of(instance),
     });

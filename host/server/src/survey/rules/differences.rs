@@ -58,7 +58,7 @@ fn problem(Difference { topic, member, detail }: &Difference) -> Problem {
         ),
         Topic::Settings => (
             Code::SettingsDiffer,
-            "unless a rolling change is in progress, give every member the same values, and restart those that you change",
+            "unless a rolling change is in progress, give every member the same values, and reload or restart those that you change",
         ),
         Topic::Unknown => (Code::MemberUnknown, "check its load, its network and its log"),
         Topic::OlderRelease => (Code::MemberNotCompared, "finish the upgrade"),

@@ -30,7 +30,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
         Some(stale) => vec![Some(stale)],
         None => vec![readiness(name, status), writes(survey, name, status), progress(survey, member)],
     };
-    let local = [quarantine(name, status), disk(name, status), lookup(member)];
+    let local = [quarantine(name, status), disk(name, status), lookup(member), reload(name, status)];
     let certificates = status.certificates.iter().map(|one| certificate(name, one));
     replication.into_iter().chain(local).chain(certificates).flatten().collect()
 }
@@ -164,6 +164,14 @@ fn lookup(member: &SurveyedMember) -> Option<Problem> {
         Problem::of_member(Code::LookupFailing, name, what, "try it with `muster lookup show`")
             .with_value(failures.into())
     })
+}
+
+fn reload(name: &str, status: &Status) -> Option<Problem> {
+    let reason = status.reload.as_ref()?.failure()?;
+    let what = format!("the last reload of {name} failed: {reason}");
+    let advice =
+        "it keeps the previous values, but may not start again; fix the error in its log, and send SIGHUP";
+    Some(Problem::of_member(Code::ReloadFailed, name, what, advice).with_detail(Some(reason)))
 }
 
 fn certificate(name: &str, Certificate { port, not_after, seconds_left }: &Certificate) -> Option<Problem> {

@@ -1,0 +1,74 @@
+//! Replacing the check rules of a running node.
+
+use super::*;
+use crate::named_check::NamedCheck;
+
+/// Binds a check of this type to every service.
+fn bound(kind: &str, overrides: CheckOverrides) -> CheckRules {
+    let mut check = NamedCheck::default();
+    check.settings.checker.kind = kind.into();
+    let overrides = CheckOverrides { check: Some("named".into()), ..overrides };
+    CheckRules::new(vec![CheckRule { overrides, ..CheckRule::default() }])
+        .with_checks([("named".to_owned(), check)].into())
+}
+
+fn replace(node: &mut TestNode, rules: CheckRules) {
+    node.step(|naming, now| naming.replace_check_rules(now, rules));
+}
+
+/// Runs for longer than the first delay of a check, and returns the types of the probes that are running.
+fn probed_types(node: &mut TestNode) -> Vec<String> {
+    node.run_to(node.now.0 + 7_500);
+    node.probes.iter().map(|(_, job)| job.checker.kind.clone()).collect()
+}
+
+#[test]
+fn verdict_of_a_replaced_check_is_discarded() {
+    let mut node = node();
+    node.register_persistent(persistent(1));
+    assert_eq!(probed_types(&mut node), ["TCP"]);
+    replace(&mut node, bound("REDIS", CheckOverrides::default()));
+    node.report(Outcome::FailedNow);
+    assert_eq!(node.listed(), [(1, true)]);
+    assert_eq!(probed_types(&mut node), ["REDIS"]);
+    node.report(Outcome::FailedNow);
+    assert_eq!(node.listed(), [(1, false)]);
+}
+
+#[test]
+fn new_threshold_applies_to_the_running_probe() {
+    let mut node = node();
+    node.register_persistent(persistent(1));
+    assert_eq!(probed_types(&mut node), ["TCP"]);
+    replace(&mut node, bound("TCP", CheckOverrides { fall: Some(1), ..CheckOverrides::default() }));
+    node.report(Outcome::Failed);
+    assert_eq!(node.listed(), [(1, false)]);
+}
+
+#[test]
+fn disabled_or_slow_check_resumes_with_the_new_rules() {
+    let hour = Some(Millis::from_secs(3_600));
+    let slow = CheckOverrides { min_interval: hour, max_interval: hour, ..CheckOverrides::default() };
+    for rules in [bound("NONE", CheckOverrides::default()), bound("TCP", slow)] {
+        let mut node = TestNode::new(NamingOptions { rules, ..NamingOptions::default() });
+        node.register_persistent(persistent(1));
+        probed_types(&mut node).iter().for_each(|_| node.report(Outcome::Passed));
+        assert_eq!(probed_types(&mut node), [""; 0]);
+        replace(&mut node, CheckRules::default());
+        assert_eq!(probed_types(&mut node), ["TCP"]);
+    }
+}
+
+#[test]
+fn ephemeral_instance_gains_and_loses_its_check() {
+    let mut node = node();
+    node.register(at(1));
+    replace(&mut node, bound("TCP", CheckOverrides::default()));
+    assert_eq!(probed_types(&mut node), ["TCP"]);
+    node.report(Outcome::FailedNow);
+    assert_eq!(node.listed(), [(1, false)]);
+    node.beat(1, None);
+    replace(&mut node, CheckRules::default());
+    assert_eq!(probed_types(&mut node), [""; 0]);
+    assert_eq!(node.listed(), [(1, true)]);
+}

@@ -1,0 +1,180 @@
+//! Reloads the settings and certificates of a running node.
+//!
+//! The settings change all or nothing: everything is validated as at a start, and only then applied.
+//! Certificates are read again in either case, so that a mistake elsewhere in the file cannot hold up their renewal.
+
+use super::error::StartError;
+use super::{PortsTls, limits, setup};
+use muster_base::clock::Clock;
+use muster_base::status::NodeStatus;
+use muster_events::hooks::{Hooks, PreparedHooks};
+use muster_protocols::tls::TlsTerminator;
+use muster_registry::filters::{FilterBinder, LocalFilters};
+use muster_registry::grants::PluginGrants;
+use muster_registry::named_checks;
+use muster_registry::naming::NamingError;
+use muster_registry::rollout::RolloutContext;
+use muster_registry::secrets::SecretStore;
+use muster_settings::{CurrentSettings, Settings, SettingsChanges, SettingsError};
+use std::sync::Arc;
+
+/// Why settings or a certificate cannot be used.
+#[derive(Debug, thiserror::Error)]
+enum ReloadError {
+    #[error(transparent)]
+    File(#[from] SettingsError),
+    #[error(transparent)]
+    Invalid(#[from] StartError),
+    #[error("{0}")]
+    Expired(String),
+    #[error(transparent)]
+    Naming(#[from] NamingError),
+    #[error("reading the files was aborted")]
+    Aborted(#[from] tokio::task::JoinError),
+}
+
+/// Reloads the components of a node that follow its settings.
+#[derive(Clone)]
+pub struct SettingsReloader {
+    pub(super) current: CurrentSettings,
+    pub(super) status: Arc<NodeStatus>,
+    pub(super) tls: PortsTls,
+    pub(super) secrets: SecretStore,
+    pub(super) grants: PluginGrants,
+    pub(super) binder: FilterBinder,
+    pub(super) hooks: Hooks,
+    pub(super) rollouts: RolloutContext,
+    pub(super) clock: Clock,
+}
+
+/// Settings that have passed validation. Dropping them changes nothing.
+struct PreparedSettings {
+    /// The settings in use, with the reloadable ones replaced.
+    settings: Arc<Settings>,
+    changes: SettingsChanges,
+    secrets: SecretStore,
+    filters: LocalFilters,
+    hooks: PreparedHooks,
+}
+
+impl std::fmt::Debug for SettingsReloader {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("SettingsReloader").finish_non_exhaustive()
+    }
+}
+
+impl SettingsReloader {
+    /// Reloads the settings and certificates, and reports the result in the log and the node's status. Returns
+    /// the settings that are in use afterwards.
+    pub async fn reload(&mut self) -> Arc<Settings> {
+        let mut failure = None;
+        if let Err(error) = async { self.apply(self.prepare().await?).await }.await {
+            tracing::error!(%error, "failed to reload settings; keeping the previous values");
+            failure = Some("its settings were rejected");
+        }
+        let settings = self.current.load_full();
+        for (port, tls) in
+            [(&self.tls.grpc, setup::grpc_tls(&settings)), (&self.tls.http, setup::http_tls(&settings))]
+        {
+            match unexpired(tls, &self.clock) {
+                Ok(tls) => port.replace(tls),
+                Err(error) => {
+                    tracing::error!(%error, "failed to reload certificates; keeping the previous values");
+                    failure.get_or_insert("a certificate was rejected");
+                }
+            }
+        }
+        // The cause stays in the log: it may quote the file, which not every reader of the status may see.
+        self.status.reload.set(failure.map(str::to_owned));
+        match failure {
+            None => tracing::info!("reloaded the settings and certificates"),
+            Some(_) => tracing::warn!("the reload is incomplete; fix the errors above and send SIGHUP again"),
+        }
+        settings
+    }
+
+    async fn prepare(&self) -> Result<PreparedSettings, ReloadError> {
+        let (current, clock) = (self.current.load_full(), self.clock.clone());
+        let (settings, changes, secrets) = tokio::task::spawn_blocking(move || {
+            let (newer, secrets) = read(&current, &clock)?;
+            let changes = current.changes(&newer);
+            Ok::<_, ReloadError>((Arc::new(current.reloaded(newer)), changes, secrets))
+        })
+        .await??;
+        let (filters, hooks) = self.bind_plugins(&settings, &secrets).await?;
+        Ok(PreparedSettings { settings, changes, secrets, filters, hooks })
+    }
+
+    /// Has the active plugins validate the settings that use them.
+    async fn bind_plugins(
+        &self,
+        settings: &Settings,
+        secrets: &SecretStore,
+    ) -> Result<(LocalFilters, PreparedHooks), StartError> {
+        let plugins = &self.binder.plugins;
+        named_checks::validate(settings, plugins, secrets).await?;
+        let filters = LocalFilters::load(plugins, secrets, &settings.filters, &settings.subscribers).await?;
+        let hooks = self.hooks.prepare_with(secrets, &settings.hooks).await?;
+        self.rollouts.compile_checks(settings).await;
+        Ok((filters, hooks))
+    }
+
+    /// Fails only if the naming loop is overloaded or has stopped, and then has changed nothing.
+    async fn apply(&self, prepared: PreparedSettings) -> Result<(), ReloadError> {
+        let PreparedSettings { settings, changes, secrets, filters, hooks } = prepared;
+        let node = self.clone();
+        // In one step of the naming loop, so that no probe starts with the new check and the old grants.
+        let applied = self.binder.naming.step(move |naming, now| {
+            node.secrets.copy_all(&secrets);
+            node.grants.replace_local(&settings);
+            node.hooks.apply(hooks);
+            node.binder.naming.published().set_check_rules(settings.health.rules.clone());
+            naming.replace_check_rules(now, settings.health.rules.clone());
+            node.current.store(settings);
+        });
+        applied.await?;
+        self.binder.replace_local(filters).await;
+        let SettingsChanges { reloadable, need_restart } = changes;
+        if !reloadable.is_empty() {
+            tracing::info!(keys = reloadable.join(", "), "applied changed settings");
+        }
+        if !need_restart.is_empty() {
+            tracing::warn!(
+                keys = need_restart.join(", "),
+                "changed settings need a restart (or, for [lookup], `muster lookup switch`)"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Reads the settings file and the files that it names, and validates all that needs no plugin. This includes
+/// settings that need a restart, so that a mistake in them does not first show then. Blocks on the disk.
+fn read(current: &Settings, clock: &Clock) -> Result<(Settings, SecretStore), ReloadError> {
+    let newer = current.file.as_deref().map_or_else(Settings::from_environment, Settings::load)?;
+    let secrets = SecretStore::load(&newer.secrets).map_err(StartError::from)?;
+    // A start does not count the cluster's grants either.
+    let secrets = secrets.with_grants(newer.plugins.granted_secrets());
+    limits::rate_limits(&newer)?;
+    setup::member_key(&newer, &secrets)?;
+    setup::bootstrap_password(&newer, &secrets)?;
+    setup::nacos_tokens(&newer, &secrets)?;
+    // If a section is unchanged, a bad certificate is not the fault of the settings.
+    if newer.http.tls != current.http.tls {
+        unexpired(setup::http_tls(&newer), clock)?;
+    }
+    if newer.grpc.tls != current.grpc.tls {
+        unexpired(setup::grpc_tls(&newer), clock)?;
+    }
+    Ok((newer, secrets))
+}
+
+fn unexpired(
+    loaded: Result<Option<TlsTerminator>, StartError>,
+    clock: &Clock,
+) -> Result<Option<TlsTerminator>, ReloadError> {
+    let tls = loaded?;
+    let checked = tls.as_ref().map_or(Ok(()), |tls| tls.check_expiry(clock.date()));
+    checked.map_err(|expired| ReloadError::Expired(expired.to_string()))?;
+    Ok(tls)
+}
