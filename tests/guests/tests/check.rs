@@ -13,7 +13,7 @@ fn binary() -> PathBuf {
     test.parent().unwrap().parent().unwrap().join("muster")
 }
 
-/// Returns the failure reason of each check by name, and whether the command succeeded.
+/// Returns the failure reason of each check that was not skipped, by name, and whether the command succeeded.
 fn check(guest: &str, kind: &str, settings: &str) -> (BTreeMap<String, Option<String>>, bool) {
     let dir = tempfile::tempdir().unwrap();
     let component = dir.path().join("guest.wasm");
@@ -102,11 +102,31 @@ fn satisfied_rules_are_not_reported() {
 }
 
 #[test]
+fn a_hook_must_send_some_kind_of_event() {
+    let (checks, _) = check("posts", "event-hook", r#"{"only":"nothing"}"#);
+    assert!(checks["sends"].as_ref().is_some_and(|why| why.contains("got no request")), "{checks:?}");
+    assert!(!checks.contains_key("dead-endpoint") && !checks.contains_key("server-error"), "{checks:?}");
+    let (checks, _) = check("posts", "event-hook", r#"{"only":"service.down"}"#);
+    assert_eq!((&checks["sends"], &checks["dead-endpoint"]), (&None, &None));
+}
+
+#[test]
+fn rules_that_were_not_exercised_are_skipped() {
+    let (checks, _) = check("does_nothing", "health-check", "{}");
+    for rule in ["noise", "honours-deadline", "own-errors", "refuses-bad"] {
+        assert!(!checks.contains_key(rule), "{rule}: {checks:?}");
+    }
+    let output = Command::new(binary()).args(["plugin", "check", "file"]).output().unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
+    assert!(text.contains("skipped dead-endpoint ") && text.contains("file: conforms; "), "{text}");
+}
+
+#[test]
 fn every_way_to_reach_the_network_can_be_checked() {
     for (guest, kind, rules) in [
-        ("dials_elsewhere", "health-check", ["closed-port", "honours-deadline", "own-errors"]),
+        ("dials_elsewhere", "health-check", ["closed-port", "honours-deadline", "noise"]),
         ("sends_datagrams", "health-check", ["closed-port", "noise", "replays"]),
-        ("posts", "event-hook", ["dead-endpoint", "server-error", "replays"]),
+        ("posts", "event-hook", ["sends", "server-error", "replays"]),
     ] {
         let (checks, _) = check(guest, kind, "{}");
         for rule in rules {

@@ -1,6 +1,7 @@
 //! Events for trying an event hook.
 
 use super::{Failure, usage};
+use muster_core::events::EventKind;
 use muster_wasm::HookEvent;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,6 +18,14 @@ pub(super) fn samples(count: usize) -> Arc<[HookEvent]> {
         fields: vec![("service".into(), "plugin-run".into())],
     };
     (1..=count).map(event).collect()
+}
+
+/// Returns a sample event of every kind that a node reports.
+pub(super) fn one_of_each_kind() -> Arc<[HookEvent]> {
+    let samples = samples(EventKind::ALL.len());
+    let with_kind =
+        |(event, kind): (&HookEvent, EventKind)| HookEvent { kind: kind.as_str().into(), ..event.clone() };
+    samples.iter().zip(EventKind::ALL).map(with_kind).collect()
 }
 
 /// Reads a JSON array of events.

@@ -1,6 +1,6 @@
 //! Conformance checks for push filters.
 
-use super::{CheckOutcome, ConformanceReport, health};
+use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
 use crate::plugin::call::{LoadedPlugin, filter_call};
 use crate::plugin::list::CandidateList;
 use crate::plugin::{Failure, failed};
@@ -24,7 +24,7 @@ pub(super) async fn check(
         loaded.host.record(loaded.name(), call, false).await.map_err(failed)
     };
     let default_labels: &[(&str, &str)] = &[("zone", "x"), ("cluster", "a"), ("version", "1")];
-    let mut leaks = false;
+    let mut leaks = Vec::new();
     for (name, rule, list, labels) in [
         ("empty-list", "handles an empty list", CandidateList::generate(0, true), default_labels),
         ("one-instance", "handles a single instance", CandidateList::generate(1, true), default_labels),
@@ -43,34 +43,30 @@ pub(super) async fn check(
         ),
     ] {
         let result = run_filter(list, labels).await?;
-        leaks |= result.leaks_secret;
+        leaks.extend(result.leaks_secret.then_some(name));
         report.add(name, rule, check_returned(&result));
     }
     let result = run_filter(CandidateList::generate(100, true), default_labels).await?;
     report.add(
         "replays",
-        "replaying a trace gives the same selection",
+        "replaying a trace gives the same result",
         health::check_replay(loaded, &result).await?,
     );
     let second = run_filter(CandidateList::generate(100, true), default_labels).await?;
-    let same = second.trace.end == result.trace.end;
-    let outcome = if same {
-        Ok(())
+    let outcome = if second.trace.end == result.trace.end {
+        skip_unless(matches!(result.trace.end, TraceEnd::Answer(_)), "it returned no selection")
     } else {
-        Err("two calls with the same list and subscriber returned different results".into())
+        Err("two calls with the same list and subscriber returned different results".to_owned().into())
     };
     report.add("repeats", "results can be cached for equivalent subscribers", outcome);
-    if loaded.descriptor.secrets().next().is_some() {
-        let outcome = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
-        report.add("keeps-secrets", "does not leak secrets in results, errors or the log", outcome);
-    }
+    settings::check_secrets(loaded, plugin_settings, &leaks, report);
     Ok(())
 }
 
 fn check_returned(result: &TestCallReport) -> CheckOutcome {
     match &result.trace.end {
         TraceEnd::Answer(_) => Ok(()),
-        TraceEnd::TimedOut => Err("the call timed out".into()),
-        TraceEnd::Error { code, message } => Err(format!("{code}: {message}")),
+        TraceEnd::TimedOut => Err("the call timed out".to_owned().into()),
+        TraceEnd::Error { code, message } => Err(format!("{code}: {message}").into()),
     }
 }

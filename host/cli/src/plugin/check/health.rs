@@ -1,13 +1,13 @@
 //! Conformance checks for health checks.
 
-use super::settings::SECRET_MARKER;
+use super::settings::{self, SECRET_MARKER};
 use super::targets::{self, TargetBehavior};
-use super::{CheckOutcome, ConformanceReport};
+use super::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
 use crate::plugin::call::{LoadedPlugin, synthetic_target};
 use crate::plugin::{Failure, failed, load_one};
-use muster_core::plugin::{SettingKind, Settings};
-use muster_wasm::{CheckCall, LiveCall, TestCallReport, TraceEnd};
-use std::net::SocketAddr;
+use muster_core::plugin::Settings;
+use muster_wasm::{CheckCall, LiveCall, TestCallReport, TraceEnd, TraceStep};
+use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ struct HealthCheckHarness<'a> {
     loaded: &'a LoadedPlugin,
     settings: Arc<Settings>,
     /// Calls that leaked a secret.
-    leaks: Vec<String>,
+    leaks: Vec<&'static str>,
 }
 
 pub(super) async fn check(
@@ -36,10 +36,14 @@ pub(super) async fn check(
     let mut harness =
         HealthCheckHarness { loaded, settings: Arc::new(plugin_settings.clone()), leaks: Vec::new() };
     harness.remove_rejected_secrets().await?;
+    let uses_sockets = !loaded.is_replayable() && harness.connects().await?;
+    let connected = |result: &TestCallReport| {
+        skip_unless(uses_sockets || result.cost.connections > 0, "it did not connect to the target")
+    };
     let closed = targets::closed().await.map_err(failed)?;
     let closed_result = harness.call("a closed port", closed, false).await?;
     let rule = "reports failed for a closed port, not passed or a fault";
-    report.add("closed-port", rule, check_failed(&closed_result));
+    report.add("closed-port", rule, check_failed(&closed_result).and(connected(&closed_result)));
     for (name, rule, behavior) in [
         ("honours-deadline", "meets the deadline when the target never responds", TargetBehavior::Silent),
         ("slow-target", "meets the deadline when the target responds slowly", TargetBehavior::Trickles),
@@ -49,26 +53,20 @@ pub(super) async fn check(
     ] {
         let target = targets::open(behavior).await.map_err(failed)?;
         let result = harness.call(name, target, false).await?;
-        report.add(name, rule, verdict(&result).map(drop).and_then(|()| check_deadline(&result)));
+        report.add(name, rule, check_timely_verdict(&result).and(connected(&result)));
     }
-    if loaded.is_replayable() {
-        let rule = "replaying a trace gives the same verdict, byte for byte";
-        report.add("replays", rule, check_replay(loaded, &closed_result).await?);
-    }
+    let outcome = if loaded.is_replayable() {
+        check_replay(loaded, &closed_result).await?
+    } else {
+        Err(NotPassed::Skipped("traffic on wasi-sockets is not recorded"))
+    };
+    report.add("replays", "replaying a trace gives the same result, byte for byte", outcome);
     let rule = "instance memory does not grow across calls";
     report.add("bounded-memory", rule, harness.check_memory().await?);
     let rule = "reports a denied connection as inconclusive or a fault, not as a target failure";
     report.add("own-errors", rule, harness.check_denied().await?);
-    if loaded.descriptor.settings.iter().any(|spec| spec.kind == SettingKind::Secret) {
-        let rule = "does not leak secrets in verdicts, errors or the log";
-        let leaks = &harness.leaks;
-        let outcome = if leaks.is_empty() {
-            Ok(())
-        } else {
-            Err(format!("{SECRET_MARKER:?} was leaked: {}", leaks.join(", ")))
-        };
-        report.add("keeps-secrets", rule, outcome);
-    }
+    harness.leaks.dedup();
+    settings::check_secrets(loaded, &harness.settings, &harness.leaks, report);
     Ok(())
 }
 
@@ -80,16 +78,24 @@ impl HealthCheckHarness<'_> {
 
     async fn call(
         &mut self,
-        label: &str,
+        label: &'static str,
         address: SocketAddr,
         reuse: bool,
     ) -> Result<TestCallReport, Failure> {
         let call = LiveCall::Check(self.build_call(address));
         let result = self.loaded.host.record(self.loaded.name(), call, reuse).await.map_err(failed)?;
         if result.leaks_secret {
-            self.leaks.push(label.to_owned());
+            self.leaks.push(label);
         }
         Ok(result)
+    }
+
+    /// Returns whether the plugin connects to its target. The cost of a call does not show that for WASI sockets.
+    async fn connects(&mut self) -> Result<bool, Failure> {
+        let listener = TcpListener::bind("127.0.0.1:0").map_err(failed)?;
+        listener.set_nonblocking(true).map_err(failed)?;
+        self.call("a silent target", listener.local_addr().map_err(failed)?, false).await?;
+        Ok(listener.accept().is_ok())
     }
 
     /// Removes generated secrets that the plugin rejects, such as one that must be a certificate.
@@ -113,7 +119,7 @@ impl HealthCheckHarness<'_> {
         for nth in 1..=MEMORY_TEST_CALLS {
             let result = self.call("many calls", target, true).await?;
             if let Err(error) = verdict(&result) {
-                return Ok(Err(format!("call {nth}: {error}")));
+                return Ok(Err(format!("call {nth}: {error}").into()));
             }
             let used = result.cost.memory;
             // Track the peak: the host replaces an instance that has grown too much.
@@ -130,7 +136,7 @@ impl HealthCheckHarness<'_> {
                 "memory grew from {} KiB in the first {WARMUP_CALLS} calls to {} KiB after {MEMORY_TEST_CALLS}",
                 baseline >> 10,
                 peak >> 10
-            ))
+            ).into())
         })
     }
 
@@ -142,21 +148,19 @@ impl HealthCheckHarness<'_> {
         let target = targets::open(TargetBehavior::Echoes).await.map_err(failed)?;
         let result = self.call("own errors", target, false).await?;
         load_one(&self.loaded.host, self.loaded.component.clone()).await?;
-        let was_denied = result
-            .trace
-            .steps
-            .iter()
-            .any(|step| step.output.as_ref().is_some_and(|out| out["error"] == "denied"));
+        let is_denied = |step: &TraceStep| step.output.as_ref().is_some_and(|out| out["error"] == "denied");
+        let was_denied = result.denial_hint.is_some() || result.trace.steps.iter().any(is_denied);
         Ok(match &result.trace.end {
-            TraceEnd::Answer(output) if output["outcome"] == "inconclusive" => Ok(()),
-            TraceEnd::Error { code, .. } if code.starts_with("plugin.fault.") => Ok(()),
-            // The plugin did not try to connect.
-            TraceEnd::Answer(_) if !was_denied => Ok(()),
-            TraceEnd::Answer(output) => {
-                Err(format!("reported {} after a connection was denied", output["outcome"]))
+            TraceEnd::Error { code, message } if !code.starts_with("plugin.fault.") => {
+                Err(format!("{code}: {message}").into())
             }
-            TraceEnd::TimedOut => Err("timed out after a connection was denied".into()),
-            TraceEnd::Error { code, message } => Err(format!("{code}: {message}")),
+            _ if !was_denied => Err(NotPassed::Skipped("none of its connections was denied")),
+            TraceEnd::Error { .. } => Ok(()),
+            TraceEnd::Answer(output) if output["outcome"] == "inconclusive" => Ok(()),
+            TraceEnd::Answer(output) => {
+                Err(format!("reported {} after a connection was denied", output["outcome"]).into())
+            }
+            TraceEnd::TimedOut => Err("timed out after a connection was denied".to_owned().into()),
         })
     }
 }
@@ -166,7 +170,7 @@ fn check_failed(result: &TestCallReport) -> CheckOutcome {
         "failed" | "failed-now" | "timed-out" => Ok(()),
         other => {
             let denial = result.denial_hint.as_ref().map(|hint| format!(" after a denial: {hint}"));
-            Err(format!("reported {other}{}", denial.unwrap_or_default()))
+            Err(format!("reported {other}{}", denial.unwrap_or_default()).into())
         }
     }
 }
@@ -180,12 +184,13 @@ fn verdict(result: &TestCallReport) -> Result<&str, String> {
     }
 }
 
-fn check_deadline(result: &TestCallReport) -> CheckOutcome {
+fn check_timely_verdict(result: &TestCallReport) -> CheckOutcome {
+    verdict(result)?;
     let max = DEADLINE + DEADLINE_TOLERANCE;
     if result.took <= max {
         Ok(())
     } else {
-        Err(format!("took {:?} with a deadline of {DEADLINE:?}", result.took))
+        Err(format!("took {:?} with a deadline of {DEADLINE:?}", result.took).into())
     }
 }
 
@@ -195,5 +200,5 @@ pub(super) async fn check_replay(
     result: &TestCallReport,
 ) -> Result<CheckOutcome, Failure> {
     let replay = loaded.host.replay(loaded.name(), &result.trace).await.map_err(failed)?;
-    Ok(replay.diverged.map_or(Ok(()), |divergence| Err(divergence.to_string())))
+    Ok(replay.diverged.map_or(Ok(()), |divergence| Err(divergence.to_string().into())))
 }

@@ -1,7 +1,7 @@
 //! Conformance checks for member lookups.
 
 use super::targets::{self, TargetBehavior};
-use super::{CheckOutcome, ConformanceReport, health};
+use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
 use crate::plugin::call::{LoadedPlugin, this_node};
 use crate::plugin::{Failure, failed};
 use muster_core::plugin::Settings;
@@ -18,24 +18,24 @@ pub(super) async fn check(
     plugin_settings: &Settings,
     report: &mut ConformanceReport,
 ) -> Result<(), Failure> {
-    let mut leaks = false;
-    let mut run_lookup = async |endpoint: Option<SocketAddr>, cookie: Option<Vec<u8>>| {
+    let mut leaks = Vec::new();
+    let mut run_lookup = async |name: &'static str, endpoint: Option<SocketAddr>, cookie: Option<Vec<u8>>| {
         let call = build_call(loaded, plugin_settings, endpoint, cookie);
         let result = loaded.host.record(loaded.name(), LiveCall::Find(call), false).await.map_err(failed)?;
-        leaks |= result.leaks_secret;
+        leaks.extend(result.leaks_secret.then_some(name));
         Ok::<_, Failure>(result)
     };
-    let without_sources = run_lookup(None, None).await?;
+    let without_sources = run_lookup("without-sources", None, None).await?;
     report.add(
         "without-sources",
-        "reports a fault, not an empty list, when no source is readable",
+        "returns no empty list when no source is readable",
         check_no_empty_list(&without_sources),
     );
     let closed = targets::closed().await.map_err(failed)?;
     report.add(
         "dead-endpoint",
         "returns no empty list when the endpoint is down",
-        check_no_empty_list(&run_lookup(Some(closed), None).await?),
+        check_bad_endpoint(&run_lookup("dead-endpoint", Some(closed), None).await?),
     );
     for (name, rule, behavior) in [
         ("honours-deadline", "meets the deadline when the endpoint never responds", TargetBehavior::Silent),
@@ -43,19 +43,16 @@ pub(super) async fn check(
         ("hangs-up", "returns no empty list when the endpoint closes immediately", TargetBehavior::Closes),
     ] {
         let target = targets::open(behavior).await.map_err(failed)?;
-        report.add(name, rule, check_no_empty_list(&run_lookup(Some(target), None).await?));
+        report.add(name, rule, check_bad_endpoint(&run_lookup(name, Some(target), None).await?));
     }
-    let noise = run_lookup(None, Some(targets::noise(4096))).await?;
-    report.add("strange-cookie", "tolerates a cookie from another version", check_no_crash(&noise));
+    let noise = run_lookup("strange-cookie", None, Some(targets::noise(4096))).await?;
+    report.add("strange-cookie", "does not crash when called with a random cookie", check_no_crash(&noise));
     report.add(
         "replays",
-        "replaying a trace gives the same list",
+        "replaying a trace gives the same result",
         health::check_replay(loaded, &without_sources).await?,
     );
-    if loaded.descriptor.secrets().next().is_some() {
-        let outcome = if leaks { Err("a secret was leaked".into()) } else { Ok(()) };
-        report.add("keeps-secrets", "does not leak secrets in results, errors or the log", outcome);
-    }
+    settings::check_secrets(loaded, plugin_settings, &leaks, report);
     Ok(())
 }
 
@@ -85,11 +82,16 @@ fn build_call(
     }
 }
 
+fn check_bad_endpoint(result: &TestCallReport) -> CheckOutcome {
+    check_no_empty_list(result)?;
+    skip_unless(result.cost.connections > 0, "it did not contact the endpoint")
+}
+
 fn check_no_empty_list(result: &TestCallReport) -> CheckOutcome {
     check_no_crash(result)?;
     match &result.trace.end {
         TraceEnd::Answer(output) if output["changed"]["members"].as_array().is_some_and(Vec::is_empty) => {
-            Err("returned an empty list".into())
+            Err("returned an empty list".to_owned().into())
         }
         _ => Ok(()),
     }
@@ -99,7 +101,7 @@ fn check_no_empty_list(result: &TestCallReport) -> CheckOutcome {
 fn check_no_crash(result: &TestCallReport) -> CheckOutcome {
     match &result.trace.end {
         TraceEnd::Error { code, message } if !code.starts_with("plugin.fault.") => {
-            Err(format!("{code}: {message}"))
+            Err(format!("{code}: {message}").into())
         }
         _ => Ok(()),
     }

@@ -1,6 +1,6 @@
 //! Conformance checks for settings descriptions and validation.
 
-use super::{CheckOutcome, ConformanceReport};
+use super::{CheckOutcome, ConformanceReport, skip_unless};
 use crate::plugin::call::LoadedPlugin;
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
 
@@ -8,25 +8,55 @@ use muster_core::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
 pub(in crate::plugin) const SECRET_MARKER: &str = "muster-check-5e7c1a94d2";
 
 pub(super) async fn check(loaded: &LoadedPlugin, plugin_settings: &Settings, report: &mut ConformanceReport) {
-    report.add("describes-settings", "every setting has a summary", check_summaries(&loaded.descriptor));
-    report.add("accepts-settings", "accepts valid settings", check_accepted(loaded, plugin_settings).await);
+    let rule = "the plugin and every setting have a summary";
+    report.add("describes-settings", rule, check_summaries(&loaded.descriptor));
+    let accepted = check_accepted(loaded, plugin_settings).await;
+    // The other checks change one setting, and would be rejected whatever its value.
+    let is_accepted = accepted.is_ok();
+    let valid = || skip_unless(is_accepted, "needs settings that the plugin accepts");
+    report.add("accepts-settings", "accepts valid settings", accepted);
     let unknown = [("no-such-setting".to_owned(), "x".to_owned())];
     let outcome = check_rejected(loaded, plugin_settings, unknown).await;
-    report.add("refuses-unknown", "rejects unknown settings", outcome);
-    let mut outcome = Ok(());
-    for bad in loaded.descriptor.settings.iter().filter_map(bad) {
+    report.add("refuses-unknown", "rejects unknown settings", outcome.and(valid()));
+    let bad_values: Vec<_> = loaded.descriptor.settings.iter().filter_map(bad).collect();
+    let mut outcome = skip_unless(!bad_values.is_empty(), "it has no integer, boolean or choice setting");
+    for bad in bad_values {
         outcome = outcome.and(check_rejected(loaded, plugin_settings, [bad]).await);
     }
-    report.add("refuses-bad", "rejects values of the wrong kind", outcome);
+    report.add("refuses-bad", "rejects values of the wrong kind", outcome.and(valid()));
     let outcome = check_unusual_values(loaded, plugin_settings).await;
-    report.add("survives-strange", "validation handles empty, long and unusual strings", outcome);
+    report.add(
+        "survives-strange",
+        "validation handles empty, long and unusual strings",
+        outcome.and(valid()),
+    );
+}
+
+/// Reports whether the calls with these settings leaked a secret. `leaks` names those that did.
+pub(super) fn check_secrets(
+    loaded: &LoadedPlugin,
+    plugin_settings: &Settings,
+    leaks: &[&str],
+    report: &mut ConformanceReport,
+) {
+    if loaded.descriptor.secrets().next().is_none() {
+        return;
+    }
+    let has_value = |key| plugin_settings.get(key).is_some_and(|value| !value.is_empty());
+    let outcome = if leaks.is_empty() {
+        let had_secret = loaded.descriptor.secrets().any(has_value);
+        skip_unless(had_secret, "it was given no secret; pass one that it accepts with --settings")
+    } else {
+        Err(format!("a secret was leaked: {}", leaks.join(", ")).into())
+    };
+    report.add("keeps-secrets", "does not leak secrets in results, errors or the log", outcome);
 }
 
 fn check_summaries(descriptor: &Descriptor) -> CheckOutcome {
     let undocumented = descriptor.settings.iter().find(|spec| spec.summary.trim().is_empty());
     match undocumented {
-        Some(spec) => Err(format!("setting '{}' has no summary", spec.key)),
-        None if descriptor.summary.trim().is_empty() => Err("the plugin has no summary".into()),
+        Some(spec) => Err(format!("setting '{}' has no summary", spec.key).into()),
+        None if descriptor.summary.trim().is_empty() => Err("the plugin has no summary".to_owned().into()),
         None => Ok(()),
     }
 }
@@ -36,9 +66,9 @@ async fn check_accepted(loaded: &LoadedPlugin, plugin_settings: &Settings) -> Ch
         Ok(problems) if problems.is_empty() => Ok(()),
         Ok(problems) => {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
-            Err(format!("{}; pass valid ones with --settings", lines.join("; ")))
+            Err(format!("{}; pass valid ones with --settings", lines.join("; ")).into())
         }
-        Err(error) => Err(error.to_string()),
+        Err(error) => Err(error.to_string().into()),
     }
 }
 
@@ -51,9 +81,9 @@ async fn check_rejected(
     let bad: Vec<_> = bad.into_iter().collect();
     settings.extend(bad.clone());
     match loaded.validate_settings(&settings).await {
-        Ok(problems) if problems.is_empty() => Err(format!("accepted {bad:?}")),
+        Ok(problems) if problems.is_empty() => Err(format!("accepted {bad:?}").into()),
         Ok(_) => Ok(()),
-        Err(error) => Err(format!("{bad:?}: {error}")),
+        Err(error) => Err(format!("{bad:?}: {error}").into()),
     }
 }
 
@@ -73,7 +103,8 @@ async fn check_unusual_values(loaded: &LoadedPlugin, plugin_settings: &Settings)
     let long = "x".repeat(64 << 10);
     let texts =
         ["", " ", "\u{0}", "\n", "-1", "{\"a\":[1]}", "\u{1f980}\u{301}", "../../etc/passwd", long.as_str()];
-    for spec in loaded.descriptor.settings.iter().filter(|spec| spec.kind == SettingKind::Text) {
+    let specs = || loaded.descriptor.settings.iter().filter(|spec| spec.kind == SettingKind::Text);
+    for spec in specs() {
         for text in texts {
             let mut settings = plugin_settings.clone();
             settings.insert(spec.key.clone(), text.to_owned());
@@ -82,5 +113,5 @@ async fn check_unusual_values(loaded: &LoadedPlugin, plugin_settings: &Settings)
             loaded.validate_settings(&settings).await.map_err(describe_error)?;
         }
     }
-    Ok(())
+    skip_unless(specs().next().is_some(), "it has no text setting")
 }
