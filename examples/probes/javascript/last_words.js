@@ -2,7 +2,7 @@
 // host. Without this file an exception that is no result of the WIT would end a call without a word, and so would a value that is not
 // of its type. So either goes into the log, with its line, and from there into the error that the node and `muster plugin run` show.
 
-import host from "muster:plugin/host@0.1.0";
+import host from "muster:plugin/host";
 import * as plugin from "./probe.js";
 
 // Calls on the way to a mistake that are named.
@@ -106,12 +106,12 @@ function taking(call, of, ...types) {
   };
 }
 
-const connections = await imported("muster:plugin/dial@0.1.0");
+const connections = await imported("muster:plugin/dial");
 if (connections) {
   const { prototype } = connections.Connection;
   prototype.write = taking(prototype.write, "write", bytes);
 }
 // Each is there where the world of the plugin has it.
 export const dial = connections && { ...connections, connect: taking(connections.connect, "connect", option(number)) };
-const exchanges = await imported("muster:plugin/fetch@0.1.0");
+const exchanges = await imported("muster:plugin/fetch");
 export const fetch = exchanges && { ...exchanges, send: taking(exchanges.send, "send", option(text), request) };

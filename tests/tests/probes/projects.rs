@@ -239,6 +239,29 @@ fn javascript_errors_include_the_source_line() {
     assert_errors_name_their_line("javascript", "probe.js", original, lines, &cases);
 }
 
+/// The project is moved to a version that does not exist yet, as `muster plugin wit wit` of a later release would.
+#[test]
+fn javascript_uses_udp_and_follows_a_later_wit() {
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
+    let target = std::net::UdpSocket::bind("127.0.0.1:0").expect("a free port");
+    let script = format!(
+        r#"muster plugin new own --kind health-check --lang javascript
+           cd own
+           sed -i '1a import udp from "muster:plugin/udp";' probe.js
+           sed -i 's|^  check(_target, settings) {{|& const s = udp.open(); s.send(bytes("hi")); s[Symbol.dispose](); return verdict("passed", "", "");|' probe.js
+           sed -i 's/^package muster:plugin@.*/package muster:plugin@0.1.99;/' wit/*.wit
+           muster plugin build
+           muster plugin run . --target {}"#,
+        target.local_addr().expect("an address")
+    );
+    let (success, output) = run_as_author(dir.path(), &script);
+    assert!(success, "{output}");
+    let mut datagram = [0; 2];
+    target.set_read_timeout(Some(DEADLINE)).expect("a timeout");
+    target.recv(&mut datagram).expect("a datagram");
+    assert_eq!(&datagram, b"hi");
+}
+
 /// Build errors show the language's own diagnostic, without toolchain noise.
 #[test]
 fn build_errors_include_the_source_line() {

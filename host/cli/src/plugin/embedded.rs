@@ -51,7 +51,7 @@ pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
     "src/verdict.rs",
 );
 
-/// The WIT files, for reference. The SDK contains the generated bindings.
+/// The current WIT files, which every project gets. A test ensures that they are the newest.
 pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.5":
     "about.wit",
     "candidates.wit",
@@ -147,7 +147,17 @@ pub(super) mod tests {
         assert_eq!(embedded.difference(&found).collect::<Vec<_>>(), ["README.md"]);
         assert!(found.is_subset(&embedded), "{:?}", found.difference(&embedded));
         let mut found = BTreeSet::new();
-        let newest = root.join("wit/since_v0.1.5");
+        let version = |path: &Path| -> Option<Vec<u32>> {
+            path.file_name()?
+                .to_str()?
+                .strip_prefix("since_v")?
+                .split('.')
+                .map(|part| part.parse().ok())
+                .collect()
+        };
+        let versions = fs::read_dir(root.join("wit")).unwrap().map(|entry| entry.unwrap().path());
+        let newest = versions.max_by_key(|path| version(path)).unwrap();
+        assert!(WIT.iter().all(|(path, text)| fs::read_to_string(newest.join(path)).unwrap() == *text));
         collect_files(&newest, &newest, &mut found);
         assert_eq!(WIT.iter().map(|(path, _)| (*path).to_owned()).collect::<BTreeSet<_>>(), found);
     }

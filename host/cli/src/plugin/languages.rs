@@ -60,21 +60,7 @@ const TOOL: &[EmbeddedFile] = files!("examples/probes":
     "tool/Cargo.toml",
     "tool/src/main.rs",
 );
-/// The WIT version that the examples target. Every later host supports it.
-const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.0":
-    "about.wit",
-    "candidates.wit",
-    "checker.wit",
-    "dial.wit",
-    "fetch.wit",
-    "files.wit",
-    "filter.wit",
-    "host.wit",
-    "lookup.wit",
-    "types.wit",
-    "worlds.wit",
-);
-/// The lookup world without the `files` import, which these manifests do not grant.
+/// The lookup world without the `files` and `names` imports, which these manifests do not grant.
 const URL_LOOKUP: EmbeddedFile =
     ("wit/url-lookup.wit", include_str!("../../../../sdk/templates/script/url-lookup.wit"));
 const EXAMPLES: &str = include_str!("../../../../examples/probes/README.md");
@@ -242,7 +228,7 @@ impl LanguageTemplate {
         files.push(verbatim(&COMMON));
         files.push(("README.md".into(), self.readme(name, kind_template)));
         files.push((".gitignore".into(), IGNORE.to_owned()));
-        files.extend(WIT.iter().map(|(path, text)| (format!("wit/{path}"), (*text).to_owned())));
+        files.extend(embedded::WIT.iter().map(|(path, text)| (format!("wit/{path}"), (*text).to_owned())));
         if kind == PluginKind::PushFilter {
             files.push(verbatim(&embedded::INSTANCES));
         }
@@ -275,7 +261,6 @@ impl LanguageTemplate {
             .replace("`line.", &format!("`{name}."))
             .replace("/../common\"", "/common\"")
             .replace("../README.md", "README.md")
-            .replace("wit/since_v0.1.0", "wit")
     }
 
     fn needs_custom_world(&self, kind_template: &KindTemplate) -> bool {
@@ -350,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn all_example_template_and_wit_files_are_embedded() {
+    fn all_example_and_template_files_are_embedded() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let compare = |directory: &str, embedded: &[&[EmbeddedFile]], extra: &[&str]| {
             let directory = root.join(directory);
@@ -379,7 +364,6 @@ mod tests {
         };
         compare("examples/probes/tool", &[&below("tool/", TOOL)], &[]);
         compare("examples/probes/traces", &[&below("traces/", PROBE.traces)], &[]);
-        compare("wit/since_v0.1.0", &[WIT], &[]);
     }
 
     #[test]
@@ -413,6 +397,23 @@ mod tests {
                 !path.ends_with(".trace") && text.contains("\"redis-role\"")
             };
             assert!(project.iter().filter(named).count() >= 2, "{}: manifest and source", language.title);
+        }
+    }
+
+    /// `muster plugin wit wit` then moves a project to a later version.
+    #[test]
+    fn only_the_current_wit_files_name_a_version() {
+        let names_version = |text: &str| {
+            let mut names = text.split("muster:plugin").skip(1);
+            names.any(|rest| {
+                rest.trim_start_matches(|c: char| c == '/' || c.is_ascii_lowercase()).starts_with('@')
+            })
+        };
+        for (language, kind, project) in projects() {
+            let versioned = project.into_iter().filter(|(_, text)| names_version(text));
+            let current =
+                embedded::WIT.iter().map(|(path, text)| (format!("wit/{path}"), (*text).to_owned()));
+            assert!(versioned.eq(current), "{} {kind:?}", language.title);
         }
     }
 
