@@ -16,9 +16,11 @@ use std::{
 };
 use tokio::time::Instant;
 
-/// Maximum age and idle time of a pooled connection. Limits how long it can go unnoticed that a target
-/// rejects new logins.
-const MAX_AGE: Duration = Duration::from_secs(60);
+/// Age from which a connection is not pooled again. Until then it hides a target that rejects new logins, and
+/// delays one that waits for its sessions to end. This is the longest default interval between probes.
+const MAX_AGE: Duration = Duration::from_secs(5);
+/// Maximum time that a connection waits for the next probe.
+const MAX_IDLE: Duration = Duration::from_secs(60);
 /// Interval between sweeps for expired connections.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of pooled connections per plugin. Further ones are closed.
@@ -76,7 +78,7 @@ struct PoolEntry {
 impl PoolEntry {
     /// Returns whether the connection can no longer be reused.
     fn is_expired(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.pooled_at) >= MAX_AGE || !self.connection.is_idle()
+        now.saturating_duration_since(self.pooled_at) >= MAX_IDLE || !self.connection.is_idle()
     }
 }
 
@@ -221,7 +223,7 @@ mod tests {
         pool.put(&call, pooled);
         pool.sweep(Instant::now() + SWEEP_INTERVAL);
         assert_eq!(pool.entries().len(), 1);
-        pool.sweep(Instant::now() + MAX_AGE);
+        pool.sweep(Instant::now() + MAX_IDLE);
         assert_eq!(read_all(server).await, "bye");
         assert!(pool.entries().is_empty());
     }
