@@ -163,7 +163,7 @@ EXTENDED = [
         "servers",
         "bundled plugins against real third-party servers",
         Lane.COMPUTING,
-        tools=("postgresql", "redis", "dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
+        tools=("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
         tests=("servers::*",),
     ),
     Suite(

@@ -148,6 +148,11 @@ impl Postgres {
         self.process.log.text()
     }
 
+    /// Starts a smart shutdown: the server refuses new sessions, and waits for the others to end.
+    pub fn begin_shutdown(&self) {
+        self.process.terminate();
+    }
+
     /// Ends the server and its child processes at once, without a checkpoint, as in a crash.
     pub fn kill(&mut self) {
         if self.process.exit_status().is_none() {

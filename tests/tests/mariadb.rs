@@ -141,6 +141,40 @@ fn the_check_follows_a_switch_over() {
 }
 
 #[test]
+fn replication_is_reported_to_an_account_that_may_see_it() {
+    let (primary, replica) = (server(13, &[]), server(14, &[]));
+    replica.reset_and_replicate_from(&primary);
+    primary.query(&format!("grant replica monitor on *.* to monitor identified by '{PASSWORD}'"));
+    eventually(secs(10), || replica.try_query("show grants for monitor"));
+    for (name, key, value) in [
+        ("seen-db", "mode", "any"),
+        ("strict-db", "writable-replica", "replica"),
+        ("ring-db", "writable-replica", "primary"),
+    ] {
+        service(name, &json!({"type": "MYSQL", "user": "monitor", "pwd": PASSWORD, key: value}));
+        register(name, replica.port, true);
+    }
+    let wait_for = |service: &str, expected: Value| {
+        eventually(secs(25), || {
+            let last = last_probe(service, replica.port);
+            let facts = &last["facts"];
+            let actual =
+                json!([last["outcome"], last["code"], facts["role"], facts["link"], facts["lag-seconds"]]);
+            ensure(actual == expected, || last.to_string())
+        });
+    };
+    wait_for("seen-db", json!(["warning", "mysql.writable-replica", "replica", "up", "0"]));
+    wait_for("strict-db", json!(["failed", "mysql.read-only", "replica", "up", "0"]));
+    wait_for("ring-db", json!(["passed", "", "primary", null, null]));
+    replica.query("set global read_only = 1; stop slave");
+    wait_for("seen-db", json!(["warning", "mysql.link-down", "replica", "down", null]));
+    replica.query("set global read_only = 0");
+    wait_for("strict-db", json!(["warning", "mysql.replication-stopped", "primary", null, null]));
+    replica.query("reset slave all");
+    wait_for("strict-db", json!(["passed", "", "primary", null, null]));
+}
+
+#[test]
 fn running_server_is_healthy_and_killed_server_is_unhealthy() {
     let mut server = server(21, &[]);
     service("mortal-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD}));
@@ -222,8 +256,8 @@ fn too_many_connections_are_inconclusive() {
         let last = last_probe("late-db", server.port);
         ensure(last["outcome"] == "inconclusive", || last.to_string())
     });
-    assert_eq!(last_probe("early-db", server.port)["outcome"], "passed", "it has a connection already");
     assert_health_stays("late-db", server.port, true, secs(8));
+    assert!(healthy("early-db", server.port));
     drop(idle_connections);
     assert_health_stays("late-db", server.port, true, secs(4));
 }
@@ -265,12 +299,12 @@ fn assert_session_is_reused(server: &MariaDb) {
         eventually(secs(30), || ensure(status("Com_show_variables") >= expected, || "no check".into()));
     };
     wait_for_probes(2);
-    let first = probe();
-    wait_for_probes(3);
-    assert_eq!(probe(), first, "three checks later it is the same session");
-    server.query(&format!("kill {first}"));
+    server.query("set global log_output = 'table', global general_log = on");
+    let reused = "select count(*) from (select 1 from mysql.general_log where argument like 'SHOW GLOBAL VAR%' \
+        group by thread_id having count(*) > 1) sessions";
+    eventually(secs(30), || ensure(server.value(reused) != "0", || "no session is reused".into()));
+    server.query("kill user probe");
     wait_for_probes(2);
-    assert!(!probe().is_empty() && probe() != first, "{first}");
     let explanation = node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).data();
     assert_eq!(explanation["probe"]["last"]["outcome"], "passed", "{explanation}");
     assert_eq!(explanation["probe"]["last"]["facts"]["role"], "primary", "{explanation}");

@@ -68,6 +68,10 @@ impl HealthCheck for Grpc {
                 "grpc.no-status",
                 "the call ended without a status; does the server implement grpc.health.v1.Health?",
             ),
+            Ok(HealthResponse::Error(code @ (PERMISSION_DENIED | UNAUTHENTICATED))) => Verdict::inconclusive(
+                "grpc.access-denied",
+                format!("the server refuses the node's call with gRPC status {code}"),
+            ),
             Ok(HealthResponse::Error(code)) => {
                 Verdict::failed("grpc.no-status", format!("the call failed with gRPC status {code}"))
             }
@@ -101,7 +105,9 @@ const PRIORITY: u8 = 32;
 /// gRPC status codes.
 const OK: u8 = 0;
 const NOT_FOUND: u8 = 5;
+const PERMISSION_DENIED: u8 = 7;
 const UNIMPLEMENTED: u8 = 12;
+const UNAUTHENTICATED: u8 = 16;
 
 /// `:scheme` entries of the HPACK static table.
 const HTTP: u8 = 0x86;

@@ -127,11 +127,16 @@ fn goaway_that_covers_the_call_does_not_end_it() {
 }
 
 #[test]
-fn not_found_in_the_trailers_is_an_unknown_service() {
-    for (status, code) in [(b'5', "grpc.unknown-service"), (b'7', "grpc.no-status")] {
-        let block = [&b"\x88\x00\x0bgrpc-status\x01"[..], &[status]].concat();
+fn status_in_the_trailers_determines_the_verdict() {
+    for (status, outcome, code) in [
+        ("05", Outcome::Failed, "grpc.unknown-service"),
+        ("14", Outcome::Failed, "grpc.no-status"),
+        ("07", Outcome::Inconclusive, "grpc.access-denied"),
+        ("16", Outcome::Inconclusive, "grpc.access-denied"),
+    ] {
+        let block = [&b"\x88\x00\x0bgrpc-status\x02"[..], status.as_bytes()].concat();
         let script = Script::new().send(server_preface()).send(frame(HEADERS, END | END_HEADERS, 1, &block));
-        assert_eq!(check("typo", script), (Outcome::Failed, code.into()));
+        assert_eq!(check("typo", script), (outcome, code.into()));
     }
 }
 

@@ -61,9 +61,7 @@ impl HealthCheck for Http {
         if matches!(method, "GET" | "HEAD") && !settings.text("body").is_empty() {
             problems.push(Problem::new("body", "requires a method such as POST"));
         }
-        if settings.text("headers").contains(TOKEN_PLACEHOLDER)
-            && settings.get("token").is_none_or(str::is_empty)
-        {
+        if sends_token(settings) && settings.get("token").is_none_or(str::is_empty) {
             problems.push(Problem::new("token", "is required because the headers refer to it"));
         }
         problems
@@ -93,6 +91,10 @@ impl HealthCheck for Http {
             }),
         };
         let verdict = match result {
+            Ok((status @ (401 | 403), _)) if sends_token(settings) && !rule.expects(status) => {
+                Verdict::inconclusive("http.access-denied", format!("status {status}: the token is refused"))
+                    .fact("status", status.to_string())
+            }
             Ok((status, verdict)) => verdict.fact("status", status.to_string()),
             Err(error) => return Ok(error_verdict(error)),
         };
@@ -144,6 +146,10 @@ fn is_header_value_byte(byte: u8) -> bool {
 /// Placeholder that the host replaces with the secret.
 const TOKEN_PLACEHOLDER: &str = "${secret.token}";
 
+fn sends_token(settings: &Settings) -> bool {
+    settings.text("headers").contains(TOKEN_PLACEHOLDER)
+}
+
 fn request(settings: &Settings) -> Request {
     let path = settings.text("path").split('#').next().unwrap_or_default();
     let slash = if path.starts_with('/') { "" } else { "/" };
@@ -182,13 +188,16 @@ impl StatusRule {
         Ok(Self::Expected(codes))
     }
 
-    fn verdict(&self, status: u16) -> Verdict {
-        let is_expected = match self {
+    fn expects(&self, status: u16) -> bool {
+        match self {
             Self::Nacos => status == 200,
             Self::Expected(codes) => codes.contains(status),
-        };
+        }
+    }
+
+    fn verdict(&self, status: u16) -> Verdict {
         match status {
-            _ if is_expected => Verdict::passed(),
+            _ if self.expects(status) => Verdict::passed(),
             503 => Verdict::failed("http.unavailable", "status 503"),
             302 => Verdict::failed("http.redirect", "status 302"),
             _ => Verdict::failed_now("http.status", format!("status {status}")),

@@ -31,6 +31,22 @@ fn n290_204_fails_immediately() {
 }
 
 #[test]
+fn refused_token_is_inconclusive() {
+    let token = [("headers", "Authorization:Bearer ${secret.token}"), ("token", "${secret.token}")];
+    for status in [401, 403] {
+        assert_eq!(outcome(&token, status), Outcome::Inconclusive);
+        assert_eq!(
+            outcome(&[("headers", "Authorization:Basic YQ==")], status),
+            Outcome::FailedNow,
+            "as Nacos"
+        );
+    }
+    assert_eq!(outcome(&token, 500), Outcome::FailedNow);
+    let expected = [token, [("rule", "expected"), ("expectedResponseCode", "401")]].concat();
+    assert_eq!(outcome(&expected, 401), Outcome::Passed);
+}
+
+#[test]
 fn n291_503_is_a_soft_failure() {
     assert_eq!(outcome(&[], 503), Outcome::Failed);
 }

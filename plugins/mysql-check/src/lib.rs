@@ -12,7 +12,9 @@ mod error;
 mod login;
 mod options;
 mod query;
+mod replication;
 mod rsa;
+mod status;
 mod verdict;
 mod wire;
 
@@ -20,16 +22,13 @@ use error::MySqlError;
 use login::LoginResult;
 use muster_sdk::health_check::*;
 use options::{CheckOptions, VerdictMode};
-use query::{Rows, Session};
+use query::Session;
+use status::Status;
 
 /// The statement that Nacos documents for distinguishing a primary from a replica.
 ///
 /// Source: Nacos `MysqlHealthCheckProcessor.CHECK_MYSQL_MASTER_SQL`.
 pub const NACOS_STATEMENT: &str = "show global variables where variable_name='read_only'";
-
-/// Works on MySQL 5.7, MySQL 8 and MariaDB: an unknown variable yields no row instead of an error.
-const ROLE_STATEMENT: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
-     ('read_only', 'super_read_only', 'innodb_read_only', 'version')";
 
 /// Checks a MySQL or MariaDB server.
 pub struct MySql;
@@ -73,24 +72,33 @@ impl HealthCheck for MySql {
             60_000,
             "TCP connect timeout in milliseconds",
         ))
+        .setting(Setting::integer("max-lag", 0, i32::MAX, "seconds that a replica may lag"))
+        .setting(
+            Setting::choice(
+                "writable-replica",
+                &["warn", "replica", "primary"],
+                "how to treat a server that replicates and accepts writes",
+            )
+            .default("warn"),
+        )
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
         options::validate(settings)
     }
 
-    /// Reuses the connection of a passed check, because a login costs much more than a statement. A failure
+    /// Reuses the connection to a healthy server, because a login costs much more than a statement. A failure
     /// on a reused connection is retried on a new one, which a proxy may route to another server.
     fn check(target: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
         let options = CheckOptions::from_settings(settings)?;
         let pooled_verdict = net.kept().map(|connection| probe(&options, Session::new(connection), net));
-        if let Some(verdict) = pooled_verdict.filter(is_passed) {
+        if let Some(verdict) = pooled_verdict.filter(is_healthy) {
             return Ok(verdict);
         }
         let LoginResult { session, tls_failed } = login::open(&options, net);
         let verdict = match session {
             Ok(session) => probe(&options, session, net),
-            Err(error) => evaluate(&options, Err(error)),
+            Err(error) => verdict::for_error(&options, error),
         };
         Ok(match tls_failed {
             None => verdict,
@@ -107,8 +115,9 @@ impl HealthCheck for MySql {
 
 /// Runs the statements, then keeps the connection for the next check or closes it.
 fn probe<N: Net>(options: &CheckOptions<'_>, mut session: Session<N::Connection>, net: &N) -> Verdict {
-    let verdict = evaluate(options, run_statements(&mut session, options));
-    if is_passed(&verdict) && session.is_reusable() {
+    let verdict =
+        run_statements(&mut session, options).unwrap_or_else(|error| verdict::for_error(options, error));
+    if is_healthy(&verdict) && session.is_reusable() {
         net.keep(session.into_connection(), query::QUIT_PACKET);
     } else {
         session.quit();
@@ -116,32 +125,29 @@ fn probe<N: Net>(options: &CheckOptions<'_>, mut session: Session<N::Connection>
     verdict
 }
 
-fn is_passed(verdict: &Verdict) -> bool {
-    verdict.outcome == Outcome::Passed
+fn is_healthy(verdict: &Verdict) -> bool {
+    matches!(verdict.outcome, Outcome::Passed | Outcome::Warning)
 }
 
-fn evaluate(options: &CheckOptions<'_>, result: Result<Rows, MySqlError>) -> Verdict {
-    let result = result.map_err(|error| error.redact_password(options.password));
-    match options.mode {
-        VerdictMode::Master => verdict::master(result, options.password),
-        VerdictMode::Any => verdict::any(result, options.password),
-        VerdictMode::Nacos => verdict::nacos(options.command, result),
-    }
-}
-
-/// Runs the configured statements and returns the rows of the first.
 fn run_statements(
     session: &mut Session<impl Connection>,
     options: &CheckOptions<'_>,
-) -> Result<Rows, MySqlError> {
-    let role = if options.mode == VerdictMode::Nacos { "" } else { ROLE_STATEMENT };
-    let mut first = None;
-    for statement in [role, options.command].into_iter().filter(|statement| !statement.is_empty()) {
-        let rows = session.query(statement)?;
-        first.get_or_insert(rows);
+) -> Result<Verdict, MySqlError> {
+    match (options.mode, options.command) {
+        // Nacos's driver rejects an empty statement without sending it.
+        (VerdictMode::Nacos, "") => {
+            Err(MySqlError::Server { code: 1065, message: "Query was empty".to_owned() })
+        }
+        (VerdictMode::Nacos, command) => Ok(verdict::nacos(command, &session.query(command)?.rows)),
+        (VerdictMode::Master | VerdictMode::Any, command) => {
+            let verdict = Status::query(session)?.verdict(options);
+            // On the wrong server, the statement's error would hide the role.
+            if !command.is_empty() && verdict.outcome != Outcome::Failed {
+                session.query(command)?;
+            }
+            Ok(verdict)
+        }
     }
-    // Nacos's driver rejects an empty statement without sending it.
-    first.ok_or(MySqlError::Server { code: 1065, message: "Query was empty".to_owned() })
 }
 
 muster_sdk::export_health_check!(MySql);

@@ -13,6 +13,16 @@ pub(crate) enum VerdictMode {
     Nacos,
 }
 
+/// How to treat a server that replicates and accepts writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WritableReplica {
+    /// It has the role of a replica, but stays healthy in every mode: it may be one of two primaries that
+    /// replicate from each other.
+    Warn,
+    Replica,
+    Primary,
+}
+
 /// Whether the connection uses TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TlsMode {
@@ -32,6 +42,9 @@ pub(crate) struct CheckOptions<'a> {
     pub(crate) verify: bool,
     pub(crate) key_retrieval: bool,
     pub(crate) connect_timeout: Option<Duration>,
+    /// In seconds.
+    pub(crate) max_lag: Option<u64>,
+    pub(crate) writable_replica: WritableReplica,
 }
 
 impl<'a> CheckOptions<'a> {
@@ -45,6 +58,8 @@ impl<'a> CheckOptions<'a> {
             verify: settings.flag("tls-verify")?,
             key_retrieval: settings.flag("public-key-retrieval")?,
             connect_timeout: settings.millis("connect-timeout")?,
+            max_lag: settings.number("max-lag")?,
+            writable_replica: writable_replica(settings)?,
         })
     }
 }
@@ -74,6 +89,15 @@ fn tls(settings: &Settings) -> Result<TlsMode, Problem> {
     }
 }
 
+fn writable_replica(settings: &Settings) -> Result<WritableReplica, Problem> {
+    match settings.get("writable-replica") {
+        None | Some("warn") => Ok(WritableReplica::Warn),
+        Some("replica") => Ok(WritableReplica::Replica),
+        Some("primary") => Ok(WritableReplica::Primary),
+        Some(_) => Err(Problem::new("writable-replica", "must be warn, replica or primary")),
+    }
+}
+
 /// Returns the problems of settings that conflict with each other.
 pub(crate) fn validate(settings: &Settings) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -82,6 +106,12 @@ pub(crate) fn validate(settings: &Settings) -> Vec<Problem> {
     }
     if settings.flag("tls-verify") == Ok(true) && tls(settings) != Ok(TlsMode::Required) {
         problems.push(Problem::new("tls-verify", "requires tls = required"));
+    }
+    if settings.get("max-lag").is_some() && mode(settings) != Ok(VerdictMode::Any) {
+        problems.push(Problem::new("max-lag", "requires mode = any"));
+    }
+    if mode(settings) == Ok(VerdictMode::Nacos) && writable_replica(settings) != Ok(WritableReplica::Warn) {
+        problems.push(Problem::new("writable-replica", "requires mode = master or any"));
     }
     problems
 }

@@ -6,13 +6,21 @@ use muster_sdk::health_check::Connection;
 
 /// Maximum number of rows to keep; the rest are read and discarded.
 const MAX_ROWS: usize = 16;
-/// Maximum number of fields to keep per row.
-const MAX_FIELDS: usize = 4;
+/// Maximum number of fields to keep per row. The replication status has about 60.
+const MAX_FIELDS: usize = 64;
 /// Maximum bytes of a result to read. By then the statement is known to succeed.
 const MAX_RESULT_BYTES: usize = 256 << 10;
 
 /// The first rows of a result; empty if the statement returns no result set.
 pub(crate) type Rows = Vec<Vec<Option<Vec<u8>>>>;
+
+/// The start of a result set.
+#[derive(Default)]
+pub(crate) struct Table {
+    /// Names of the columns.
+    pub(crate) columns: Vec<String>,
+    pub(crate) rows: Rows,
+}
 
 const COM_QUIT: u8 = 0x01;
 const COM_QUERY: u8 = 0x03;
@@ -49,15 +57,28 @@ impl<C: Connection> Session<C> {
         self.wire.into_connection()
     }
 
+    /// Runs a statement that changes nothing. Returns `None` if the server refuses it, which leaves the
+    /// connection as it was.
+    pub(crate) fn query_if_allowed(&mut self, statement: &str) -> Result<Option<Table>, MySqlError> {
+        let was_finished = self.is_finished;
+        match self.query(statement) {
+            Err(MySqlError::Server { .. }) => {
+                self.is_finished = was_finished;
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
     /// Runs a statement.
-    pub(crate) fn query(&mut self, statement: &str) -> Result<Rows, MySqlError> {
+    pub(crate) fn query(&mut self, statement: &str) -> Result<Table, MySqlError> {
         self.is_finished = false;
         self.wire.command(&[&[COM_QUERY], statement.as_bytes()].concat())?;
         let head = self.wire.receive()?;
         match head.first() {
             Some(0x00) => {
                 self.is_finished = is_finished(ok_status(head));
-                Ok(Rows::new())
+                Ok(Table::default())
             }
             Some(0xff) => Err(parse_error(head)),
             Some(0xfb) => Err(MySqlError::Protocol("the server requested a local file")),
@@ -65,22 +86,22 @@ impl<C: Connection> Session<C> {
                 let columns = PacketCursor::new(head)
                     .lenenc_int()
                     .ok_or(MySqlError::Protocol("missing column count"))?;
-                self.skip_columns(columns)?;
-                self.read_rows()
+                Ok(Table { columns: self.read_columns(columns)?, rows: self.read_rows()? })
             }
         }
     }
 
-    /// Skips the column definitions and their EOF packet.
-    fn skip_columns(&mut self, count: usize) -> Result<(), MySqlError> {
+    /// Reads the column definitions and their EOF packet, and returns the names.
+    fn read_columns(&mut self, count: usize) -> Result<Vec<String>, MySqlError> {
         if count > 4096 {
             return Err(MySqlError::Protocol("too many columns")); // MySQL's own limit
         }
+        let mut names = Vec::new();
         for _ in 0..count {
-            self.wire.receive()?;
+            names.push(column_name(self.wire.receive()?).unwrap_or_default());
         }
         if is_eof(self.wire.receive()?) {
-            Ok(())
+            Ok(names)
         } else {
             Err(MySqlError::Protocol("missing EOF packet after the columns"))
         }
@@ -123,6 +144,15 @@ fn ok_status(packet: &[u8]) -> Option<u16> {
 
 fn is_finished(status: Option<u16>) -> bool {
     status.is_some_and(|flags| flags & UNFINISHED_FLAGS == 0)
+}
+
+/// Source: "Protocol::ColumnDefinition41" in MySQL's internals documentation.
+fn column_name(packet: &[u8]) -> Option<String> {
+    let mut cursor = PacketCursor::new(packet);
+    for _ in ["catalog", "schema", "table", "original table"] {
+        cursor.lenenc_field()?;
+    }
+    Some(sanitize(cursor.lenenc_field()??, 64))
 }
 
 fn parse_row(packet: &[u8]) -> Option<Vec<Option<Vec<u8>>>> {

@@ -1,10 +1,12 @@
 //! Tests against scripted servers.
 
+mod replicas;
 mod server;
 
 use super::*;
 use muster_sdk::fake::{FakeNet, Script};
 use server::*;
+use status::ROLE_STATEMENT;
 
 const READ_ONLY: &str = NACOS_STATEMENT;
 
@@ -48,12 +50,20 @@ fn server_with_variables(rows: &[[&str; 2]]) -> FakeNet {
 
 #[test]
 fn writable_server_is_a_healthy_primary() {
-    let net = server_with_variables(&[
+    let variables = result(&[
         ["innodb_read_only", "OFF"],
         ["read_only", "OFF"],
         ["super_read_only", "OFF"],
         ["version", "8.0.36"],
     ]);
+    let net = FakeNet::new().accepts(
+        Script::new()
+            .send(greeting("8.0.36", "mysql_native_password", CAPABILITIES))
+            .answer(|_| ok(2))
+            .answer(|_| variables)
+            .answer(|_| result(&[]))
+            .expect(QUIT),
+    );
     let verdict = check(&[], &net);
     assert_eq!(outcome_and_code(&verdict), (Outcome::Passed, ""));
     assert_eq!((fact(&verdict, "role"), fact(&verdict, "version")), (Some("primary"), Some("8.0.36")));
@@ -71,9 +81,9 @@ fn pooled_script(response: Vec<u8>) -> Script {
 
 #[test]
 fn pooled_connection_skips_the_login() {
-    let net = FakeNet::new().has_kept(pooled_script(result(&[["read_only", "OFF"], ["version", "8.0.36"]])));
+    let net = FakeNet::new().has_kept(pooled_script(result(&[["read_only", "OFF"]])));
     let verdict = check(&[], &net);
-    assert_eq!((outcome_and_code(&verdict).0, fact(&verdict, "version")), (Outcome::Passed, Some("8.0.36")));
+    assert_eq!((outcome_and_code(&verdict).0, fact(&verdict, "role")), (Outcome::Passed, Some("primary")));
     assert_eq!((net.connections(), net.kept_with()), (1, Some(QUIT.to_vec())));
 }
 
@@ -519,6 +529,8 @@ fn conflicting_settings_are_rejected() {
         MySql::validate(&settings).into_iter().map(|problem| problem.key).collect::<Vec<_>>()
     };
     assert_eq!(problems(&[("mode", "nacos")]), ["cmd"]);
+    assert_eq!(problems(&[("max-lag", "5")]), ["max-lag"]);
+    assert_eq!(problems(&[("cmd", "do 1"), ("writable-replica", "primary")]), ["writable-replica"]);
     assert_eq!(problems(&[("tls-verify", "true")]), ["tls-verify"]);
     assert!(problems(&[("tls-verify", "true"), ("tls", "required")]).is_empty());
     assert!(problems(&[("cmd", READ_ONLY)]).is_empty());

@@ -1,76 +1,25 @@
-//! Maps the result of a check to a verdict, in each mode.
+//! Verdicts for errors, and for results in `nacos` mode.
 
 use crate::NACOS_STATEMENT;
-use crate::error::{MySqlError, redact};
+use crate::error::MySqlError;
+use crate::options::{CheckOptions, VerdictMode};
 use crate::query::Rows;
-use crate::wire::sanitize;
 use muster_sdk::health_check::*;
 
-/// Returns the verdict in `master` mode: a writable server is healthy. Errors that say nothing about its
-/// health, such as a wrong password or too many connections, are inconclusive.
-pub(crate) fn master(result: Result<Rows, MySqlError>, password: &str) -> Verdict {
-    match result {
-        Ok(rows) => role_verdict(&rows, password),
-        Err(error) => {
-            let (outcome, code) = classify(&error);
-            verdict(outcome, code, error_message(&error))
-        }
-    }
-}
-
-/// Returns the verdict in `any` mode: as in `master` mode, but a read-only server passes.
-pub(crate) fn any(result: Result<Rows, MySqlError>, password: &str) -> Verdict {
-    match master(result, password) {
-        Verdict { code, facts, .. } if code == "mysql.read-only" => Verdict { facts, ..Verdict::passed() },
-        other => other,
-    }
-}
-
-fn role_verdict(rows: &Rows, password: &str) -> Verdict {
-    let variables: Vec<(String, &[u8])> = rows.iter().filter_map(|row| parse_variable(row)).collect();
-    let (version, variables): (Vec<_>, Vec<_>) =
-        variables.into_iter().partition(|(name, _)| name == "version");
-    let read_only: Vec<&str> =
-        variables.iter().filter(|(_, value)| is_on(value)).map(|(name, _)| &**name).collect();
-    let verdict = match (variables.is_empty(), read_only.is_empty()) {
-        (true, _) => {
-            Verdict::inconclusive("mysql.role-unknown", "the server does not report whether it is read-only")
-        }
-        (false, true) => Verdict::passed().fact("role", "primary"),
-        (false, false) => {
-            let names = read_only.join(", ");
-            Verdict::failed("mysql.read-only", format!("the server is read-only: {names}"))
-                .fact("role", "replica")
-                .fact("read-only", names)
-        }
-    };
-    match version.first() {
-        Some((_, version)) => verdict.fact("version", redact(sanitize(version, 64), password)),
-        None => verdict,
-    }
-}
-
-fn parse_variable(row: &[Option<Vec<u8>>]) -> Option<(String, &[u8])> {
-    let [Some(name), Some(value), ..] = row else { return None };
-    Some((sanitize(name, 32).to_ascii_lowercase(), value))
-}
-
-/// Treats every value but `OFF` and `0` as on, because MariaDB 12 has more values than `ON`.
-fn is_on(value: &[u8]) -> bool {
-    !value.eq_ignore_ascii_case(b"OFF") && value != b"0"
+/// Returns the verdict for an error. One that says nothing about the server's health, such as a wrong password
+/// or too many connections, is inconclusive, except in `nacos` mode.
+pub(crate) fn for_error(options: &CheckOptions<'_>, error: MySqlError) -> Verdict {
+    let error = error.redact_password(options.password);
+    let (outcome, code) = classify(&error);
+    // Nacos has no limits of its own that could deny a connection.
+    let follows_nacos = options.mode == VerdictMode::Nacos && error != MySqlError::Dial(DialError::Denied);
+    let outcome = if follows_nacos { Outcome::FailedNow } else { outcome };
+    Verdict { outcome, ..Verdict::failed(code, error_message(&error)) }
 }
 
 /// Returns the verdict in `nacos` mode. Source: Nacos `MysqlHealthCheckProcessor`.
-pub(crate) fn nacos(statement: &str, result: Result<Rows, MySqlError>) -> Verdict {
-    match result {
-        Ok(rows) if statement == NACOS_STATEMENT => read_only_verdict(&rows),
-        Ok(_) => Verdict::passed(),
-        Err(error @ MySqlError::Dial(DialError::Denied)) => {
-            // Denied by the node's own limits, which Nacos does not have.
-            verdict(Outcome::Inconclusive, classify(&error).1, error_message(&error))
-        }
-        Err(error) => verdict(Outcome::FailedNow, classify(&error).1, error_message(&error)),
-    }
+pub(crate) fn nacos(statement: &str, rows: &Rows) -> Verdict {
+    if statement == NACOS_STATEMENT { read_only_verdict(rows) } else { Verdict::passed() }
 }
 
 fn read_only_verdict(rows: &Rows) -> Verdict {
@@ -158,10 +107,4 @@ fn error_message(error: &MySqlError) -> String {
             format!("the server requires the unsupported authentication method {name}")
         }
     }
-}
-
-fn verdict(outcome: Outcome, code: &str, message: String) -> Verdict {
-    let mut verdict = Verdict::failed(code, message);
-    verdict.outcome = outcome;
-    verdict
 }

@@ -2,6 +2,9 @@
 
 use muster_sdk::health_check::*;
 
+/// The codes for an unsupported feature, an unknown function and an unknown table.
+const UNSUPPORTED: [&str; 3] = ["0A000", "42883", "42P01"];
+
 /// The reason why a check has no status.
 pub(crate) enum Error {
     /// The connection failed or broke.
@@ -23,6 +26,11 @@ impl From<DialError> for Error {
 }
 
 impl Error {
+    /// Returns whether the server lacks something that a query uses, or denies it to the account.
+    pub(crate) fn is_query_refused(&self) -> bool {
+        matches!(self, Self::Server { sqlstate, .. } if sqlstate == "42501" || UNSUPPORTED.contains(&&**sqlstate))
+    }
+
     /// Returns the verdict. An error that says nothing about the server's health, such as a wrong password,
     /// is inconclusive.
     pub(crate) fn into_verdict(self, password: &str) -> Result<Verdict, Fault> {
@@ -35,10 +43,28 @@ impl Error {
                 // A server that received the password as it is could echo it.
                 let text = format!("error {sqlstate}: {message}");
                 let text = if password.is_empty() { text } else { text.replace(password, "***") };
-                server_verdict(&sqlstate, text)
+                server_verdict(original_sqlstate(&sqlstate, &message), text)
             }
         })
     }
+}
+
+/// Returns the code that PostgreSQL has for an error. PgBouncer reports its own errors as protocol violations,
+/// and older versions also those that they forward, so only the message tells them apart.
+fn original_sqlstate<'a>(sqlstate: &'a str, message: &str) -> &'a str {
+    const PROTOCOL_VIOLATION: &str = "08P01";
+    const PHRASES: [(&str, &[&str]); 4] = [
+        ("28000", &["authentication failed", "password", "no such user", "login rejected", "pg_hba.conf"]),
+        ("28000", &["ssl required", "not allowed", "not permitted", "no authentication method"]),
+        ("3D000", &["no such database", "does not exist", "permission denied"]),
+        ("53300", &["no more connections", "connections exceeded", "too many", "connection slots"]),
+    ];
+    if sqlstate != PROTOCOL_VIOLATION {
+        return sqlstate;
+    }
+    let message = message.to_ascii_lowercase();
+    let known = PHRASES.iter().find(|(_, phrases)| phrases.iter().any(|phrase| message.contains(phrase)));
+    known.map_or(sqlstate, |(original, _)| original)
 }
 
 /// Source of the codes: appendix A of the PostgreSQL manual.
@@ -49,6 +75,7 @@ fn server_verdict(sqlstate: &str, message: String) -> Verdict {
         "53300" => Verdict::inconclusive("postgres.too-many-connections", message),
         // Starting up, shutting down, or recovering from a crash.
         "57P03" => Verdict::failed_now("postgres.unavailable", message),
+        _ if UNSUPPORTED.contains(&sqlstate) => Verdict::inconclusive("postgres.role-unknown", message),
         _ => Verdict::failed("postgres.error", message),
     }
 }

@@ -53,8 +53,14 @@ impl<C: Connection> Session<C> {
         let parameters = [("user", login.user), ("database", login.database), ("application_name", "muster")];
         session.send(|out| frontend::startup_message(parameters, out))?;
         session.authenticate(login)?;
-        while !matches!(session.receive()?, Message::ReadyForQuery(_)) {}
+        session.wait_until_ready()?;
         Ok(session)
+    }
+
+    /// Skips the messages that follow a login or a failed query.
+    pub(crate) fn wait_until_ready(&mut self) -> Result<(), Error> {
+        while !matches!(self.receive()?, Message::ReadyForQuery(_)) {}
+        Ok(())
     }
 
     /// Runs a query and returns its last row as text.

@@ -11,10 +11,15 @@ fn logged_in() -> Vec<u8> {
     [message(b'R', &[0; 4]), message(b'S', b"a\0b\0"), message(b'Z', b"I")].concat()
 }
 
-fn row(columns: [&str; 3]) -> Vec<u8> {
+fn row<const N: usize>(columns: [&str; N]) -> Vec<u8> {
     let column = |text: &str| [&u32::try_from(text.len()).unwrap().to_be_bytes(), text.as_bytes()].concat();
-    let body = [vec![0, 3], columns.map(column).concat()].concat();
+    let body = [vec![0, u8::try_from(N).unwrap()], columns.map(column).concat()].concat();
     [message(b'D', &body), message(b'C', b"SELECT 1\0"), message(b'Z', b"I")].concat()
+}
+
+/// Returns the responses of a server with this row of the replication query.
+fn status(columns: [&str; 3]) -> Vec<u8> {
+    if columns[0] == "f" { row(["f", "f"]) } else { [row(["t", "f"]), row(columns)].concat() }
 }
 
 fn error(sqlstate: &str, text: &str) -> Vec<u8> {
@@ -41,7 +46,7 @@ fn role_and_lag_determine_the_verdict() {
         (["t", "t", "11"], "any", Outcome::Failed, "postgres.lag"),
         (["t", "f", "3"], "any", Outcome::Warning, "postgres.link-down"),
     ] {
-        let net = server([logged_in(), row(columns)].concat());
+        let net = server([logged_in(), status(columns)].concat());
         let verdict = check(&[("role", role), ("max-lag", "10")], &net);
         assert_eq!((verdict.outcome, verdict.code.as_str()), (outcome, code), "{columns:?} {role}");
         assert_eq!(verdict.facts[0].1, if columns[0] == "t" { "replica" } else { "primary" });
@@ -51,10 +56,10 @@ fn role_and_lag_determine_the_verdict() {
 
 #[test]
 fn pooled_connection_is_reused_and_replaced_if_it_fails() {
-    let net = FakeNet::new().has_kept(Script::new().send(row(["f", "f", "0"])));
+    let net = FakeNet::new().has_kept(Script::new().send(row(["f", "f"])));
     assert_eq!((check(&[], &net).outcome, net.connections()), (Outcome::Passed, 1));
     let terminated = Script::new().send(error("57P01", "terminating connection"));
-    let net = server([logged_in(), row(["f", "f", "0"])].concat()).has_kept(terminated);
+    let net = server([logged_in(), row(["f", "f"])].concat()).has_kept(terminated);
     assert_eq!((check(&[], &net).outcome, net.connections()), (Outcome::Passed, 2));
 }
 
@@ -68,6 +73,38 @@ fn account_errors_are_inconclusive_and_never_show_the_password() {
     ] {
         let verdict = check(&[("password", "sesame")], &server(error(sqlstate, "not sesame")));
         assert_eq!((verdict.outcome, verdict.message), (outcome, format!("error {sqlstate}: not ***")));
+    }
+}
+
+#[test]
+fn replica_that_is_promoted_between_the_queries_is_a_primary() {
+    let verdict =
+        check(&[("max-lag", "1")], &server([logged_in(), row(["t", "f"]), row(["f", "f", "9"])].concat()));
+    assert_eq!((verdict.outcome, &*verdict.facts[0].1), (Outcome::Passed, "primary"));
+}
+
+#[test]
+fn only_a_refused_replication_query_is_ignored() {
+    for (sqlstate, code) in [("0A000", ""), ("42501", ""), ("42883", ""), ("53200", "postgres.error")] {
+        let net = server([logged_in(), row(["t", "f"]), error(sqlstate, "no"), message(b'Z', b"I")].concat());
+        assert_eq!((&*check(&[], &net).code, net.kept_with().is_some()), (code, code.is_empty()));
+    }
+}
+
+#[test]
+fn pgbouncer_errors_are_told_apart_by_their_message() {
+    let cached = |text| format!("server login has been failing, cached error: {text} (server_login_retry)");
+    for (text, code) in [
+        ("SASL authentication failed", "postgres.access-denied"),
+        ("SSL required", "postgres.access-denied"),
+        (&cached("password authentication failed for user \"probe\""), "postgres.access-denied"),
+        (&cached("sorry, too many clients already"), "postgres.too-many-connections"),
+        ("client connections exceeded (max_db_client_connections)", "postgres.too-many-connections"),
+        (&cached("connect failed"), "postgres.error"),
+        ("query_wait_timeout", "postgres.error"),
+        ("database \"shop\" is disabled", "postgres.error"),
+    ] {
+        assert_eq!(check(&[("password", "failed")], &server(error("08P01", text))).code, code, "{text}");
     }
 }
 
@@ -89,7 +126,7 @@ fn other_protocols_and_endless_responses_fail() {
 #[test]
 fn damaged_responses_give_a_verdict() {
     let scram = [message(b'R', b"\0\0\0\x0aSCRAM-SHA-256\0\0"), message(b'R', b"\0\0\0\x0br=a,s=YQ==,i=1")];
-    for response in [[logged_in(), row(["t", "t", "5"])].concat(), error("28P01", "no"), scram.concat()] {
+    for response in [[logged_in(), status(["t", "t", "5"])].concat(), error("28P01", "no"), scram.concat()] {
         for at in 0..response.len() {
             assert_ne!(check(&[], &server(response[..at].to_vec())).outcome, Outcome::Passed);
             for byte in [0, 1, 0x7f, 0x80, 0xff] {

@@ -3,8 +3,13 @@
 use super::*;
 use muster_sdk::fake::{FakeNet, Script};
 
-fn replies(info: &str) -> String {
-    format!("+PONG\r\n${}\r\n{info}\r\n", info.len())
+fn text(text: &str) -> String {
+    format!("${}\r\n{text}\r\n", text.len())
+}
+
+/// Returns the first replies of a server without a cluster.
+fn replies(replication: &str) -> String {
+    format!("+PONG\r\n{}{}", text(replication), text("cluster_enabled:0"))
 }
 
 fn server(bytes: impl Into<Vec<u8>>) -> FakeNet {
@@ -26,11 +31,65 @@ fn role_and_link_determine_the_verdict() {
         ("role:slave\r\nmaster_link_status:up\r\n", "primary", Outcome::Failed, "redis.role"),
         (&format!("{down}:4\r\n"), "any", Outcome::Warning, "redis.link-down"),
         (&format!("{down}:-1\r\n"), "any", Outcome::Failed, "redis.syncing"),
-        ("", "any", Outcome::Inconclusive, "redis.role-unknown"),
+        (&format!("{down}:1798000000\r\n"), "any", Outcome::Failed, "redis.syncing"),
+        ("", "any", Outcome::Passed, ""),
+        ("", "primary", Outcome::Inconclusive, "redis.role-unknown"),
     ] {
-        let verdict = check(&[("role", role)], &server(replies(info)));
+        let verdict = check(&[("role", role)], &server(replies(info) + &text("# Keyspace")));
         assert_eq!((verdict.outcome, verdict.code.as_str()), (outcome, code), "{info} {role}");
     }
+}
+
+#[test]
+fn full_primary_warns_only_if_it_cannot_evict() {
+    for (limit, policy, expires, code) in [
+        (99, "noeviction", 1, "redis.out-of-memory"),
+        (99, "volatile-lru", 0, "redis.out-of-memory"),
+        (99, "volatile-lru", 1, ""),
+        (99, "allkeys-lru", 0, ""),
+        (100, "noeviction", 0, ""),
+        (0, "noeviction", 0, ""),
+    ] {
+        let info = format!(
+            "used_memory:110\r\nmaxmemory:{limit}\r\nmaxmemory_policy:{policy}\r\n\
+             mem_not_counted_for_evict:10\r\ndb0:keys=5,expires={expires},avg_ttl=0\r\n"
+        );
+        let net = server(replies("role:master") + &text(&info));
+        assert_eq!(check(&[("role", "primary")], &net).code, code, "{info}");
+    }
+}
+
+#[test]
+fn required_replicas_are_read_from_the_configuration() {
+    let pair = |value| format!("*2\r\n{}{}", text("min-slaves-to-write"), text(value));
+    for (reply, code) in [
+        (&*pair("2"), "redis.no-replicas"),
+        (&pair("1"), ""),
+        ("*0\r\n", ""),
+        ("-NOPERM no\r\n", ""),
+        (&"*2\r\n".repeat(10_000), "redis.protocol"),
+    ] {
+        let net = server(replies("role:master\r\nmin_slaves_good_slaves:1") + reply + &text(""));
+        assert_eq!(check(&[("role", "primary")], &net).code, code);
+    }
+}
+
+#[test]
+fn failure_takes_precedence_over_a_warning() {
+    let replica = text("role:slave\r\nmaster_link_down_since_seconds:-1");
+    let start = format!("+PONG\r\n{replica}{}", text("cluster_enabled:1"));
+    for (keyspace, cluster, code) in [
+        ("", "-NOPERM no\r\n", "redis.syncing"),
+        ("db0:keys=1", &text("cluster_state:fail"), "redis.cluster-down"),
+    ] {
+        assert_eq!(check(&[], &server(format!("{start}{cluster}{}", text(keyspace)))).code, code);
+    }
+}
+
+#[test]
+fn server_that_closes_every_connection_fails() {
+    let verdict = check(&[], &server("").accepts(Script::new().close()));
+    assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Failed, "redis.closed"));
 }
 
 #[test]
@@ -48,6 +107,7 @@ fn account_errors_are_inconclusive_and_never_show_the_password() {
     for (reply, outcome) in [
         ("WRONGPASS invalid username-password pair", Outcome::Inconclusive),
         ("ERR unknown command 'AUTH', with args beginning with: 'sesa", Outcome::Inconclusive),
+        ("ERR wrong number of arguments for 'auth' command", Outcome::Inconclusive),
         ("ERR max number of clients reached", Outcome::Inconclusive),
         ("LOADING Redis is loading the dataset in memory", Outcome::FailedNow),
         ("BUSY with sesame", Outcome::Failed),

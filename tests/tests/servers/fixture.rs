@@ -1,12 +1,16 @@
 //! A node that runs health checks against the servers.
 
+use muster_tests::process::Process;
 use muster_tests::tls::TlsFiles;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually, name, postgres, redis};
 use serde_json::Value;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::OnceLock;
 use std::time::Duration;
+use tempfile::TempDir;
 
 /// Returns the certificates of all servers. The node has their CA as the secret `ca`.
 pub(crate) fn tls_files() -> &'static TlsFiles {
@@ -90,6 +94,38 @@ pub(crate) fn with(mut checker: Value, settings: &Value) -> Value {
         checker[key] = value.clone();
     }
     checker
+}
+
+/// A server that is started from a configuration file.
+pub(crate) struct ConfiguredServer {
+    _process: Process,
+    _directory: TempDir,
+}
+
+impl ConfiguredServer {
+    /// Writes the files, runs the program in their directory, and waits until it listens on `port`.
+    #[track_caller]
+    pub(crate) fn start(program: &str, args: &[&str], files: &[(&str, &str)], port: u16) -> Self {
+        let directory = TempDir::with_prefix("muster-server-").expect("a temporary directory");
+        for (name, content) in files {
+            std::fs::write(directory.path().join(name), content).expect("written");
+        }
+        let mut command = Command::new(system_program(program));
+        let process =
+            Process::start(command.current_dir(directory.path()).args(args), Some(directory.path()));
+        eventually(Duration::from_secs(60), || {
+            TcpStream::connect(("127.0.0.1", port)).map(drop).map_err(|_| process.log.text())
+        });
+        Self { _process: process, _directory: directory }
+    }
+}
+
+/// Asserts the outcome and code that each check reaches. The checks run concurrently.
+#[track_caller]
+pub(crate) fn assert_verdicts<const N: usize>(cases: [(CheckedInstance, &str, &str); N]) {
+    for (instance, outcome, code) in cases {
+        instance.wait_for(outcome, code);
+    }
 }
 
 /// Locates a server that Debian installs in `/usr/sbin`, which may not be in `PATH`.

@@ -6,6 +6,8 @@ mod failover;
 mod fixture;
 mod kubernetes;
 mod nginx;
+mod pgbouncer;
 mod postgres;
 mod prometheus;
 mod redis;
+mod redis_frontends;

@@ -3,6 +3,8 @@
 use crate::fixture::{CheckedInstance, tls_files, with};
 use muster_tests::postgres::{PASSWORD, Postgres, USER};
 use serde_json::{Value, json};
+use std::io::{Read, Write};
+use std::net::TcpStream;
 
 #[track_caller]
 fn check(server: &Postgres, settings: &Value) -> CheckedInstance {
@@ -68,4 +70,55 @@ fn one_login_serves_many_checks() {
     let reused = "select count(*) from pg_stat_activity \
         where application_name = 'muster' and query_start > backend_start + interval '1.2 s' and state = 'idle'";
     server.wait_for(reused, "1");
+}
+
+#[test]
+fn smart_shutdown_is_noticed_while_another_session_delays_it() {
+    let server = Postgres::primary();
+    server.query("alter system set log_statement = 'all'");
+    server.query("select pg_reload_conf()");
+    let instance = check(&server, &json!({}));
+    instance.wait_for("passed", "");
+    // The response to a request for TLS shows that the session has its process.
+    let mut session = TcpStream::connect(("127.0.0.1", server.port)).expect("connected");
+    session.write_all(b"\0\0\0\x08\x04\xd2\x16\x2f").expect("written");
+    session.read_exact(&mut [0]).expect("a response");
+    server.begin_shutdown();
+    instance.wait_for("failed-now", "postgres.unavailable");
+    let log = server.log();
+    let (_, after) = log.split_once("received smart shutdown request").expect("it is logged");
+    // A connection is reused for 5 s, and checks are at least 500 ms apart.
+    assert!(after.matches("pg_is_in_recovery").count() <= 12, "{after}");
+    drop(session);
+    instance.wait_for("failed-now", "postgres.refused");
+}
+
+/// Aurora has the function `aurora_version`, and raises an error for `pg_stat_wal_receiver`.
+const IMITATE_AURORA: &str = "
+    set allow_system_table_mods = on;
+    create function aurora_version() returns text return '15.4.0';
+    create function unsupported() returns setof int language plpgsql as
+        'begin raise feature_not_supported using message = ''currently not supported in Aurora''; end';
+    drop view pg_stat_wal_receiver;
+    create view pg_catalog.pg_stat_wal_receiver as select * from unsupported();
+    grant select on pg_stat_wal_receiver to public";
+
+#[test]
+fn servers_without_replication_details_report_only_their_role() {
+    let primary = Postgres::primary();
+    let replica = primary.replica();
+    let change_and_check = |sql: &str| {
+        primary.query(sql);
+        let position = primary.query("select pg_current_wal_lsn()");
+        replica.wait_for(&format!("select pg_last_wal_replay_lsn() >= '{position}'"), "t");
+        let (writer, reader) = (check(&primary, &json!({})), check(&replica, &json!({})));
+        check(&replica, &json!({"max-lag": 5})).wait_for("warning", "postgres.lag-unknown");
+        assert_eq!(writer.wait_for("passed", ""), json!({"role": "primary"}));
+        assert_eq!(reader.wait_for("passed", ""), json!({"role": "replica"}));
+    };
+    change_and_check(IMITATE_AURORA);
+    assert!(!(primary.log() + &replica.log()).contains("not supported"), "Aurora's log stays clean");
+    change_and_check("drop function aurora_version");
+    change_and_check("revoke select on pg_stat_wal_receiver from public");
+    assert!(["not supported", "permission denied"].iter().all(|error| replica.log().contains(error)));
 }

@@ -6,7 +6,7 @@ use muster_tests::redis::{PASSWORD, Redis};
 use serde_json::{Value, json};
 
 #[track_caller]
-fn check(port: u16, settings: &Value) -> CheckedInstance {
+pub(crate) fn check(port: u16, settings: &Value) -> CheckedInstance {
     CheckedInstance::new(port, &with(json!({"type": "REDIS", "password": "secret:redis"}), settings))
 }
 
@@ -58,7 +58,8 @@ fn logins_work_with_acl_users_and_tls() {
     assert_eq!(server.command(&["ACL", "SETUSER", "other", "on", &password, "+ping"]), "OK");
     let cases = [
         (server.port, json!({"user": "probe"}), "passed", ""),
-        (server.port, json!({"user": "other"}), "inconclusive", "redis.access-denied"),
+        (server.port, json!({"user": "other"}), "passed", ""),
+        (server.port, json!({"user": "other", "role": "primary"}), "inconclusive", "redis.access-denied"),
         (server.port, json!({"password": "secret:wrong"}), "inconclusive", "redis.access-denied"),
         (server.port, json!({"password": null}), "inconclusive", "redis.access-denied"),
         (tls_port, json!({"tls": true, "tls-ca": "secret:ca"}), "passed", ""),
@@ -68,5 +69,57 @@ fn logins_work_with_acl_users_and_tls() {
         cases.map(|(port, settings, outcome, code)| (check(port, &settings), outcome, code))
     {
         instance.wait_for(outcome, code);
+    }
+}
+
+#[test]
+fn restarted_replica_with_data_only_warns() {
+    let source = Redis::primary();
+    assert_eq!(source.command(&["SET", "a", "b"]), "OK");
+    assert_eq!(source.command(&["SAVE"]), "OK");
+    let directory = source.command(&["CONFIG", "GET", "dir"]);
+    let directory = directory.lines().last().expect("a value");
+    let replica = Redis::start(&["--dir", directory, "--replicaof", "127.0.0.1", &free_port().to_string()]);
+    replica.wait_for(&["INFO", "replication"], "master_link_down_since_seconds:-1");
+    check(replica.port, &json!({})).wait_for("warning", "redis.link-down");
+}
+
+#[test]
+fn primary_that_refuses_writes_warns() {
+    let primary = Redis::primary();
+    let instance = check(primary.port, &json!({"role": "primary"}));
+    let configure = |name: &str, value: &str, reply: &str, (outcome, code): (&str, &str)| {
+        assert_eq!(primary.command(&["CONFIG", "SET", name, value]), "OK");
+        primary.wait_for(&["SET", "a", "b"], reply);
+        assert_eq!(instance.wait_for(outcome, code), json!({"role": "primary"}));
+    };
+    configure("min-replicas-to-write", "1", "NOREPLICAS", ("warning", "redis.no-replicas"));
+    let _replica = primary.replica();
+    instance.wait_for("passed", "");
+    configure("min-replicas-to-write", "2", "NOREPLICAS", ("warning", "redis.no-replicas"));
+    configure("min-replicas-to-write", "0", "OK", ("passed", ""));
+    configure("maxmemory", "1", "OOM", ("warning", "redis.out-of-memory"));
+}
+
+#[test]
+fn cluster_node_fails_while_its_cluster_is_down() {
+    let server = Redis::start(&["--cluster-enabled", "yes", "--cluster-port", &free_port().to_string()]);
+    let account = |name: &str, rules: &[&str]| {
+        let password = format!(">{PASSWORD}");
+        assert_eq!(server.command(&[&["ACL", "SETUSER", name, "on", &password], rules].concat()), "OK");
+        check(server.port, &json!({"user": name}))
+    };
+    let instances = [
+        account("probe", &["+ping", "+info", "+cluster|info"]),
+        account("application", &["+@all", "-@dangerous"]),
+    ];
+    account("narrow", &["+ping", "+info"]).wait_for("warning", "redis.cluster-unknown");
+    server.wait_for(&["GET", "a"], "CLUSTERDOWN");
+    for instance in &instances {
+        instance.wait_for("failed", "redis.cluster-down");
+    }
+    assert_eq!(server.command(&["CLUSTER", "ADDSLOTSRANGE", "0", "16383"]), "OK");
+    for instance in &instances {
+        instance.wait_for("passed", "");
     }
 }

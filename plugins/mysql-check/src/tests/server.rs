@@ -61,9 +61,17 @@ pub(super) fn error(sequence: u8, code: u16, message: &str) -> Vec<u8> {
 
 /// Returns a result set with two columns.
 pub(super) fn result(rows: &[[&str; 2]]) -> Vec<u8> {
+    table(["Variable_name", "Value"], rows)
+}
+
+/// Returns a result set. The field `NULL` stands for SQL's.
+pub(super) fn table<const N: usize>(columns: [&str; N], rows: &[[&str; N]]) -> Vec<u8> {
     let eof = [0xfe, 0, 0, 2, 0];
-    let mut payloads = vec![vec![2], column("Variable_name"), column("Value"), eof.to_vec()];
-    payloads.extend(rows.iter().map(|row| row.iter().flat_map(|field| text(field)).collect()));
+    let field = |field: &&str| if *field == "NULL" { vec![0xfb] } else { text(field) };
+    let mut payloads = vec![vec![u8::try_from(N).unwrap()]];
+    payloads.extend(columns.map(column));
+    payloads.push(eof.to_vec());
+    payloads.extend(rows.iter().map(|row| row.iter().flat_map(field).collect()));
     payloads.push(eof.to_vec());
     (1_u8..).zip(&payloads).flat_map(|(sequence, payload)| packet(sequence, payload)).collect()
 }

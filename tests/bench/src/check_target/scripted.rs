@@ -6,7 +6,7 @@ use tokio::net::{TcpStream, UdpSocket};
 /// Answers like an idle primary. Each request arrives in one read.
 pub(super) async fn redis(mut stream: TcpStream) -> std::io::Result<()> {
     let info = "# Replication\r\nrole:master\r\nconnected_slaves:0\r\nmaster_repl_offset:0\r\n";
-    let replies = format!("+PONG\r\n${}\r\n{info}\r\n", info.len());
+    let replies = format!("+PONG\r\n${}\r\n{info}\r\n$17\r\ncluster_enabled:0\r\n", info.len());
     let mut request = [0; 1024];
     while stream.read(&mut request).await? > 0 {
         stream.write_all(replies.as_bytes()).await?;
@@ -17,7 +17,7 @@ pub(super) async fn redis(mut stream: TcpStream) -> std::io::Result<()> {
 /// Answers like a primary that asks for no password.
 pub(super) async fn postgres(mut stream: TcpStream) -> std::io::Result<()> {
     const LOGGED_IN: &[u8] = b"R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I";
-    const ROW: &[u8] = b"D\0\0\0\x15\0\x03\0\0\0\x01f\0\0\0\x01f\0\0\0\x010C\0\0\0\x0dSELECT 1\0Z\0\0\0\x05I";
+    const ROW: &[u8] = b"D\0\0\0\x10\0\x02\0\0\0\x01f\0\0\0\x01fC\0\0\0\x0dSELECT 1\0Z\0\0\0\x05I";
     let mut request = [0; 1024];
     while stream.read(&mut request).await? > 0 && request[0] != b'X' {
         stream.write_all(if request[0] == b'Q' { ROW } else { LOGGED_IN }).await?;

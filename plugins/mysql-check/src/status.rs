@@ -1,0 +1,112 @@
+//! The role of a server, and its verdict in the modes `master` and `any`.
+
+use crate::error::{MySqlError, redact};
+use crate::options::{CheckOptions, VerdictMode, WritableReplica};
+use crate::query::Session;
+use crate::replication::Replication;
+use crate::wire::sanitize;
+use muster_sdk::health_check::*;
+
+/// Works on MySQL 5.7, MySQL 8 and MariaDB: an unknown variable yields no row instead of an error.
+pub(crate) const ROLE_STATEMENT: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
+     ('read_only', 'super_read_only', 'innodb_read_only', 'version')";
+
+/// What a server reports about itself.
+pub(crate) struct Status {
+    version: Option<String>,
+    /// Names of the read-only variables that are on; `None` if the server has none of them.
+    read_only: Option<Vec<String>>,
+    replication: Option<Replication>,
+}
+
+impl Status {
+    pub(crate) fn query(session: &mut Session<impl Connection>) -> Result<Self, MySqlError> {
+        let mut status = Self { version: None, read_only: None, replication: None };
+        for row in session.query(ROLE_STATEMENT)?.rows {
+            let [Some(name), Some(value), ..] = &row[..] else { continue };
+            let name = sanitize(name, 32).to_ascii_lowercase();
+            if name == "version" {
+                status.version = Some(sanitize(value, 64));
+            } else {
+                status.read_only.get_or_insert_default().extend(is_on(value).then_some(name));
+            }
+        }
+        if let Some(version) = &status.version {
+            status.replication = Replication::query(session, version)?;
+        }
+        Ok(status)
+    }
+
+    pub(crate) fn verdict(self, options: &CheckOptions<'_>) -> Verdict {
+        let is_replicating = self.replication.is_some_and(|state| state.is_started);
+        let verdict = match self.read_only.as_deref() {
+            None => Verdict::inconclusive(
+                "mysql.role-unknown",
+                "the server does not report whether it is read-only",
+            ),
+            Some([]) if options.writable_replica == WritableReplica::Primary => {
+                Verdict::passed().fact("role", "primary")
+            }
+            Some([]) if is_replicating => self.replica_verdict(options, None),
+            // A promotion often leaves the channel behind, but so does stopping a writable replica.
+            Some([]) if self.replication.is_some() => Verdict::warning(
+                "mysql.replication-stopped",
+                "the server accepts writes and its replication is stopped; if it is the primary, reset that",
+            )
+            .fact("role", "primary"),
+            Some([]) => Verdict::passed().fact("role", "primary"),
+            Some(names) => {
+                let names = names.join(", ");
+                self.replica_verdict(options, Some(&names)).fact("read-only", names)
+            }
+        };
+        match self.version {
+            Some(version) => verdict.fact("version", redact(version, options.password)),
+            None => verdict,
+        }
+    }
+
+    /// `read_only` names the variables that are on, unless the replica accepts writes.
+    fn replica_verdict(&self, options: &CheckOptions<'_>, read_only: Option<&str>) -> Verdict {
+        let needs_primary = options.mode == VerdictMode::Master;
+        let is_link_down = self.replication.is_some_and(|state| !state.is_linked);
+        let lag = self.replication.and_then(|state| state.lag_seconds);
+        let verdict = match (read_only, options.max_lag) {
+            (Some(names), _) if needs_primary => {
+                Verdict::failed("mysql.read-only", format!("the server is read-only: {names}"))
+            }
+            (None, _) if needs_primary && options.writable_replica == WritableReplica::Replica => {
+                Verdict::failed("mysql.read-only", "the server is a replica, although it accepts writes")
+            }
+            (_, Some(max)) if lag.is_some_and(|lag| lag > max) => {
+                Verdict::failed("mysql.lag", "the replica lags by more than max-lag")
+            }
+            (_, Some(_)) if is_link_down => Verdict::failed(
+                "mysql.lag",
+                "the replica does not replicate, so it may lag by more than max-lag",
+            ),
+            _ if is_link_down => Verdict::warning("mysql.link-down", "the replica does not replicate"),
+            (None, _) if options.writable_replica == WritableReplica::Warn => Verdict::warning(
+                "mysql.writable-replica",
+                "the server is a replica and accepts writes; turn on read_only, or set writable-replica",
+            ),
+            (_, Some(_)) if lag.is_none() => {
+                Verdict::warning("mysql.lag-unknown", "max-lag has no effect: the account sees no lag")
+            }
+            _ => Verdict::passed(),
+        };
+        let mut verdict = verdict.fact("role", "replica");
+        if self.replication.is_some() {
+            verdict = verdict.fact("link", if is_link_down { "down" } else { "up" });
+        }
+        match lag {
+            Some(lag) => verdict.fact("lag-seconds", lag.to_string()),
+            None => verdict,
+        }
+    }
+}
+
+/// Treats every value but `OFF` and `0` as on, because MariaDB 12 has more values than `ON`.
+fn is_on(value: &[u8]) -> bool {
+    !value.eq_ignore_ascii_case(b"OFF") && value != b"0"
+}

@@ -1,0 +1,97 @@
+//! The role and replication state of a server, and their verdict.
+
+use crate::error::Error;
+use crate::session::Session;
+use muster_sdk::health_check::*;
+
+/// Returns whether the server is a replica, and whether it is Amazon Aurora, which would log an error for every
+/// [`REPLICATION_QUERY`]. A primary always returns the same row, so the host can cache its verdict.
+const ROLE_QUERY: &str = "SELECT pg_is_in_recovery(), to_regproc('aurora_version') IS NOT NULL";
+
+/// Returns whether the server is still a replica, whether it streams from a primary, and its lag in seconds.
+///
+/// A streaming replica that has replayed all it received has no lag, however old the last transaction is.
+const REPLICATION_QUERY: &str = "\
+    SELECT pg_is_in_recovery(), streaming, CASE \
+      WHEN streaming AND pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn() THEN 0 \
+      ELSE greatest(0, floor(extract(epoch FROM \
+        now() - coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time())))) \
+    END::bigint \
+    FROM (SELECT EXISTS (SELECT FROM pg_stat_wal_receiver) AS streaming) s";
+
+const UNEXPECTED_ROW: Error = Error::Protocol("the status query returned an unexpected row");
+
+/// The role of a server.
+#[derive(Clone, Copy)]
+pub(crate) enum Status {
+    Primary,
+    /// Has no details if the server does not support them, or hides them from the account.
+    Replica(Option<Replication>),
+}
+
+/// The state of a replica.
+#[derive(Clone, Copy)]
+pub(crate) struct Replication {
+    is_streaming: bool,
+    lag_seconds: u64,
+}
+
+impl Status {
+    /// Queries the status, and leaves the session ready for another query.
+    pub(crate) fn query(session: &mut Session<impl Connection>) -> Result<Self, Error> {
+        let row = session.query_row(ROLE_QUERY)?;
+        let [replica, aurora] = &row[..] else { return Err(UNEXPECTED_ROW) };
+        match (boolean(replica)?, boolean(aurora)?) {
+            (false, _) => Ok(Self::Primary),
+            (true, true) => Ok(Self::Replica(None)),
+            (true, false) => Self::query_replication(session),
+        }
+    }
+
+    fn query_replication(session: &mut Session<impl Connection>) -> Result<Self, Error> {
+        let row = match session.query_row(REPLICATION_QUERY) {
+            Err(error) if error.is_query_refused() => {
+                return session.wait_until_ready().map(|()| Self::Replica(None));
+            }
+            result => result?,
+        };
+        let [replica, streaming, lag] = &row[..] else { return Err(UNEXPECTED_ROW) };
+        let lag_seconds = lag.parse().map_err(|_| UNEXPECTED_ROW)?;
+        let replication = Replication { is_streaming: boolean(streaming)?, lag_seconds };
+        Ok(if boolean(replica)? { Self::Replica(Some(replication)) } else { Self::Primary })
+    }
+
+    pub(crate) fn verdict(self, required_role: &str, max_lag: Option<u64>) -> Verdict {
+        let role = if matches!(self, Self::Primary) { "primary" } else { "replica" };
+        let verdict = match self {
+            _ if !["any", role].contains(&required_role) => {
+                Verdict::failed("postgres.role", format!("the server is a {role}, not a {required_role}"))
+            }
+            Self::Replica(None) if max_lag.is_some() => {
+                Verdict::warning("postgres.lag-unknown", "max-lag has no effect: the server reports no lag")
+            }
+            Self::Replica(Some(state)) if max_lag.is_some_and(|max| state.lag_seconds > max) => {
+                Verdict::failed("postgres.lag", "the replica lags by more than max-lag")
+            }
+            Self::Replica(Some(state)) if !state.is_streaming => {
+                Verdict::warning("postgres.link-down", "the replica does not stream from a primary")
+            }
+            _ => Verdict::passed(),
+        };
+        match self {
+            Self::Primary | Self::Replica(None) => verdict.fact("role", role),
+            Self::Replica(Some(Replication { is_streaming, lag_seconds })) => verdict
+                .fact("role", role)
+                .fact("link", if is_streaming { "up" } else { "down" })
+                .fact("lag-seconds", lag_seconds.to_string()),
+        }
+    }
+}
+
+fn boolean(column: &str) -> Result<bool, Error> {
+    match column {
+        "t" => Ok(true),
+        "f" => Ok(false),
+        _ => Err(UNEXPECTED_ROW),
+    }
+}
