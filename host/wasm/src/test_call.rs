@@ -10,13 +10,13 @@ use crate::kinds::event_hook::{self, Delivery};
 use crate::kinds::{health_check, member_lookup, push_filter};
 use crate::runtime::call::{CallCost, CallFailure, CallReport};
 use crate::runtime::plugin::LoadedPlugin;
-use crate::runtime::registry::{PluginRegistry, slot};
 use crate::sandbox::world::PluginWorld;
 use crate::trace::json::{TraceBytes, TraceValue};
 use crate::trace::{
     CallTrace, CheckTraceInput, DeliverTraceInput, FindTraceInput, ReplayDivergence, SelectTraceInput,
     TRACE_VERSION, TraceEnd, TraceHeader, TraceInput, TraceStep, TraceTape,
 };
+use crate::version::{AnyPlugin, PluginVersion};
 use futures_util::future::BoxFuture;
 use muster_core::{
     ServiceKey,
@@ -114,7 +114,13 @@ impl PluginHost {
                 seed,
                 expected: None,
             };
-            self.run_test_call(plugin, call, setup).await
+            let kind = match call {
+                LiveCall::Check(_) => PluginKind::HealthCheck,
+                LiveCall::Find(_) => PluginKind::MemberLookup,
+                LiveCall::Select(_) => PluginKind::PushFilter,
+                LiveCall::Deliver(_) => PluginKind::EventHook,
+            };
+            self.find(kind, plugin)?.run_test_call(call, setup).await
         })
     }
 
@@ -129,13 +135,7 @@ impl PluginHost {
         trace: &'a CallTrace,
     ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
         Box::pin(async move {
-            let (steps, withheld, seed) =
-                (trace.steps.clone(), !trace.header.withheld.is_empty(), seed(&trace.header)?);
-            let make_tape = if trace.header.scripted { TraceTape::script } else { TraceTape::replay };
-            let tape = move |_| make_tape(steps, withheld, seed);
-            let setup =
-                TestCallSetup { is_live: false, reuse: false, tape, seed, expected: Some(&trace.end) };
-            self.run_test_call(plugin, call_from_trace(trace)?, setup).await
+            self.find(trace.header.input.kind(), plugin)?.replay_exactly(trace, Some(&trace.end)).await
         })
     }
 
@@ -150,28 +150,67 @@ impl PluginHost {
         trace: &'a CallTrace,
     ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
         Box::pin(async move {
-            let (steps, withheld, seed) =
-                (trace.steps.clone(), !trace.header.withheld.is_empty(), seed(&trace.header)?);
-            let tape = move |_| TraceTape::lenient(steps, withheld, seed);
-            self.run_test_call(
-                plugin,
-                call_from_trace(trace)?,
-                TestCallSetup { is_live: false, reuse: false, tape, seed, expected: None },
-            )
-            .await
+            self.find(trace.header.input.kind(), plugin)?.replay_leniently(trace, trace.steps.clone()).await
         })
+    }
+
+    fn find(&self, kind: PluginKind, name: &str) -> Result<PluginVersion, TestCallError> {
+        self.active(kind, name).ok_or_else(|| TestCallError::Unknown { plugin: name.to_owned(), kind })
+    }
+}
+
+impl PluginVersion {
+    /// Returns how this version ends a trace that any version recorded. If it makes other host calls, it still gets the
+    /// recorded responses in their order.
+    ///
+    /// # Errors
+    /// Returns [`TestCallError`] if the call cannot be made.
+    pub fn replay<'a>(&'a self, trace: &'a CallTrace) -> BoxFuture<'a, Result<TraceEnd, TestCallError>> {
+        Box::pin(async move {
+            let report = self.replay_exactly(trace, None).await?;
+            if report.diverged.is_none() {
+                return Ok(report.trace.end);
+            }
+            // Searching for one of these would skip responses.
+            let is_incidental = |call: &str| call.starts_with("wasi.") || call.starts_with("host.");
+            let steps = trace.steps.iter().filter(|step| !is_incidental(&step.call)).cloned().collect();
+            Ok(self.replay_leniently(trace, steps).await?.trace.end)
+        })
+    }
+
+    async fn replay_exactly(
+        &self,
+        trace: &CallTrace,
+        expected: Option<&TraceEnd>,
+    ) -> Result<TestCallReport, TestCallError> {
+        let (steps, withheld, seed) =
+            (trace.steps.clone(), !trace.header.withheld.is_empty(), seed(&trace.header)?);
+        let make_tape = if trace.header.scripted { TraceTape::script } else { TraceTape::replay };
+        let tape = move |_| make_tape(steps, withheld, seed);
+        let setup = TestCallSetup { is_live: false, reuse: false, tape, seed, expected };
+        self.run_test_call(call_from_trace(trace)?, setup).await
+    }
+
+    async fn replay_leniently(
+        &self,
+        trace: &CallTrace,
+        steps: Vec<TraceStep>,
+    ) -> Result<TestCallReport, TestCallError> {
+        let (withheld, seed) = (!trace.header.withheld.is_empty(), seed(&trace.header)?);
+        let tape = move |_| TraceTape::lenient(steps, withheld, seed);
+        let setup = TestCallSetup { is_live: false, reuse: false, tape, seed, expected: None };
+        self.run_test_call(call_from_trace(trace)?, setup).await
     }
 
     async fn run_test_call<T: FnOnce(Vec<String>) -> TraceTape + Clone>(
         &self,
-        name: &str,
         call: LiveCall,
         setup: TestCallSetup<'_, T>,
     ) -> Result<TestCallReport, TestCallError> {
-        let host = self.inner();
-        match call {
-            LiveCall::Check(call) => {
-                let plugin = find(&host.checks, name)?;
+        let (host, descriptor) = (&self.host, self.descriptor());
+        let name = descriptor.name.as_str();
+        match (self.plugin.clone(), call) {
+            (AnyPlugin::Check(plugin), LiveCall::Check(call)) => {
                 if plugin.manifest.grants.wasi_sockets && !setup.is_live {
                     return Err(TestCallError::Sockets { plugin: name.to_owned() });
                 }
@@ -193,22 +232,19 @@ impl PluginHost {
                 }
                 Ok(report)
             }
-            LiveCall::Find(call) => {
-                let plugin = find(&host.lookups, name)?;
+            (AnyPlugin::Lookup(plugin), LiveCall::Find(call)) => {
                 let (tape, header) = setup.prepare(&plugin, find_input(&call), call.deadline);
                 let (call_tape, reuse) = (tape.clone(), setup.reuse);
                 let run = async move { member_lookup::call_with_tape(&plugin, call, call_tape, reuse).await };
                 Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_members))
             }
-            LiveCall::Select(call) => {
-                let plugin = find(&host.filters, name)?;
+            (AnyPlugin::Filter(plugin), LiveCall::Select(call)) => {
                 let (tape, header) = setup.prepare(&plugin, select_input(&call), call.deadline);
                 let (call_tape, reuse) = (tape.clone(), setup.reuse);
                 let run = async move { push_filter::call_with_tape(&plugin, call, call_tape, reuse).await };
                 Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_selection))
             }
-            LiveCall::Deliver(call) => {
-                let plugin = find(&host.hooks, name)?;
+            (AnyPlugin::Hook(plugin), LiveCall::Deliver(call)) => {
                 let input = DeliverTraceInput {
                     events: call.events.to_vec(),
                     settings: Settings::clone(&call.settings),
@@ -218,16 +254,9 @@ impl PluginHost {
                 let run = async move { event_hook::invoke(&plugin, &call, Some(call_tape), reuse).await };
                 Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_delivery))
             }
+            _ => Err(self.wrong_kind().into()),
         }
     }
-}
-
-fn find<W: PluginWorld>(
-    registry: &PluginRegistry<W>,
-    name: &str,
-) -> Result<Arc<LoadedPlugin<W>>, TestCallError> {
-    let unknown = || TestCallError::Unknown { plugin: name.to_owned(), kind: W::KIND };
-    Ok(slot(registry, name).ok_or_else(unknown)?.current())
 }
 
 /// Source of host call results, and the expected outcome.
@@ -323,7 +352,10 @@ fn without_secrets(mut input: TraceInput, withheld: &[String]) -> TraceInput {
         | TraceInput::Select(SelectTraceInput { settings, .. }) => settings,
     };
     for key in withheld {
-        settings.insert(key.clone(), WITHHELD.to_owned());
+        // A plugin that requires a URL must get one in a replay too.
+        let is_url = |scheme: &&str| settings.get(key).is_some_and(|value| value.starts_with(scheme));
+        let scheme = ["http://", "https://"].into_iter().find(is_url).unwrap_or_default();
+        settings.insert(key.clone(), format!("{scheme}{WITHHELD}"));
     }
     input
 }
@@ -407,9 +439,12 @@ fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
                 deadline,
             })
         }
-        TraceInput::Deliver(DeliverTraceInput { events, settings }) => {
-            LiveCall::Deliver(HookCall { events: events.into(), settings: Arc::new(settings), deadline })
-        }
+        TraceInput::Deliver(DeliverTraceInput { events, settings }) => LiveCall::Deliver(HookCall {
+            events: events.into(),
+            settings: Arc::new(settings),
+            deadline,
+            proxy: None,
+        }),
         TraceInput::Select(SelectTraceInput { namespace, group, service, count, settings }) => {
             LiveCall::Select(FilterCall {
                 service: ServiceKey::new(&namespace, &group, &service),

@@ -172,6 +172,7 @@ fn the_bundled_plugins_conform() {
         ("dns", r#"{"name":"muster.example"}"#),
         ("kubernetes", r#"{"url":"https://127.0.0.1:1","namespace":"infra","service":"muster"}"#),
         ("standalone", "{}"),
+        ("webhook", "{}"),
         ("same-cluster-first", "{}"),
         ("canary", "{}"),
         ("version-match", "{}"),
