@@ -31,7 +31,7 @@ fn plugins(version: u8, receiver: &Receiver) -> String {
         secrets = ["token-{version}"]
         [health.checks.web]
         type = "HTTP"
-        settings = {{ path = "/v{version}", token = "secret:token-{version}" }}
+        settings = {{ path = "/v{version}", headers = "x-token:${{secret.token}}", token = "secret:token-{version}" }}
         [[health.rule]]
         service = "checked"
         check = "web"
