@@ -3,7 +3,7 @@
 
 use muster_tests::maria::MariaDb;
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, Stopwatch, encode, eventually, never, tls};
+use muster_tests::{Config, Node, encode, eventually, never, tls};
 use serde_json::{Value, json};
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -314,16 +314,15 @@ fn assert_session_is_reused(server: &MariaDb) {
     assert_eq!(status("Aborted_clients"), aborted, "the node closed its session cleanly");
 }
 
-/// With Nacos's exact statement a replica is a soft failure: unhealthy after three.
+/// With Nacos's exact statement a replica is a soft failure. Unlike Nacos, the node acts on the role at once.
 #[test]
 fn n295_nacos_statement_gives_nacos_verdict() {
     let server = server(51, &["--read-only=1"]);
     service("nacos-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": NACOS_STATEMENT}));
-    let clock = Stopwatch::start();
     register("nacos-db", server.port, true);
     wait_health("nacos-db", server.port, false, secs(30));
-    // 2 s until the first check, then two intervals of at least 2 s.
-    assert!(clock.elapsed() > Duration::from_millis(5800), "{:?}", clock.elapsed());
+    let last = last_probe("nacos-db", server.port);
+    assert_eq!((&last["outcome"], &last["code"]), (&json!("failed"), &json!("mysql.read-only")));
     server.query("set global read_only=0");
     wait_health("nacos-db", server.port, true, secs(25));
 }

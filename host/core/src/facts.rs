@@ -10,12 +10,21 @@ pub const KEY_FACTS: &str = "muster.facts";
 pub const KEY_METRICS: &str = "muster.metrics";
 /// A published fact has this prefix and its name as metadata key.
 pub const FACT_PREFIX: &str = "muster.fact.";
-/// Instance metadata key that is `true` while inconclusive checks cannot confirm the published facts.
+/// Instance metadata key that is `true` while the published facts cannot be confirmed or updated.
 pub const KEY_STALE: &str = "muster.facts.stale";
+/// Service metadata key. If `true`, the service must have exactly one primary, and publishes the roles.
+pub const KEY_SINGLE_PRIMARY: &str = "muster.single-primary";
+/// Instance metadata key that exempts an unhealthy instance from the protection threshold. Its value is the
+/// role in which the instance failed, or [`UNKNOWN_ROLE`]. It is stored with the published facts.
+pub const KEY_REJECTED_ROLE: &str = "muster.rejected-role";
+/// Name of the fact that tells a primary from its replicas.
+pub const ROLE: &str = "role";
 /// Metadata key of the fact `role`.
 pub const KEY_ROLE: &str = "muster.fact.role";
 /// The role of the instance that accepts writes.
 pub const PRIMARY: &str = "primary";
+/// The role of an instance that does not respond, and may return as a replica.
+pub const UNKNOWN_ROLE: &str = "unknown";
 
 /// Maximum number of names in a list of facts.
 pub const MAX_SELECTED: usize = 8;
@@ -30,12 +39,17 @@ pub const CHANGE_BURST: u64 = 10;
 
 /// Returns whether only the node may set this instance metadata key.
 pub fn is_reserved(key: &str) -> bool {
-    key.starts_with(FACT_PREFIX) || key == KEY_STALE
+    key.starts_with(FACT_PREFIX) || key == KEY_STALE || key == KEY_REJECTED_ROLE
 }
 
 /// Returns whether `metadata` has a reserved key.
 pub fn has_reserved(metadata: &Metadata) -> bool {
     metadata.iter().any(|(key, _)| is_reserved(key))
+}
+
+/// Returns whether a service with this metadata declares that it has one primary.
+pub fn declares_single_primary(service: &Metadata) -> bool {
+    service.get(KEY_SINGLE_PRIMARY) == Some("true")
 }
 
 /// Returns the value of the fact `name`, truncated.
@@ -97,6 +111,7 @@ impl FactSelection {
     pub fn add_from(&mut self, service: &Metadata) {
         let listed = |key| split(service.get(key).unwrap_or_default()).filter(|name| is_name(name));
         self.metadata.extend(listed(KEY_FACTS).take(MAX_SELECTED).map(str::to_owned));
+        self.metadata.extend(declares_single_primary(service).then(|| ROLE.to_owned()));
         self.metrics.extend(listed(KEY_METRICS).take(MAX_SELECTED).map(str::to_owned));
     }
 

@@ -83,6 +83,16 @@ impl Instance {
         (&self.ip, self.port, &self.cluster)
     }
 
+    /// Returns whether it is unhealthy because of its role, which the protection threshold never overrides.
+    pub fn has_rejected_role(&self) -> bool {
+        !self.healthy && self.metadata.get(facts::KEY_REJECTED_ROLE).is_some()
+    }
+
+    /// Returns its health as clients see it, given whether their list has reached the protection threshold.
+    pub fn is_shown_healthy(&self, is_protected: bool) -> bool {
+        self.healthy || (is_protected && !self.has_rejected_role())
+    }
+
     /// Returns `ip:port`, the key of its client.
     pub fn address(&self) -> String {
         format!("{}:{}", self.ip, self.port)

@@ -39,7 +39,7 @@ struct Host<'a> {
 
 impl<'a> Host<'a> {
     fn new(instance: &'a Instance, service: &'a ServiceKey, all_healthy: bool) -> Self {
-        let healthy = instance.healthy || all_healthy;
+        let healthy = instance.is_shown_healthy(all_healthy);
         Self {
             instance_id: instance.instance_id(service),
             ip: &instance.ip,
@@ -74,7 +74,7 @@ pub struct Hosts<'a> {
     pub service: &'a ServiceKey,
     /// The instances, in the order they are written.
     pub instances: &'a [Arc<Instance>],
-    /// Report all as healthy, because the protection threshold was reached.
+    /// Whether the protection threshold was reached; see [`Instance::is_shown_healthy`].
     pub all_healthy: bool,
 }
 

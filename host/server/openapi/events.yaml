@@ -175,7 +175,8 @@ components:
     EventKind:
       type: string
       enum: [instance.unhealthy, instance.healthy, instance.added, instance.removed, instance.metadata, instance.changed,
-        service.down, service.up, service.changed, member.down, member.up, member.changed, member.diverged, member.converged,
+        service.down, service.up, service.no-primary, service.multiple-primaries, service.single-primary,
+        service.changed, member.down, member.up, member.changed, member.diverged, member.converged,
         rollout.paused, rollout.activated, rollout.rolled-back, plugin.changed,
         config.published, config.deleted, namespace.changed, access.changed]
     HealthCause:

@@ -580,7 +580,7 @@ components:
     OkResponse: {type: object, required: [code, message, data], properties: {code: {type: integer}, message: {type: string}, data: {type: string}}}
     ServiceSummary:
       type: object
-      required: [namespaceId, groupName, serviceName, ephemeral, status, total, healthy, effectiveHealthy, disabled, protected, subscribers, checkers]
+      required: [namespaceId, groupName, serviceName, ephemeral, status, total, healthy, effectiveHealthy, disabled, protected, primaries, subscribers, checkers]
       properties:
         namespaceId: {type: string}
         groupName: {type: string}
@@ -595,6 +595,7 @@ components:
         effectiveHealthy: {type: integer, description: Enabled and reported to clients as healthy}
         disabled: {type: integer}
         protected: {type: boolean, description: Whether the protection threshold makes clients see unhealthy instances as healthy}
+        primaries: {type: [integer, 'null'], description: 'Enabled, healthy instances with a confirmed role primary; null unless the service has the metadata muster.single-primary=true'}
         subscribers: {type: integer, description: 'Of all members, up to 5 s old; a UDP client counts at each member that it polls'}
         checkers: {type: array, items: {type: string}, description: The checker types in use}
     ServiceDetail:

@@ -66,10 +66,10 @@ components:
     Severity: {type: string, enum: [critical, warning]}
     ServiceProblem:
       type: object
-      description: 'service-down: no enabled instance is healthy. service-protected: some are, and the protection threshold is reached. service-degraded: some are unhealthy. service-empty: it has subscribers but no enabled instance'
+      description: 'service-down: no enabled instance is healthy. service-protected: some are, and the protection threshold is reached. service-degraded: some are unhealthy. service-empty: it has subscribers but no enabled instance. service-no-primary, service-multiple-primaries: it declares a single primary'
       required: [code, severity, since, service]
       properties:
-        code: {type: string, enum: [service-down, service-protected, service-degraded, service-empty]}
+        code: {type: string, enum: [service-down, service-protected, service-multiple-primaries, service-no-primary, service-degraded, service-empty]}
         severity: {$ref: '#/components/schemas/Severity'}
         since: {type: [integer, 'null']}
         service: {$ref: '#/components/schemas/ServiceSummary'}
@@ -90,7 +90,7 @@ components:
           enum: [member-down, member-not-ready, member-lagging, member-unlisted, data-corrupt, writes-failing, disk-low, commands-quarantined, lookup-failing,
             member-stale, member-unknown, member-not-voter, groups-differ, data-file-missing, certificate-expired, certificate-expiring,
             member-list-differs, member-unreachable, voters-differ, member-behind, instances-differ, last-known-differ, clock-differs,
-            plugins-differ, settings-differ, member-not-compared]
+            plugins-differ, settings-differ, member-not-compared, reload-failed]
         severity: {$ref: '#/components/schemas/Severity'}
         since: {type: [integer, 'null']}
         member: {type: string}

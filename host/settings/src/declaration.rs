@@ -4,7 +4,7 @@ use super::health::{read_check, read_facts};
 use super::reader::{ReadDiagnostics, SectionReader};
 use super::tree::{self, SettingTable, SettingValue};
 use super::{SettingsError, SettingsProblems};
-use muster_core::facts::{self, KEY_FACTS, KEY_METRICS};
+use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use muster_core::instance::Metadata;
 use muster_core::service::ClusterSettings;
@@ -110,6 +110,11 @@ fn service(section: &mut SectionReader<'_>, namespace: &str, group: &str) -> Opt
         if metadata.insert(key.into(), Vec::from_iter(names).join(",")).is_some() {
             section.problem(setting, format!("is also set as the metadata {key}"));
         }
+    }
+    if let Some(is_declared) = section.optional::<bool>("single-primary")
+        && metadata.insert(KEY_SINGLE_PRIMARY.into(), is_declared.to_string()).is_some()
+    {
+        section.problem("single-primary", format!("is also set as the metadata {KEY_SINGLE_PRIMARY}"));
     }
     let mut checks = BTreeMap::new();
     section.list("check", |section| {
@@ -222,6 +227,12 @@ settings = { path = "/up", tls = true }
 address = "[::1]:80"
 weight = 2
 "#;
+
+    #[test]
+    fn single_primary_is_stored_as_metadata() {
+        let services = parse("f", "[[service]]\nname = 'db'\nsingle-primary = true").unwrap();
+        assert_eq!(services[0].metadata["muster.single-primary"], "true");
+    }
 
     #[test]
     fn declarations_are_read() {

@@ -85,6 +85,13 @@ fn services_and_instances_are_managed_and_watched() {
     node.put("/nacos/v1/ns/service?serviceName=web&protectThreshold=0&metadata=muster.facts%3Da%20b")
         .has(400, "not the name of a fact");
 
+    node.put("/nacos/v1/ns/service?serviceName=web&protectThreshold=0&metadata=muster.single-primary%3Dyes")
+        .has(400, "must be true or false");
+    exits(&node, 0, "service update web --single-primary");
+    prints(&node, 0, "service show web", "DEFAULT HTTP 9000 role,status");
+    exits(&node, 0, "service update web --single-primary=false");
+    assert_eq!(json(&node, "service show web")["metadata"], shown["metadata"]);
+
     prints(&node, 1, "service delete web", "not empty");
     exits(&node, 0, "instance deregister web 127.0.0.5:80");
     wait_for_change("removed  127.0.0.5:80");

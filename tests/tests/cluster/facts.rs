@@ -67,17 +67,28 @@ fn facts_are_replicated_protected_and_follow_a_takeover() {
     wait_all_list(&cluster, &expected);
     cluster.revive(checking);
     wait_all_list(&cluster, &expected);
+
+    // Without a quorum, the change cannot be published.
+    let others = [(checking + 1) % 3, (checking + 2) % 3];
+    others.iter().for_each(|other| cluster.kill(*other));
+    drop(target);
+    wait_all_list(&cluster, &json!({"muster.fact.status": "404", "muster.facts.stale": "true", "zone": "a"}));
+    cluster.revive(others[0]);
+    wait_all_list(&cluster, &json!({"zone": "a"}));
 }
 
 #[test]
-fn facts_are_served_after_a_restart_before_any_check() {
+fn facts_outlive_a_restart_but_not_the_registration() {
     let (mut node, target) = (Node::with(quick_checks(Config::new())), HttpTarget::open(200));
-    register(&node, &target);
+    let instance = register(&node, &target);
     let expected = json!({"muster.fact.status": "200"});
     eventually(ELECTION_TIMEOUT, || ensure(metadata(&node) == expected, || metadata(&node).to_string()));
     node.kill();
     node.start_again_with(Config::new().text("health", "first-delay", "1h"));
     assert_eq!(metadata(&node), expected);
+    node.delete(format!("/nacos/v1/ns/instance?{instance}")).ok();
+    node.post(format!("/nacos/v1/ns/instance?{instance}")).ok();
+    assert_eq!(metadata(&node), json!({}));
 }
 
 #[test]

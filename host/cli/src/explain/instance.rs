@@ -48,7 +48,11 @@ fn published_facts(data: &Value) -> Option<String> {
     let facts = data["publishedFacts"].as_object().filter(|facts| !facts.is_empty())?;
     let facts: Vec<_> =
         facts.iter().map(|(name, value)| format!("{name}={}", display_value(value))).collect();
-    let stale = if data["factsStale"] == true { " (stale: the check is inconclusive)" } else { "" };
+    let stale = if data["factsStale"] == true {
+        " (stale: the check is inconclusive, or this member cannot write)"
+    } else {
+        ""
+    };
     Some(format!("{}{stale}", facts.join(" ")))
 }
 

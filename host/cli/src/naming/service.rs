@@ -8,7 +8,7 @@ use crate::output::{OutputArgs, WatchFormat, rows};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use http::Method;
 use muster_core::config::WildcardPattern;
-use muster_core::facts::{self, KEY_FACTS, KEY_METRICS};
+use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::service::{CheckerSettings, ClusterSettings};
 use serde_json::{Value, json};
@@ -89,6 +89,9 @@ pub(crate) struct ServiceChanges {
     /// Comma-separated facts of the check to export as metrics; "" for none
     #[arg(long, value_name = "NAMES", value_parser = fact_list)]
     metrics: Option<String>,
+    /// Declare that exactly one instance is the primary: publishes the fact role, and warns of two or none
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    single_primary: Option<bool>,
     /// Share of healthy instances, 0 to 1, at or below which all are shown as healthy
     #[arg(long, value_name = "SHARE", value_parser = share)]
     protect_threshold: Option<f64>,
@@ -128,10 +131,15 @@ impl ServiceChanges {
     fn apply(&self, state: &mut ServiceState) {
         state.protect_threshold = self.protect_threshold.unwrap_or(state.protect_threshold);
         state.metadata.extend(self.metadata.iter().cloned());
-        for (key, list) in [(KEY_FACTS, &self.facts), (KEY_METRICS, &self.metrics)] {
-            match list.as_deref() {
+        let single_primary = self.single_primary.map(|is_declared| if is_declared { "true" } else { "" });
+        for (key, value) in [
+            (KEY_FACTS, self.facts.as_deref()),
+            (KEY_METRICS, self.metrics.as_deref()),
+            (KEY_SINGLE_PRIMARY, single_primary),
+        ] {
+            match value {
                 Some("") => drop(state.metadata.remove(key)),
-                Some(list) => drop(state.metadata.insert(key.into(), list.into())),
+                Some(value) => drop(state.metadata.insert(key.into(), value.into())),
                 None => {}
             }
         }

@@ -19,6 +19,12 @@ pub enum EventKind {
     ServiceDown,
     /// It has one again.
     ServiceUp,
+    /// A service that declares a single primary has none.
+    ServiceNoPrimary,
+    /// It has several.
+    ServiceMultiplePrimaries,
+    /// It has exactly one again.
+    ServiceSinglePrimary,
     /// A service was created, updated or deleted.
     ServiceChanged,
     /// A member went down.
@@ -51,7 +57,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 25] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::InstanceAdded,
@@ -60,6 +66,9 @@ impl EventKind {
         Self::InstanceChanged,
         Self::ServiceDown,
         Self::ServiceUp,
+        Self::ServiceNoPrimary,
+        Self::ServiceMultiplePrimaries,
+        Self::ServiceSinglePrimary,
         Self::ServiceChanged,
         Self::MemberDown,
         Self::MemberUp,
@@ -77,11 +86,14 @@ impl EventKind {
     ];
 
     /// The kinds that a hook receives unless it selects others.
-    pub const ALERTS: [Self; 10] = [
+    pub const ALERTS: [Self; 13] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::ServiceDown,
         Self::ServiceUp,
+        Self::ServiceNoPrimary,
+        Self::ServiceMultiplePrimaries,
+        Self::ServiceSinglePrimary,
         Self::MemberDown,
         Self::MemberUp,
         Self::RolloutPaused,
@@ -101,6 +113,9 @@ impl EventKind {
             Self::InstanceChanged => "instance.changed",
             Self::ServiceDown => "service.down",
             Self::ServiceUp => "service.up",
+            Self::ServiceNoPrimary => "service.no-primary",
+            Self::ServiceMultiplePrimaries => "service.multiple-primaries",
+            Self::ServiceSinglePrimary => "service.single-primary",
             Self::ServiceChanged => "service.changed",
             Self::MemberDown => "member.down",
             Self::MemberUp => "member.up",

@@ -9,6 +9,7 @@ mod event;
 mod filter;
 mod history;
 mod kind;
+mod primaries;
 mod reasons;
 mod services;
 mod text;

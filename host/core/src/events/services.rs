@@ -3,6 +3,7 @@
 use super::event::{Event, InstanceEvent, Subject};
 use super::history::{HealthHistory, Transition};
 use super::kind::EventKind;
+use super::primaries::PrimaryTracker;
 use super::reasons::Reason;
 use super::track::{Counts, HealthState};
 use crate::ids::{ServiceKey, ServiceMap};
@@ -23,7 +24,10 @@ pub struct ServiceUpdate {
 
 /// The last observed state of all services.
 #[derive(Debug, Default)]
-pub struct ServiceTracker(ServiceMap<(Arc<ServiceSnapshot>, Counts)>);
+pub struct ServiceTracker {
+    services: ServiceMap<(Arc<ServiceSnapshot>, Counts)>,
+    primaries: PrimaryTracker,
+}
 
 impl ServiceTracker {
     /// Records the state in which a service is found at startup. That causes no events.
@@ -37,7 +41,8 @@ impl ServiceTracker {
         let track = history.service_mut(&snapshot.key);
         track.start(now, counts.state());
         track.has_failed = counts.state() == HealthState::Unhealthy;
-        self.0.insert(snapshot.key.clone(), (snapshot, counts));
+        self.primaries.observe(now, &snapshot.key, Some(&snapshot));
+        self.services.insert(snapshot.key.clone(), (snapshot, counts));
     }
 
     /// Records a later state, and returns the events. `check_reason` returns the verdict that caused the
@@ -49,7 +54,7 @@ impl ServiceTracker {
         mut check_reason: impl FnMut(&Instance) -> Option<Reason>,
         history: &mut HealthHistory,
     ) -> Vec<Event> {
-        let (old, before) = self.0.remove(service).unzip();
+        let (old, before) = self.services.remove(service).unzip();
         let (old, new, before) = (old.as_deref(), update.snapshot.as_deref(), before.unwrap_or_default());
         let empty = InstanceList::default();
         let [old_list, new_list] = [old, new].map(|side| side.map_or(&empty, |snapshot| &snapshot.instances));
@@ -80,9 +85,10 @@ impl ServiceTracker {
         if old_metadata != new_metadata || (differences.is_empty() && old.is_some() != new.is_some()) {
             pass.push_service(EventKind::ServiceChanged, None, None);
         }
-        let events = pass.events;
+        let mut events = pass.events;
+        events.extend(self.primaries.observe(now, service, new));
         match &update.snapshot {
-            Some(snapshot) => _ = self.0.insert(service.clone(), (snapshot.clone(), counts)),
+            Some(snapshot) => _ = self.services.insert(service.clone(), (snapshot.clone(), counts)),
             None => history.remove_service(now, service),
         }
         events

@@ -160,6 +160,14 @@ fn filter_selects_by_pattern_and_reveals_only_selected_metadata() {
     assert_eq!(filter.select(&observer.observe(&with("replica", "b"), &[])[0]), None);
     let event = observer.observe(&with("primary", "c"), &[]).remove(0);
     assert!(filter.select(&event).unwrap().summary().ends_with("changed: role from replica to primary"));
+    let with_fact = |role: &str| {
+        [Instance {
+            metadata: Metadata::from([("muster.fact.role".into(), role.into())]),
+            ..instance(1, true)
+        }]
+    };
+    let failover = Observer::new(&with_fact("replica")).observe(&with_fact("primary"), &[]).remove(0);
+    assert_eq!(filter.select(&failover), Some(failover), "a fact matches by its name");
     assert_eq!(EventFilter { namespaces: patterns("test"), ..filter }.select(&event), None);
 }
 
@@ -205,4 +213,32 @@ fn bursts_are_merged_only_as_far_as_needed() {
 fn disconnect_is_readable_by_older_members() {
     use crate::cluster::{PublicationState, RemovalReason};
     assert_eq!(json!(PublicationState::Removed(RemovalReason::Disconnected)), json!({"gone": "withdrawn"}));
+}
+
+#[test]
+fn service_that_declares_a_single_primary_reports_none_and_several() {
+    let mut observer = Observer::new(&[]);
+    let mut observe = |is_declared: bool, roles: [&str; 2]| {
+        let instances = [1, 2].into_iter().zip(roles).map(|(port, role)| {
+            let pairs = role.split(' ').zip(["muster.fact.role", "muster.facts.stale"]);
+            let metadata = pairs.filter(|_| !role.is_empty()).map(|(value, key)| (key, value)).collect();
+            Arc::new(Instance { metadata, ..instance(port, true) })
+        });
+        let metadata = Metadata::from_iter([("muster.single-primary", is_declared.to_string())]);
+        let metadata = Some(Arc::new(crate::service::ServiceMetadata { metadata, ..Default::default() }));
+        let snapshot =
+            ServiceSnapshot { instances: instances.collect(), metadata, ..ServiceSnapshot::empty(key(), 1) };
+        let update = ServiceUpdate { snapshot: Some(Arc::new(snapshot)), lost: Vec::new() };
+        let events = observer.tracker.observe(START, (&key(), &update), |_| None, &mut observer.history);
+        let summaries =
+            events.iter().filter(|event| event.kind.as_str().contains("primar")).map(Event::summary);
+        summaries.collect::<String>().replace("Service orders (prod/DEFAULT_GROUP) ", "")
+    };
+    assert_eq!(observe(false, ["primary", "primary"]), "");
+    assert_eq!(observe(true, ["replica", ""]), "", "a first check is pending");
+    assert_eq!(observe(true, ["replica", "primary"]), "");
+    assert_eq!(observe(true, ["primary", "primary"]), "has more than one primary: 127.0.0.1:1, 127.0.0.1:2");
+    assert_eq!(observe(true, ["primary true", ""]), "has no confirmed primary");
+    assert_eq!(observe(true, ["replica", "replica"]), "");
+    assert_eq!(observe(true, ["primary", "replica"]), "has one primary again: 127.0.0.1:1");
 }

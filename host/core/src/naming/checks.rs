@@ -3,6 +3,7 @@
 //! Persistent instances are checked unless their service cluster disables it. Ephemeral instances are checked
 //! if their service cluster has a stored or named check; the result is an overlay on what the client registered.
 
+use super::effect::ProbedTargets;
 use super::probe::{DueAction, ProbeReport};
 use super::registry::Publication;
 use super::{Effect, Naming, ProbeJob, ResolvedCheck, TargetId, Timer};
@@ -23,7 +24,8 @@ use std::sync::Arc;
 const SECOND_OPINION_TIMEOUT: Millis = Millis::from_secs(10);
 
 impl Naming {
-    /// Adds a check target. Its first probe is after 2 to 7 s, biased to the low end (N287).
+    /// Adds a check target. Its first probe is after 2 to 7 s, biased to the low end (N287). Where clients
+    /// expect one primary it is immediate, because a new replica may have been registered as healthy.
     pub(super) fn add_target(
         &mut self,
         now: Millis,
@@ -35,6 +37,7 @@ impl Naming {
         let profile = check.profile;
         let spread = self.random_up_to(profile.first_spread.0);
         let delay = profile.first_delay + Millis(self.random_up_to(spread));
+        let delay = if self.declares_single_primary(service) { Millis(0) } else { delay };
         let id = self.probes.add(client, service, &instance.ip, now + delay, profile.min_interval);
         self.wheel.insert(now + delay, Timer::Probe(id));
         id
@@ -63,6 +66,7 @@ impl Naming {
                 if let Some(publication) = self.registry.publication(client, service) {
                     publication.target = None;
                 }
+                self.update_mask(now, service, &instance, None);
                 if is_checked_here {
                     self.show_warning(service, &instance, None);
                     self.withdraw_facts(service, &instance);
@@ -83,7 +87,7 @@ impl Naming {
     }
 
     /// Returns the instance's health according to checks.
-    fn is_healthy(&self, service: &ServiceKey, instance: &Instance) -> bool {
+    pub(super) fn is_healthy(&self, service: &ServiceKey, instance: &Instance) -> bool {
         if !instance.ephemeral {
             return instance.healthy;
         }
@@ -110,10 +114,14 @@ impl Naming {
         }
     }
 
-    pub(super) fn remove_target(&mut self, previous: &Publication) {
-        if let Some(id) = previous.target {
-            self.unpark(id);
-            self.probes.remove(id);
+    /// Removes the target of a publication that has ended, and its facts.
+    pub(super) fn remove_target(&mut self, now: Millis, previous: &Publication) {
+        let Some(id) = previous.target else { return };
+        let service = self.probes.get(id).map(|probe| probe.service.clone());
+        self.unpark(id);
+        self.probes.remove(id);
+        if let Some((service, instance)) = service.zip(previous.instances.first()) {
+            self.end_facts_of(now, &service, instance);
         }
     }
 
@@ -122,7 +130,9 @@ impl Naming {
         let Some((instance, service)) = self.instance_of(id) else { return };
         let check = self.resolve_check(&service, &instance.cluster);
         let is_disabled = !self.checks_enabled(&service) || check.checker.is_none();
-        if is_disabled || !self.checks_here(id) {
+        let is_probed_here = !is_disabled && self.checks_here(id);
+        self.review_mask(now, (&service, &instance), is_probed_here);
+        if !is_probed_here {
             self.probes.clear_warning(id);
             self.forget_facts(id);
             if check.checker.is_none() && self.checks_here(id) {
@@ -142,6 +152,20 @@ impl Naming {
             DueAction::Skip => self.schedule_next_probe(now, id, &check.profile),
             DueAction::Wait => {}
         }
+    }
+
+    /// Returns the targets that this node probes with `plugin`.
+    pub fn probed_targets(&mut self, plugin: &str) -> ProbedTargets {
+        let mut targets = ProbedTargets::default();
+        for id in self.probes.ids() {
+            let Some((instance, service)) = self.instance_of(id) else { continue };
+            let check = self.resolve_check(&service, &instance.cluster);
+            if check.checker.kind == plugin && self.checks_enabled(&service) && self.checks_here(id) {
+                targets.ids.push(id);
+                targets.max_interval = targets.max_interval.max(check.profile.max_interval);
+            }
+        }
+        targets
     }
 
     /// Starts probes that were queued behind a concurrency limit.
@@ -180,14 +204,16 @@ impl Naming {
         let Some((instance, service)) = self.instance_of(id) else { return };
         let check = self.resolve_check(&service, &instance.cluster);
         let verdict = report.verdict.clone();
+        let mut has_new_role = false;
         if self.checks_here(id) {
             self.track_warning(id, &instance, &service, &verdict, &check);
+            has_new_role = self.track_role(id, (&service, &instance), &verdict);
         }
-        let transition =
-            self.probes.finish(now, id, report, self.is_healthy(&service, &instance), &check.profile);
         let mut is_healthy = self.is_healthy(&service, &instance);
+        let transition = self.probes.finish(now, id, report, is_healthy, has_new_role, &check.profile);
         if let Some(healthy) = transition.filter(|_| self.checks_enabled(&service) && self.checks_here(id)) {
-            let others = if healthy { Vec::new() } else { self.second_opinion_members(id, &check) };
+            let others =
+                if healthy || has_new_role { Vec::new() } else { self.second_opinion_members(id, &check) };
             if others.is_empty() {
                 let address = instance.address();
                 tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
@@ -306,7 +332,7 @@ impl Naming {
         self.registry.publication(client, service)?.instances.first().cloned()
     }
 
-    fn instance_of(&mut self, id: TargetId) -> Option<(Arc<Instance>, ServiceKey)> {
+    pub(super) fn instance_of(&mut self, id: TargetId) -> Option<(Arc<Instance>, ServiceKey)> {
         let probe = self.probes.get(id)?;
         let (client, service) = (probe.client.clone(), probe.service.clone());
         let instance = self.first_instance(&client, &service)?;
@@ -335,15 +361,16 @@ impl Naming {
     }
 
     /// Returns the check of a service cluster, cached until its settings or the switches change.
-    fn resolve_check(&mut self, service: &ServiceKey, cluster: &str) -> Arc<ResolvedCheck> {
+    pub(super) fn resolve_check(&mut self, service: &ServiceKey, cluster: &str) -> Arc<ResolvedCheck> {
         if let Some(check) = self.checks.get(service).and_then(|all| all.get(cluster)) {
             return check.clone();
         }
         let SelectedCheck { settings, facts, .. } = self.select_check(service, cluster);
         let kind = &settings.checker.kind;
         let profile = self.options.rules.resolve(&self.switches, service, cluster, kind);
-        let check =
-            Arc::new(ResolvedCheck { checker: Arc::new(settings.checker.clone()), settings, profile, facts });
+        let (checker, fact_names) =
+            (Arc::new(settings.checker.clone()), facts.metadata.union(&facts.metrics).cloned().collect());
+        let check = Arc::new(ResolvedCheck { checker, settings, profile, facts, fact_names });
         self.checks.entry(service.clone()).or_default().insert(cluster.to_owned(), check.clone());
         check
     }
@@ -374,6 +401,7 @@ fn probe_job(
         checker: check.checker.clone(),
         lateness: Millis(0),
         timeout: check.profile.timeout,
+        facts: check.fact_names.clone(),
     })
 }
 

@@ -146,7 +146,7 @@ impl Naming {
             if silent > removed && self.options.expire_instance {
                 tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: heartbeat timed out");
                 if let Some(previous) = self.registry.unpublish(now, client, service) {
-                    self.remove_target(&previous);
+                    self.remove_target(now, &previous);
                     self.report_lost(client, service, &previous);
                 }
                 self.mark_changed(now, service);
@@ -282,6 +282,7 @@ impl Naming {
         let services = &self.registry.services;
         self.orphans
             .retain(|row, _| !matches!(row, RowKey::Service(service) if services.contains_key(service)));
+        self.end_orphan_facts(now);
         for (row, since) in &mut self.orphans {
             if now.since(*since) < expiry {
                 continue;

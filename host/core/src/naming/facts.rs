@@ -3,19 +3,18 @@
 //! Only the checking member has the verdicts. It compares each with the replicated overlay and proposes the
 //! difference, so a lost write or a takeover is corrected by the next check.
 
+use super::fact_mask::FactMask;
 use super::facts_state::FactValue;
 use super::{Naming, ResolvedCheck, TargetId};
-use crate::facts::{self, FACT_PREFIX, KEY_ROLE, KEY_STALE, PRIMARY};
+use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY};
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata};
 use crate::plugin::Outcome;
+use crate::roles;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// Maximum number of samples in [`FactSamples`].
 pub const MAX_FACT_SAMPLES: usize = 10_000;
-/// Maximum number of instances that are searched for another primary.
-const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
 /// Identifies an exported fact.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,9 +39,10 @@ pub struct FactSamples {
 }
 
 impl Naming {
-    /// Returns the instance's committed facts, by metadata key.
+    /// Returns the instance's committed facts, by metadata key. Those of a previous registration do not count.
     pub(super) fn published_facts(&self, service: &ServiceKey, instance: &Instance) -> Metadata {
         let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&instance.metadata_id()));
+        let overlay = overlay.filter(|_| self.mask_of(service, instance) != Some(FactMask::Ended));
         overlay.map(|overlay| overlay.facts.clone()).unwrap_or_default()
     }
 
@@ -60,7 +60,7 @@ impl Naming {
         }
     }
 
-    fn propose_facts(&mut self, service: &ServiceKey, instance: &Instance, facts: Metadata) {
+    pub(super) fn propose_facts(&mut self, service: &ServiceKey, instance: &Instance, facts: Metadata) {
         self.pending_facts.entry(service.clone()).or_default().insert(instance.metadata_id(), facts);
     }
 
@@ -73,14 +73,20 @@ impl Naming {
         check: &ResolvedCheck,
         healthy: bool,
     ) {
-        if check.facts.is_empty() {
-            self.forget_facts(id);
-            return self.withdraw_facts(service, instance);
-        }
-        let published = self.published_facts(service, instance);
-        let is_superseded = self.is_superseded_primary(service, &published);
-        let Some(probe) = self.probes.get_mut(id) else { return };
+        let Some(probe) = self.probes.get(id) else { return };
         let Some((now, verdict)) = probe.state.last.clone() else { return };
+        let published = self.published_facts(service, instance);
+        let had_role = probe.facts.as_ref().is_some_and(|state| state.accepted_role.is_some())
+            || published.get(KEY_ROLE).is_some();
+        if check.facts.is_empty() && published.is_empty() && !had_role && roles::reported(&verdict).is_none()
+        {
+            self.forget_facts(id);
+            return self.update_mask(now, service, instance, None);
+        }
+        let is_superseded = self.is_superseded_primary(service, instance, &published);
+        let rejected_role =
+            if healthy { None } else { self.rejected_role(service, &verdict, &published, had_role) };
+        let Some(probe) = self.probes.get_mut(id) else { return };
         let state = probe.facts.get_or_insert_default();
 
         state.label_values.retain(|name, _| check.facts.metrics.contains(name));
@@ -115,26 +121,20 @@ impl Naming {
             state.limiters.insert(key, limiter);
         }
         next.extend(is_stale.then(|| (KEY_STALE.to_owned(), "true")));
+        next.extend(rejected_role.map(|role| (KEY_REJECTED_ROLE.to_owned(), role)));
         let next: Metadata = next.into_iter().collect();
         if next != published {
-            self.propose_facts(service, instance, next);
+            self.propose_facts(service, instance, next.clone());
         }
+        self.await_commit(now, id, (service, instance), next, (&verdict, healthy));
     }
 
     /// Returns whether `published` names a stale primary while the service has a confirmed one. The stale
     /// marker must be committed, so that two primaries whose plugin broke cannot yield to each other.
-    fn is_superseded_primary(&self, service: &ServiceKey, published: &Metadata) -> bool {
-        if published.get(KEY_STALE).is_none() || published.get(KEY_ROLE) != Some(PRIMARY) {
-            return false;
-        }
-        let is_confirmed_primary = |other: &Arc<Instance>| {
-            other.healthy
-                && other.metadata.get(KEY_ROLE) == Some(PRIMARY)
-                && other.metadata.get(KEY_STALE).is_none()
-        };
-        let snapshot = self.registry.services.get(service).and_then(|entry| entry.snapshot.as_ref());
-        snapshot
-            .is_some_and(|all| all.instances.iter().take(MAX_SEARCHED_INSTANCES).any(is_confirmed_primary))
+    fn is_superseded_primary(&self, service: &ServiceKey, instance: &Instance, published: &Metadata) -> bool {
+        published.get(KEY_STALE).is_some()
+            && published.get(KEY_ROLE) == Some(PRIMARY)
+            && self.has_other_primary(service, instance)
     }
 
     /// Returns the exported facts in the last verdicts of the instances that this node checks.

@@ -1,6 +1,9 @@
 //! Per-target state of published and exported facts.
 
+use super::fact_mask::FactMask;
 use crate::facts::{self, ChangeLimiter};
+use crate::instance::Metadata;
+use crate::time::Millis;
 use std::collections::BTreeMap;
 
 /// Maximum number of label values that one fact of one target exports while it is checked here.
@@ -8,7 +11,7 @@ const MAX_LABEL_VALUES: usize = 16;
 /// Exported instead of further values.
 const OTHER_VALUE: &str = "other";
 
-/// State of a target whose facts are published or exported.
+/// State of a target whose facts are published or exported, or that reports a role.
 #[derive(Debug, Default)]
 pub(super) struct FactState {
     /// By metadata key.
@@ -17,6 +20,19 @@ pub(super) struct FactState {
     pub label_values: BTreeMap<String, Vec<String>>,
     /// Consecutive inconclusive verdicts.
     pub inconclusive: u32,
+    /// The role in the last passing verdict.
+    pub accepted_role: Option<String>,
+    /// The last proposed change, which may have been committed since.
+    pub uncommitted: Option<Uncommitted>,
+}
+
+/// A proposed change of a target's facts.
+#[derive(Debug)]
+pub(super) struct Uncommitted {
+    pub facts: Metadata,
+    /// Applies unless the change is committed by `deadline`.
+    pub mask: FactMask,
+    pub deadline: Millis,
 }
 
 impl FactState {

@@ -6,11 +6,13 @@
 mod admission;
 mod causes;
 mod census;
+mod check_rules;
 mod checks;
 mod distro;
 mod draft;
 mod effect;
 mod expire;
+mod fact_mask;
 mod facts;
 mod facts_state;
 mod history;
@@ -18,12 +20,14 @@ mod hold;
 mod host_queue;
 mod instances;
 mod last_known;
+mod outdated_facts;
 mod parked;
 mod probe;
 mod published;
 mod push;
 mod quota;
 mod registry;
+mod roles;
 mod seeds;
 mod service_set;
 mod snapshot;
@@ -36,7 +40,7 @@ mod warnings;
 pub use causes::{CauseKind, InstanceCause};
 pub use census::ClientUsage;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
-pub use effect::{Effect, ProbeJob, Subscription, TargetId};
+pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
 pub use facts_state::FactValue;
 pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
@@ -52,7 +56,7 @@ pub use summary::{HealthSummary, ServiceStatus};
 pub use view::{HealthExplanation, NamingCounters, PublisherView};
 
 use crate::audit::ResourceChange;
-use crate::facts::FactSelection;
+use crate::facts::{FactSelection, KEY_REJECTED_ROLE};
 use crate::health::{CheckProfile, CheckRules};
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::{Instance, KEY_ID_GENERATOR, KEY_WARNING, Metadata, Overlay};
@@ -182,6 +186,8 @@ enum Timer {
     Heartbeat(ClientId, ServiceKey),
     Idle(ClientId),
     Probe(TargetId),
+    /// The deadline of a change of facts.
+    Commit(TargetId),
 }
 
 /// The effective check of a service cluster.
@@ -191,6 +197,8 @@ struct ResolvedCheck {
     checker: Arc<CheckerSettings>,
     profile: CheckProfile,
     facts: FactSelection,
+    /// All names in `facts`.
+    fact_names: Arc<[String]>,
 }
 
 /// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
@@ -214,6 +222,8 @@ pub struct Naming {
     findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<CheckFinding>>,
     /// Facts waiting to be proposed, by `ip:port:cluster`.
     pending_facts: BTreeMap<ServiceKey, BTreeMap<String, Metadata>>,
+    /// Since when this node has missed durable writes.
+    cut_off_since: Option<Millis>,
     effects: Vec<Effect>,
     /// Overlays and service metadata without an instance or service, and since when.
     orphans: BTreeMap<RowKey, Millis>,
@@ -253,6 +263,7 @@ impl Naming {
             pending_transitions: Vec::new(),
             findings: BTreeMap::new(),
             pending_facts: BTreeMap::new(),
+            cut_off_since: None,
             effects: Vec::new(),
             orphans: BTreeMap::new(),
             clean_at: None,
@@ -372,7 +383,7 @@ impl Naming {
         let previous = self.registry.unpublish(now, client, service);
         if let Some(previous) = &previous {
             self.touch_client(now, client);
-            self.remove_target(previous);
+            self.remove_target(now, previous);
             self.mark_changed(now, service);
         }
         if let Some((ip, port)) = address {
@@ -505,7 +516,7 @@ impl Naming {
             client.subscriptions().map(|subscription| subscription.service.clone()).collect();
         for service in services {
             if let Some(previous) = self.registry.unpublish(now, id, &service) {
-                self.remove_target(&previous);
+                self.remove_target(now, &previous);
                 self.report_lost(id, &service, &previous);
                 self.mark_changed(now, &service);
                 self.record_write(now, id, &service, origin);
@@ -565,7 +576,13 @@ impl Naming {
         if known.is_none() {
             self.check_persistent_quota(service)?;
         }
-        self.with_id(now, service, Instance { ephemeral: false, ..instance }, known.as_ref())
+        if known.as_ref().is_none_or(|known| known.cluster != instance.cluster) {
+            self.end_facts(now, service, &instance.metadata_id());
+        }
+        // Registering a replica again does not make it the primary.
+        let healthy =
+            instance.healthy && self.published_facts(service, &instance).get(KEY_REJECTED_ROLE).is_none();
+        self.with_id(now, service, Instance { ephemeral: false, healthy, ..instance }, known.as_ref())
     }
 
     /// Returns whether a service exists, with or without instances.
@@ -655,6 +672,9 @@ impl Naming {
         let client = persistent_client(address);
         let instance = Arc::new(instance);
         let previous = self.registry.publication(&client, service);
+        let moved = previous
+            .as_ref()
+            .and_then(|p| p.instances.first().filter(|old| old.cluster != instance.cluster).cloned());
         let (target, is_unchanged) =
             previous.map_or((None, false), |p| (p.target, *p.instances == [instance.clone()]));
         if is_unchanged {
@@ -665,11 +685,18 @@ impl Naming {
         let mut publication = Publication::new(now, vec![instance]);
         publication.target = Some(target);
         self.registry.publish(now, &client, service, false, publication);
+        if let Some(moved) = moved {
+            self.end_facts_of(now, service, &moved);
+        }
         self.mark_changed(now, service);
     }
 
     fn put_overlay(&mut self, now: Millis, service: &ServiceKey, id: String, row: Option<Row>) {
         self.orphans.remove(&RowKey::Overlay(service.clone(), id.clone()));
+        let old = self.registry.overlays.get(service).and_then(|all| all.get(&id));
+        if !matches!((old, &row), (Some(old), Some(Row::Overlay(new))) if old.facts == new.facts) {
+            self.facts_replaced(now, service, &id);
+        }
         match row {
             Some(Row::Overlay(overlay)) => {
                 self.rearm_heartbeat_timer(&overlay, service, &id);
@@ -814,6 +841,7 @@ impl Naming {
                 Timer::Heartbeat(client, service) => self.beat_due(now, &client, &service),
                 Timer::Idle(client) => self.idle_due(now, &client),
                 Timer::Probe(id) => self.probe_due(now, id),
+                Timer::Commit(id) => self.commit_due(now, id),
             }
         }
         self.start_queued(now);

@@ -12,6 +12,7 @@ use crate::damping::FlapDamping;
 use crate::health::{self, CheckProfile, VerdictCounts};
 use crate::ids::{ClientId, ServiceKey};
 use crate::plugin::{Outcome, Verdict};
+use crate::roles;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use std::num::NonZeroU32;
@@ -62,7 +63,7 @@ pub(super) struct ProbeTarget {
     opinions_deadline: Option<Millis>,
     /// Conclusive verdicts without a warning that are needed to clear the last one.
     pub warning_countdown: u32,
-    /// `None` unless this node checks the target, and its facts are published or exported.
+    /// `None` unless this node checks the target, and it has a role or selected facts.
     pub facts: Option<Box<FactState>>,
 }
 
@@ -190,6 +191,11 @@ impl ProbeScheduler {
         self.free.push(id.index);
     }
 
+    pub(super) fn ids(&self) -> Vec<TargetId> {
+        let used = (0..).zip(&self.slots).filter(|(_, slot)| slot.1.is_some());
+        used.map(|(index, slot)| TargetId { index, generation: slot.0 }).collect()
+    }
+
     pub(super) fn get(&self, id: TargetId) -> Option<&ProbeTarget> {
         self.slots.get(id.index as usize).filter(|slot| slot.0 == id.generation)?.1.as_deref()
     }
@@ -252,13 +258,14 @@ impl ProbeScheduler {
         Some(probe.due)
     }
 
-    /// Records a result, and returns the instance's new health if it changes.
+    /// Records a result, and returns the instance's new health if it changes. A new role changes it at once.
     pub(super) fn finish(
         &mut self,
         now: Millis,
         id: TargetId,
         report: ProbeReport,
         healthy: bool,
+        has_new_role: bool,
         profile: &CheckProfile,
     ) -> Option<bool> {
         let ProbeReport { verdict, duration } = report;
@@ -270,15 +277,22 @@ impl ProbeScheduler {
         let was_running = std::mem::take(&mut probe.running);
         let host = probe.host.clone();
         let outcome = verdict.outcome;
-        let result = health::ProbeResult { outcome, duration };
+        // An instance in the wrong role responds, and may be promoted at any time, so there is no backoff.
+        let pace = if roles::rejected(&verdict).is_some() { Outcome::Passed } else { outcome };
+        let result = health::ProbeResult { outcome: pace, duration };
         probe.state.interval = health::next_interval(probe.state.interval, &result, profile);
         probe.state.inconclusive += u64::from(outcome == Outcome::Inconclusive);
         probe.state.history.record(now, &verdict);
         probe.state.last = Some((now, verdict));
         let state = &mut probe.state;
         let was_suppressed = state.damping.suppressed();
-        let transition = state.counts.record(state.damping.undamped_health(healthy), outcome, profile);
-        let transition = state.damping.apply(now, healthy, outcome, transition, &profile.damping());
+        let transition = if has_new_role {
+            (state.counts, state.damping) = Default::default();
+            Some(matches!(outcome, Outcome::Passed | Outcome::Warning)).filter(|new| *new != healthy)
+        } else {
+            let transition = state.counts.record(state.damping.undamped_health(healthy), outcome, profile);
+            state.damping.apply(now, healthy, outcome, transition, &profile.damping())
+        };
         let is_suppressed = state.damping.suppressed();
         self.suppressed = self.suppressed + usize::from(is_suppressed) - usize::from(was_suppressed);
         self.suppressions += u64::from(is_suppressed && !was_suppressed);

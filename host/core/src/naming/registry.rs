@@ -2,6 +2,7 @@
 
 use super::draft::{ListDraft, Overlays, with_overlay};
 use super::effect::{Subscription, TargetId};
+use super::fact_mask::{FactMasks, with_masks};
 use super::last_known::LastKnownInstances;
 use super::published::PublishedInstances;
 use super::quota::{QuotaResource, Usage, UsageTable};
@@ -256,6 +257,8 @@ pub(super) struct Registry {
     /// Stored metadata, including that of services that were removed from memory.
     pub metadata: ServiceMap<Arc<ServiceMetadata>>,
     pub overlays: ServiceMap<Overlays>,
+    /// Applied after the overlays.
+    pub fact_masks: ServiceMap<FactMasks>,
     /// Services without publishers.
     pub empty: HashSet<ServiceKey>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
@@ -444,9 +447,13 @@ impl Registry {
         self.services.get_mut(key)?.publications.get_mut(id)
     }
 
-    /// Returns `instance` with its overlay applied.
+    /// Returns `instance` with its overlay and mask applied.
     pub(super) fn with_overlay(&self, key: &ServiceKey, instance: &Arc<Instance>) -> Arc<Instance> {
-        with_overlay(self.overlays.get(key), instance)
+        let instance = with_overlay(self.overlays.get(key), instance);
+        match self.fact_masks.get(key).and_then(|masks| masks.get(&instance.metadata_id())) {
+            Some(mask) => Arc::new(mask.apply(&instance)),
+            None => instance,
+        }
     }
 
     /// Returns the overlays whose instance was added (`true`) or removed since the last call, or `None` if
@@ -458,7 +465,8 @@ impl Registry {
     /// Builds a snapshot of a service, with overlays and last-known instances.
     pub(super) fn snapshot(&mut self, key: &ServiceKey, revision: u64) -> Option<Arc<ServiceSnapshot>> {
         let snapshot_of = |draft: &ListDraft, ephemeral| {
-            let (metadata, instances) = (self.metadata.get(key).cloned(), draft.instances.clone());
+            let metadata = self.metadata.get(key).cloned();
+            let instances = with_masks(self.fact_masks.get(key), &draft.instances);
             Arc::new(ServiceSnapshot { key: key.clone(), ephemeral, revision, metadata, instances })
         };
         let (last_known, overlays) = (self.last_known.instances(key), self.overlays.get(key));

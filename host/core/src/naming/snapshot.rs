@@ -54,7 +54,7 @@ pub struct InstanceQuery<'a> {
 pub struct QueryResult {
     /// The instances, in snapshot order.
     pub instances: Vec<Arc<Instance>>,
-    /// Whether all must be reported as healthy because too few are (`reachProtectionThreshold`).
+    /// Whether too few are healthy (`reachProtectionThreshold`); see [`Instance::is_shown_healthy`].
     pub protected: bool,
 }
 
@@ -76,7 +76,7 @@ pub struct ThresholdCheck {
     pub threshold: f32,
     /// Number of healthy instances.
     pub healthy: usize,
-    /// Number of instances that were not excluded.
+    /// Number of instances that were not excluded, without those that failed for their role.
     pub total: usize,
     /// Whether all must be reported as healthy.
     pub reached: bool,
@@ -131,7 +131,8 @@ impl ServiceSnapshot {
     /// Evaluates the protection threshold. Returns `None` without stored metadata (N111), without instances
     /// (N113), or if protection is off.
     fn threshold(&self, instances: &[Arc<Instance>], mode: Protection) -> Option<ThresholdCheck> {
-        self.threshold_for(instances.iter().filter(|i| i.healthy).count(), instances.len(), mode)
+        let total = instances.iter().filter(|i| !i.has_rejected_role()).count();
+        self.threshold_for(instances.iter().filter(|i| i.healthy).count(), total, mode)
     }
 
     pub(super) fn threshold_for(

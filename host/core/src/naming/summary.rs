@@ -1,7 +1,10 @@
 //! The health of a service in a few numbers.
 
 use super::{Protection, ServiceSnapshot};
+use crate::instance::Instance;
+use crate::{facts, roles};
 use serde::Serialize;
+use std::sync::Arc;
 
 /// The state of a service, by the actual health of its enabled instances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -33,6 +36,8 @@ pub struct HealthSummary {
     pub disabled: usize,
     /// Whether the protection threshold makes clients see unhealthy instances as healthy.
     pub protected: bool,
+    /// Number of confirmed primaries, if the service declares that it has one.
+    pub primaries: Option<usize>,
 }
 
 impl HealthSummary {
@@ -45,10 +50,11 @@ impl HealthSummary {
 impl ServiceSnapshot {
     /// Counts the instances as a client that asks for all service clusters sees them.
     pub fn summary(&self, protection: Protection) -> HealthSummary {
-        let (mut enabled, mut healthy) = (0, 0);
+        let (mut enabled, mut healthy, mut protectable) = (0, 0, 0);
         for instance in self.instances.iter().filter(|instance| instance.enabled) {
             enabled += 1;
             healthy += usize::from(instance.healthy);
+            protectable += usize::from(!instance.has_rejected_role());
         }
         let status = match healthy {
             _ if enabled == 0 => ServiceStatus::Empty,
@@ -56,15 +62,22 @@ impl ServiceSnapshot {
             0 => ServiceStatus::Down,
             _ => ServiceStatus::Degraded,
         };
-        let protected = healthy < enabled
-            && self.threshold_for(healthy, enabled, protection).is_some_and(|check| check.reached);
+        let protected = healthy < protectable
+            && self.threshold_for(healthy, protectable, protection).is_some_and(|check| check.reached);
         HealthSummary {
             status,
             total: self.instances.len(),
             healthy,
-            effective_healthy: if protected { enabled } else { healthy },
+            effective_healthy: if protected { protectable } else { healthy },
             disabled: self.instances.len() - enabled,
             protected,
+            primaries: self.primaries().map(|primaries| primaries.len()),
         }
+    }
+
+    /// Returns the confirmed primaries, if the service declares that it has one.
+    pub fn primaries(&self) -> Option<Vec<&Arc<Instance>>> {
+        self.metadata.as_ref().filter(|stored| facts::declares_single_primary(&stored.metadata))?;
+        Some(self.instances.iter().filter(|instance| roles::is_confirmed_primary(instance)).collect())
     }
 }

@@ -9,6 +9,7 @@ use crate::plugin::{Outcome, Verdict};
 use crate::service::ServiceMetadata;
 use arcstr::ArcStr;
 
+mod check_rules;
 mod denied_targets;
 mod ephemeral_checks;
 mod facts;
@@ -17,6 +18,7 @@ mod last_known;
 mod parked;
 mod precedence;
 mod quotas;
+mod roles;
 mod seeds;
 mod warnings;
 
@@ -24,6 +26,8 @@ mod warnings;
 struct TestNode {
     naming: Naming,
     rows: MemoryRows,
+    /// Loses the writes that the naming state proposes, as without a quorum.
+    drops_proposals: bool,
     now: Millis,
     pushes: Vec<(Millis, Vec<u16>, usize)>,
     probes: Vec<(Millis, ProbeJob)>,
@@ -36,6 +40,7 @@ impl TestNode {
         Self {
             naming: Naming::new(options),
             rows: MemoryRows::default(),
+            drops_proposals: false,
             now: Millis(0),
             pushes: vec![],
             probes: vec![],
@@ -70,6 +75,7 @@ impl TestNode {
             }
             Effect::Probe(job) => self.probes.push((self.now, *job)),
             Effect::RequestOpinions { job, members } => self.opinion_requests.push((job.id, members)),
+            Effect::Propose { .. } if self.drops_proposals => {}
             Effect::Propose { command, .. } => self.commit(&command),
             Effect::Switches(_)
             | Effect::Plugin(..)

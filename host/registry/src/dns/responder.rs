@@ -97,7 +97,7 @@ impl DnsResponder {
         let has_threshold =
             snapshot.metadata.as_ref().is_some_and(|metadata| metadata.protect_threshold > 0.0);
         let is_protected = result.protected && has_threshold;
-        result.instances.retain(|instance| (instance.healthy || is_protected) && instance.weight > 0.0);
+        result.instances.retain(|instance| instance.is_shown_healthy(is_protected) && instance.weight > 0.0);
         result.instances
     }
 }

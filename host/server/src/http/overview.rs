@@ -89,6 +89,7 @@ pub(super) fn problems(
     problems.extend(
         services.iter().filter_map(|service| rules::of_service(service, || since(&call.app.events, service))),
     );
+    problems.extend(services.iter().filter_map(rules::of_primaries));
     // Everybody's writes fail without a quorum.
     problems.extend(rules::of_quorum(survey));
     if may_read_members {

@@ -24,7 +24,16 @@ impl StatusUpdater {
     pub(super) fn spawn(self, tasks: &Tasks) {
         tasks.spawn("durable data", |stop| async move {
             let mut join_state = self.store.join_state();
+            let mut was_cut_off = false;
             while stop.run_until_cancelled(self.update()).await.is_some() {
+                let is_cut_off = self.status.data_fresh.failure().is_some();
+                if is_cut_off != was_cut_off {
+                    let step =
+                        self.binder.naming.step(move |naming, now| naming.set_cut_off(now, is_cut_off));
+                    if step.await.is_ok() {
+                        was_cut_off = is_cut_off;
+                    }
+                }
                 tokio::select! {
                     () = sleep(POLL_INTERVAL) => {}
                     Ok(()) = join_state.changed() => {}

@@ -27,6 +27,8 @@ pub(crate) enum Code {
     MemberUnreachable,
     VotersDiffer,
     ClockDiffers,
+    ServiceMultiplePrimaries,
+    ServiceNoPrimary,
     ServiceDegraded,
     ServiceEmpty,
     MemberNotReady,
@@ -43,6 +45,7 @@ pub(crate) enum Code {
     PluginsDiffer,
     LastKnownDiffer,
     MemberNotCompared,
+    ReloadFailed,
     CertificateExpiring,
     ConfigStale,
 }
@@ -66,9 +69,12 @@ impl Code {
             }
             Self::ServiceDown
             | Self::ServiceProtected
+            | Self::ServiceMultiplePrimaries
+            | Self::ServiceNoPrimary
             | Self::ServiceDegraded
             | Self::ServiceEmpty
             | Self::ConfigStale
+            | Self::ReloadFailed
             | Self::CertificateExpiring
             // It becomes `PluginFailing` if it lasts.
             | Self::LookupFailing => Impact::Notice,

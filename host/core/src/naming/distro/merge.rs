@@ -58,7 +58,7 @@ impl Naming {
         if reason != RemovalReason::Withdrawn {
             self.report_lost(&key.client, &key.service, &previous);
         }
-        self.remove_target(&previous);
+        self.remove_target(now, &previous);
         self.mark_changed(now, &key.service);
         if self
             .registry
@@ -168,7 +168,7 @@ impl Naming {
     /// Removes a publication on this node's own authority.
     pub(super) fn write_removal(&mut self, now: Millis, key: &PublicationKey) {
         if let Some(previous) = self.registry.unpublish(now, &key.client, &key.service) {
-            self.remove_target(&previous);
+            self.remove_target(now, &previous);
             self.report_lost(&key.client, &key.service, &previous);
             self.mark_changed(now, &key.service);
         }

@@ -6,7 +6,7 @@ use crate::health::ServiceScope;
 use crate::named_check::{CheckSource, NamedCheck};
 use Outcome::{Failed, FailedNow, Inconclusive, Passed};
 
-fn pairs(pairs: &[(&str, &str)]) -> Metadata {
+pub(super) fn pairs(pairs: &[(&str, &str)]) -> Metadata {
     pairs.iter().copied().collect()
 }
 
@@ -20,7 +20,7 @@ fn select(node: &mut TestNode, metadata: &[(&str, &str)]) {
     });
 }
 
-fn node(metadata: &[(&str, &str)], ports: &[u16]) -> TestNode {
+pub(super) fn node(metadata: &[(&str, &str)], ports: &[u16]) -> TestNode {
     let mut node = TestNode::new(NamingOptions::default());
     select(&mut node, metadata);
     ports.iter().for_each(|port| node.register_persistent(persistent(*port)));
@@ -28,27 +28,36 @@ fn node(metadata: &[(&str, &str)], ports: &[u16]) -> TestNode {
 }
 
 /// Completes the next probe of the instance at `port`.
-fn check(node: &mut TestNode, port: u16, outcome: Outcome, facts: &[(&str, &str)]) {
+pub(super) fn check(node: &mut TestNode, port: u16, outcome: Outcome, facts: &[(&str, &str)]) {
+    check_with_code(node, port, (outcome, "test"), facts);
+}
+
+pub(super) fn check_with_code(
+    node: &mut TestNode,
+    port: u16,
+    (outcome, code): (Outcome, &str),
+    facts: &[(&str, &str)],
+) {
     let position = |node: &TestNode| node.probes.iter().position(|(_, job)| job.target.port == port);
     while position(node).is_none() {
         node.run_to(node.now.0 + 100);
     }
     let (_, job) = node.probes.remove(position(node).unwrap());
-    let verdict = Verdict { facts: pairs(facts).to_vec(), ..Verdict::from_host(outcome, "test", "") };
+    let verdict = Verdict { facts: pairs(facts).to_vec(), ..Verdict::from_host(outcome, code, "") };
     node.step(|naming, now| naming.complete_probe(now, job.id, ProbeReport { verdict, duration: Millis(1) }));
 }
 
-fn listed(node: &TestNode, port: u16) -> Metadata {
+pub(super) fn listed(node: &TestNode, port: u16) -> Metadata {
     node.published[&web()].find(IP, port, "DEFAULT").unwrap().metadata.clone()
 }
 
-fn role(node: &TestNode, port: u16) -> Option<String> {
+pub(super) fn role(node: &TestNode, port: u16) -> Option<String> {
     listed(node, port).get("muster.fact.role").map(str::to_owned)
 }
 
-const ROLE: &[(&str, &str)] = &[("muster.facts", "role")];
-const PRIMARY: &[(&str, &str)] = &[("role", "primary"), ("version", "15.1.0")];
-const REPLICA: &[(&str, &str)] = &[("role", "replica")];
+pub(super) const ROLE: &[(&str, &str)] = &[("muster.facts", "role")];
+pub(super) const PRIMARY: &[(&str, &str)] = &[("role", "primary"), ("version", "15.1.0")];
+pub(super) const REPLICA: &[(&str, &str)] = &[("role", "replica")];
 
 #[test]
 fn only_selected_facts_are_published_and_unchanged_ones_cause_no_write() {

@@ -15,7 +15,7 @@ pub(crate) fn of_service(
     since: impl FnOnce() -> Option<Millis>,
 ) -> Option<Problem> {
     const EXPLAIN: &str = "see why with `muster explain instance`";
-    let (key, health) = (&service.name.0, &service.health);
+    let health = &service.health;
     let failing =
         || format!("has unhealthy instances: {} of {}", health.unhealthy(), health.total - health.disabled);
     let (code, state, advice) = match health.status {
@@ -33,13 +33,35 @@ pub(crate) fn of_service(
         ),
         ServiceStatus::Empty | ServiceStatus::Healthy => return None,
     };
-    let what = format!("the service {}/{}/{} {state}", key.namespace(), key.group(), key.name());
-    let subject = Subject::Service { service: service.clone() };
-    let mut problem = Problem::new(code, subject, vec![Finding::new(what, advice)]).with_since(since());
+    let mut problem = service_problem(service, code, &state, advice).with_since(since());
     if code == Code::ServiceEmpty && problem.since.is_some() {
         problem.severity = Severity::Critical;
     }
     Some(problem)
+}
+
+/// Returns the problem of a service that declares a single primary, and has none or several.
+pub(crate) fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
+    let (code, state, advice) = match service.health.primaries? {
+        0 => (
+            Code::ServiceNoPrimary,
+            "has no confirmed primary".to_owned(),
+            "see the roles with `muster instance list`; promote a replica, or fix the check",
+        ),
+        1 => return None,
+        count => (
+            Code::ServiceMultiplePrimaries,
+            format!("has {count} primaries"),
+            "see which with `muster instance list`; demote, stop or disable all but one",
+        ),
+    };
+    Some(service_problem(service, code, &state, advice))
+}
+
+fn service_problem(service: &ServiceSummary, code: Code, state: &str, advice: &str) -> Problem {
+    let key = &service.name.0;
+    let what = format!("the service {}/{}/{} {state}", key.namespace(), key.group(), key.name());
+    Problem::new(code, Subject::Service { service: service.clone() }, vec![Finding::new(what, advice)])
 }
 
 /// Returns one problem per configuration, and the total number of stale listeners.

@@ -6,7 +6,7 @@ mod group;
 mod member;
 mod plugins;
 
-pub(crate) use clients::{of_configs, of_service};
+pub(crate) use clients::{of_configs, of_primaries, of_service};
 pub(crate) use group::of_quorum;
 pub use member::format_size;
 pub(crate) use plugins::{of_plugins, of_rollouts};

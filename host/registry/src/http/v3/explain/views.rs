@@ -102,7 +102,7 @@ pub(super) fn add_list_state(
     let Some((listed, excluded_by)) = entries.find(|(other, _)| is_same_instance(other)) else { return };
     let protected = trace.threshold.is_some_and(|threshold| threshold.reached);
     view["protection"] = protection(query.protection, trace.threshold);
-    view["effectiveHealthy"] = (listed.healthy || protected).into();
+    view["effectiveHealthy"] = listed.is_shown_healthy(protected).into();
     view["list"] = json!({ "shown": excluded_by.is_none(), "leftOutBy": excluded_by.map(step_name) });
 }
 
@@ -156,7 +156,7 @@ fn instances(snapshot: &ServiceSnapshot, explanation: &ListExplanation) -> Vec<V
             "healthy": instance.healthy,
             "enabled": instance.enabled,
             "shown": excluded_by.is_none(),
-            "shownHealthy": excluded_by.is_none().then_some(instance.healthy || protected),
+            "shownHealthy": excluded_by.is_none().then_some(instance.is_shown_healthy(protected)),
             "leftOutBy": excluded_by,
         })
     };

@@ -1,0 +1,93 @@
+//! The effect of a reported role on an instance's health.
+
+use super::{Naming, TargetId};
+use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE, PRIMARY, UNKNOWN_ROLE};
+use crate::ids::ServiceKey;
+use crate::instance::{Instance, Metadata};
+use crate::plugin::{Outcome, Verdict};
+use crate::roles;
+
+/// Maximum number of instances that are searched for a role.
+const MAX_SEARCHED_INSTANCES: usize = 1_000;
+
+impl Naming {
+    /// Records the role in a verdict, and returns whether it has changed. Such a verdict sets the health at
+    /// once: thresholds, damping and second opinions guard against noise, which a server's own report is not.
+    pub(super) fn track_role(
+        &mut self,
+        id: TargetId,
+        (service, instance): (&ServiceKey, &Instance),
+        verdict: &Verdict,
+    ) -> bool {
+        let Some(probe) = self.probes.get_mut(id) else { return false };
+        let role = roles::reported(verdict);
+        if verdict.outcome == Outcome::Inconclusive || (role.is_none() && probe.facts.is_none()) {
+            return false;
+        }
+        let has_passed = matches!(verdict.outcome, Outcome::Passed | Outcome::Warning);
+        let accepted = &mut probe.facts.get_or_insert_default().accepted_role;
+        let accepted =
+            if has_passed { std::mem::replace(accepted, role.map(str::to_owned)) } else { accepted.clone() };
+        let published = self.published_facts(service, instance);
+        let rejected = published.get(KEY_REJECTED_ROLE);
+        match role {
+            Some(role) if has_passed => {
+                let before = rejected.filter(|role| *role != UNKNOWN_ROLE).or(accepted.as_deref());
+                before.or(published.get(KEY_ROLE)).is_some_and(|before| before != role)
+            }
+            Some(role) => {
+                roles::rejected(verdict).is_some()
+                    && (rejected.is_some() || accepted.as_deref() != Some(role))
+            }
+            // The only primary does not respond, and another instance has taken over.
+            None => {
+                !has_passed
+                    && published.get(KEY_ROLE) == Some(PRIMARY)
+                    && self.declares_single_primary(service)
+                    && self.has_other_primary(service, instance)
+            }
+        }
+    }
+
+    /// Returns the value of [`KEY_REJECTED_ROLE`] for an unhealthy instance, given its last verdict.
+    pub(super) fn rejected_role<'a>(
+        &self,
+        service: &ServiceKey,
+        verdict: &'a Verdict,
+        published: &'a Metadata,
+        had_role: bool,
+    ) -> Option<&'a str> {
+        let current = published.get(KEY_REJECTED_ROLE);
+        let is_silent = || {
+            matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow)
+                && roles::reported(verdict).is_none()
+        };
+        let may_be_replaced =
+            || self.declares_single_primary(service) || (had_role && self.rejects_replicas(service));
+        // A known role stays until the instance is healthy, so that a plugin cannot cause a write per check.
+        let known = current.filter(|role| *role != UNKNOWN_ROLE).or(roles::rejected(verdict));
+        known.or(current).or_else(|| (is_silent() && may_be_replaced()).then_some(UNKNOWN_ROLE))
+    }
+
+    pub(super) fn declares_single_primary(&self, service: &ServiceKey) -> bool {
+        let stored = self.registry.metadata.get(service);
+        stored.is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
+    }
+
+    /// Returns whether an instance has failed in a role other than primary.
+    fn rejects_replicas(&self, service: &ServiceKey) -> bool {
+        let overlays = self.registry.overlays.get(service).into_iter().flat_map(|all| all.values());
+        let mut rejected =
+            overlays.take(MAX_SEARCHED_INSTANCES).filter_map(|overlay| overlay.facts.get(KEY_REJECTED_ROLE));
+        rejected.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
+    }
+
+    /// Returns whether an instance other than this one is a confirmed primary.
+    pub(super) fn has_other_primary(&self, service: &ServiceKey, instance: &Instance) -> bool {
+        let snapshot = self.registry.services.get(service).and_then(|entry| entry.snapshot.as_ref());
+        let listed = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
+        listed
+            .take(MAX_SEARCHED_INSTANCES)
+            .any(|other| other.sort_key() != instance.sort_key() && roles::is_confirmed_primary(other))
+    }
+}

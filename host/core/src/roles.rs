@@ -1,0 +1,30 @@
+//! The fact `role`, which tells the primary of a service from its replicas. The rules apply to any check that
+//! reports it.
+
+use crate::facts::{self, KEY_ROLE, KEY_STALE, PRIMARY, ROLE};
+use crate::instance::Instance;
+use crate::plugin::{Outcome, Verdict};
+
+/// Ends of the codes of failures that are about replication, and not about the role.
+const REPLICATION_SUFFIXES: [&str; 2] = [".lag", ".link-down"];
+
+/// Returns the role that a conclusive verdict reports.
+pub fn reported(verdict: &Verdict) -> Option<&str> {
+    facts::value(&verdict.facts, ROLE).filter(|_| verdict.outcome != Outcome::Inconclusive)
+}
+
+/// Returns the role in which a verdict fails the instance. Lag does not count, because lagging replicas are
+/// better than none.
+pub fn rejected(verdict: &Verdict) -> Option<&str> {
+    let is_failure = matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow);
+    let is_lagging = || REPLICATION_SUFFIXES.iter().any(|suffix| verdict.code.ends_with(suffix));
+    reported(verdict).filter(|_| is_failure && !is_lagging())
+}
+
+/// Returns whether a listed instance is a primary that clients may use, and that its check confirms.
+pub fn is_confirmed_primary(instance: &Instance) -> bool {
+    instance.enabled
+        && instance.healthy
+        && instance.metadata.get(KEY_ROLE) == Some(PRIMARY)
+        && instance.metadata.get(KEY_STALE).is_none()
+}
