@@ -37,6 +37,18 @@ export const eventTitles: Record<Schemas['EventKind'], Title> = {
     (s: string) => `${s} is available again`,
     (s) => `${s} 恢复可用`,
   ),
+  'service.no-primary': tr(
+    (s: string) => `${s} has no confirmed primary`,
+    (s) => `${s} 没有已确认的主实例`,
+  ),
+  'service.multiple-primaries': tr(
+    (s: string) => `${s} has more than one primary`,
+    (s) => `${s} 有多个主实例`,
+  ),
+  'service.single-primary': tr(
+    (s: string) => `${s} has one primary again`,
+    (s) => `${s} 已恢复为单个主实例`,
+  ),
   'service.changed': tr(
     (s: string) => `Settings of ${s} changed`,
     (s) => `${s} 的设置已变更`,

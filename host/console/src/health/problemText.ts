@@ -22,6 +22,14 @@ export const problems = {
     (name: string, count: number) => `${name} has ${plural(count, 'subscriber')} but no instance`,
     (name, count) => `${name} 有 ${count} 个订阅者，但没有实例`,
   ),
+  noPrimary: tr(
+    (name: string) => `${name} has no confirmed primary`,
+    (name) => `${name} 没有已确认的主实例`,
+  ),
+  multiplePrimaries: tr(
+    (name: string, count: number) => `${name} has ${count} primaries`,
+    (name, count) => `${name} 有 ${count} 个主实例`,
+  ),
   noQuorum: tr(
     (since: Since) => `The cluster ${en(since, 'has no quorum', 'has had no quorum')}`,
     (since) => `集群${zh(since)}失去多数派`,
@@ -100,6 +108,10 @@ export const namedProblems = {
   'certificate-expiring': sentence(
     (n) => `A certificate of ${n} expires soon`,
     (n) => `${n} 的证书即将过期`,
+  ),
+  'reload-failed': sentence(
+    (n) => `The last reload of ${n} failed`,
+    (n) => `${n} 上次重新加载失败`,
   ),
   'member-list-differs': sentence(
     (n) => `${n} has a different member list`,

@@ -17,11 +17,13 @@ export function describeProblem(problem: Schemas['Problem']): Described {
   const since = problem.since ? time(problem.since) : '';
   const tone = problem.severity === 'critical' ? 'bad' : 'warning';
   if ('service' in problem) {
-    const { serviceName, total, disabled, healthy, subscribers } = problem.service;
+    const { serviceName, total, disabled, healthy, subscribers, primaries } = problem.service;
     const failing = problems.failing(serviceName, total - disabled - healthy, total - disabled, since);
     const titles = {
       'service-down': problems.down(serviceName, since),
       'service-empty': problems.empty(serviceName, subscribers),
+      'service-no-primary': problems.noPrimary(serviceName),
+      'service-multiple-primaries': problems.multiplePrimaries(serviceName, primaries ?? 0),
       'service-protected': failing,
       'service-degraded': failing,
     };

@@ -38,6 +38,12 @@ function Summary({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   );
 }
 
+/** The incident explains failing instances, which a wrong number of primaries does not imply. */
+function hasIncident(problem?: Schemas['Problem']): boolean {
+  if (!problem || !('service' in problem)) return false;
+  return problem.code !== 'service-no-primary' && problem.code !== 'service-multiple-primaries';
+}
+
 export function Overview(): JSX.Element {
   const namespace = useNamespace();
   return (
@@ -47,9 +53,7 @@ export function Overview(): JSX.Element {
           <>
             <Summary overview={overview} />
             <Unanswered members={overview.missingMembers} />
-            {overview.incident && 'service' in (overview.problems[0] ?? {}) && (
-              <Incident incident={overview.incident} />
-            )}
+            {overview.incident && hasIncident(overview.problems[0]) && <Incident incident={overview.incident} />}
             <Totals overview={overview} />
             <div class="columns main-and-side">
               <div class="stack overview-main">
