@@ -226,9 +226,9 @@ data-dir = "data"
 bind = "{bind}"
 
 [access]
-# "open": anyone who reaches the ports can register services, and read and change configurations.
+# "open" (the default): anyone who reaches the ports can register services, and read and change configurations.
 # "login": clients need a user; create one with `muster access user add`.
-clients = "open"
+# clients = "login"
 {cluster}"#
     )
 }

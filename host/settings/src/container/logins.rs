@@ -20,16 +20,19 @@ pub(super) const FILES: [&str; 3] = [
     "/home/nacos/init.d/custom.properties",
 ];
 
-/// `is_chosen` tells whether Muster's own settings name `access.clients`.
-pub(super) fn check(image: &mut Translation<'_>, machine: &Machine<'_>, is_chosen: bool) {
+/// `is_chosen` tells whether Muster's own settings name `access.clients`. `machine` is `None` outside the image, where
+/// no variable is translated and Nacos's files belong to another program.
+pub(super) fn check(image: &mut Translation<'_>, machine: Option<&Machine<'_>>, is_chosen: bool) {
     let mut sources = Vec::new();
-    for (name, value) in image.variables.iter().filter(|(name, _)| name != "NACOS_AUTH_ENABLE") {
+    for (name, value) in
+        image.variables.iter().filter(|(name, _)| machine.is_none() || name != "NACOS_AUTH_ENABLE")
+    {
         if variable_turns_on(image, name, value) {
             sources
                 .push((Some(SettingLocation::Variable(name.clone())), "turns on logins in Nacos".to_owned()));
         }
     }
-    for file in FILES {
+    for (machine, file) in machine.into_iter().flat_map(|machine| FILES.map(|file| (machine, file))) {
         match (machine.read_file)(file) {
             Ok(bytes) if file_turns_on(image, &String::from_utf8_lossy(&bytes)) => {
                 sources.push((None, format!("{file} turns on logins in Nacos")));

@@ -1,7 +1,7 @@
 //! The container image's defaults, and the environment variables of the Nacos image.
 //!
-//! Names like `MODE` are too common to read everywhere, so all of this is off unless [`SWITCH`] is set. A
-//! variable only fills a setting that the file and `MUSTER_SECTION__KEY` leave unset.
+//! Names like `MODE` are too common to read everywhere, so all of this is off unless [`SWITCH`] is set, except
+//! the search for variables that turn on logins. A variable only fills a setting that the file and `MUSTER_SECTION__KEY` leave unset.
 
 mod logins;
 mod members;
@@ -49,14 +49,16 @@ pub(super) fn apply(
     machine: &Machine<'_>,
 ) -> (Vec<InvalidSetting>, Vec<String>) {
     let mut image = Translation { table, variables, problems: Vec::new(), hints: Vec::new() };
+    let is_access_chosen = tree::get(image.table, "access.clients").is_some();
     if image.flag(SWITCH) == Some(true) {
         image.set_default(SWITCH, "node.data-dir", DATA_DIR);
         let port = image.http((machine.addresses)().iter().any(IpAddr::is_ipv6));
-        let is_access_chosen = tree::get(image.table, "access.clients").is_some();
         image.access();
-        logins::check(&mut image, machine, is_access_chosen);
+        logins::check(&mut image, Some(machine), is_access_chosen);
         members::apply(&mut image, port, machine.addresses);
         unused::report(&mut image);
+    } else {
+        logins::check(&mut image, None, is_access_chosen);
     }
     (image.problems, image.hints)
 }

@@ -23,8 +23,23 @@ const BARE: Machine<'_> =
 
 #[test]
 fn variables_are_read_only_in_the_image() {
-    let environment = variables("MODE=production;NACOS_AUTH_ENABLE=true;JAVA_OPT=-Dx");
+    let environment = variables("MODE=production;NACOS_SERVER_IP=10.0.0.1;JAVA_OPT=-Dx");
     assert_eq!(Settings::parse("f", "", environment).unwrap(), Settings::parse("f", "", []).unwrap());
+}
+
+#[test]
+fn variable_that_turns_on_logins_stops_an_open_node_outside_the_image_too() {
+    for variable in ["NACOS_AUTH_ENABLE=true", "NACOS_CORE_AUTH_ENABLED=true"] {
+        let error = Settings::parse("f", "", variables(variable)).unwrap_err().to_string();
+        assert!(error.contains("turns on logins in Nacos, but they are off here"), "{error}");
+        let hints = |mode| {
+            Settings::parse("f", &format!("[access]\nclients = \"{mode}\""), variables(variable))
+                .unwrap()
+                .hints
+                .len()
+        };
+        assert_eq!((hints("open"), hints("login")), (1, 0));
+    }
 }
 
 #[test]
