@@ -212,7 +212,11 @@ impl ClusterSurvey {
     pub(crate) fn quorum(&self) -> Quorum {
         let voters = || self.group().iter().filter(|member| member.voter);
         let up = voters().filter(|voter| self.members.iter().any(|member| member.is_up && member.is(voter)));
-        Quorum::new(voters().count(), up.count(), self.named_leader().is_some())
+        // Voters that this member does not list were not asked. If it can write, enough of them are up.
+        let has_unlisted = voters().any(|voter| !self.members.iter().any(|member| member.is(voter)));
+        let can_write = self.statuses().any(|status| status.writes_possible.failure().is_none());
+        let proven = if has_unlisted && can_write { voters().count() / 2 + 1 } else { 0 };
+        Quorum::new(voters().count(), up.count().max(proven), self.named_leader().is_some())
     }
 
     /// Returns how many entries `member` is behind the leader, and the last one that it has.

@@ -105,6 +105,12 @@ fn removal_is_not_suggested_for_a_member_that_others_reach() {
 }
 
 #[test]
+fn a_short_member_list_is_no_lost_quorum() {
+    let health = health(|all| all.as_array_mut().unwrap().truncate(1));
+    assert_findings(&health, &["member-unlisted: 2 at", "member-unlisted: 3 at"]);
+}
+
+#[test]
 fn a_lost_quorum_is_reported_once_and_nobody_can_be_removed() {
     let health = health(|all| {
         mark_down(&mut all[2]);
