@@ -3,6 +3,7 @@
 use super::event::{Event, Subject};
 use super::kind::EventKind;
 use crate::config::WildcardPattern;
+use crate::facts::FACT_PREFIX;
 use std::collections::BTreeSet;
 
 /// Criteria that must all match. An empty list of patterns matches everything, and patterns apply only to
@@ -19,7 +20,7 @@ pub struct EventFilter {
     pub services: Vec<WildcardPattern>,
     /// Data ids of configurations.
     pub data_ids: Vec<WildcardPattern>,
-    /// Keys of instance metadata.
+    /// Keys of instance metadata. A published fact also matches by its name.
     pub metadata_keys: Vec<WildcardPattern>,
 }
 
@@ -44,11 +45,16 @@ impl EventFilter {
         {
             for instance in subject.previous.iter_mut().chain([&mut subject.instance]) {
                 let pairs = instance.metadata.iter();
-                let metadata = pairs.filter(|(key, _)| any_matches(&self.metadata_keys, Some(key))).collect();
+                let metadata = pairs.filter(|(key, _)| self.selects_metadata(key)).collect();
                 std::sync::Arc::make_mut(instance).metadata = metadata;
             }
             return (!event.changes().is_empty()).then_some(event);
         }
         Some(event)
+    }
+
+    fn selects_metadata(&self, key: &str) -> bool {
+        let mut names = [key].into_iter().chain(key.strip_prefix(FACT_PREFIX));
+        names.any(|name| any_matches(&self.metadata_keys, Some(name)))
     }
 }
