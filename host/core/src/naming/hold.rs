@@ -38,7 +38,7 @@ impl Naming {
         if now < self.hold_until() {
             return;
         }
-        self.clear_last_known(now);
+        self.expire_last_known(now);
         if self.held.is_empty() {
             return;
         }

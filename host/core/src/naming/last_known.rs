@@ -14,7 +14,7 @@
 use super::seeds::{SeedError, SeedLifetime, Seeded, Seeds};
 use super::{Effect, Naming};
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::Instance;
+use crate::instance::{Cause, Instance};
 use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -205,6 +205,16 @@ impl Naming {
         self.registry.service(now, service, true).ever_published = true;
         self.registry.invalidate_draft(service);
         self.mark_changed(now, service);
+    }
+
+    /// Removes the last-known instances at the end of the hold, and reports them as lost. The kind of their clients
+    /// is not stored, so the cause is that they were not heard from.
+    pub(super) fn expire_last_known(&mut self, now: Millis) {
+        for (service, instances) in &self.registry.last_known.services {
+            let instances = instances.values().cloned().collect();
+            self.effects.push(Effect::Lost(service.clone(), instances, Cause::Heartbeat));
+        }
+        self.clear_last_known(now);
     }
 
     /// Removes all last-known instances from before the restart.

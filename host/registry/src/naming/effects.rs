@@ -94,7 +94,7 @@ impl EffectExecutors {
                 }
                 Effect::Unpublish(key) => {
                     let existed = self.published.remove(&key);
-                    self.published.updates().record(&key, None, Vec::new());
+                    self.published.updates().record(&key, None, lost.remove(&key).unwrap_or_default());
                     self.notify_existence(&key, existed, false);
                 }
                 Effect::Switches(switches) => self.switches.store(switches),
