@@ -9,11 +9,12 @@ mod tests;
 
 use format::Format;
 use muster_sdk::event_hook::*;
+use response::Judgement;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 const MAX_TITLE_BYTES: usize = 200;
 
-/// Event hook that sends one HTTP request per batch.
+/// Event hook that posts each batch to a URL.
 pub struct Webhook;
 
 impl EventHook for Webhook {
@@ -55,15 +56,36 @@ impl EventHook for Webhook {
         if !["http://", "https://"].iter().any(|scheme| settings.text("url").starts_with(scheme)) {
             return Ok(Delivery::retry("the setting url must begin with http:// or https://"));
         }
+        #[allow(clippy::disallowed_methods, reason = "the pause keeps to the receiver's rate limit")]
+        let pause = || std::thread::sleep(format.pause().min(endpoints.remaining() / 2));
+        post_batch(format, events, settings, endpoints, pause)
+    }
+}
+
+/// Posts a batch. If a chat service refuses the message, posts its counts instead. Their text is harmless, so the
+/// second response shows whether an unknown error concerns the message or the bot.
+fn post_batch(
+    format: Format,
+    events: &[Event],
+    settings: &Settings,
+    endpoints: &impl Endpoints,
+    pause: impl FnOnce(),
+) -> Result<Delivery, Fault> {
+    let post = |refusal: Option<&str>| -> Result<Judgement, Fault> {
         #[allow(clippy::disallowed_methods, reason = "a signature needs the date, which the host provides")]
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let request = request::build(format, events, settings, now)?;
+        let request = request::build(format, events, refusal, settings, now)?;
         let result = match settings.text("tls-ca") {
             "" => endpoints.fetch("url", &request),
             _ => endpoints.fetch_tls("url", &Tls::new().authorities("tls-ca"), &request)?,
         };
         Ok(response::judge(format, &result))
-    }
+    };
+    let Judgement { delivery, refusal } = post(None)?;
+    let Some(refusal) = refusal.filter(|_| format != Format::Json) else { return Ok(delivery) };
+    log::warn(&format!("the chat service refused a message ({refusal}); sending only its counts"));
+    pause();
+    Ok(post(Some(&refusal))?.delivery)
 }
 
 muster_sdk::export_event_hook!(Webhook);

@@ -21,14 +21,18 @@ fn event_json(event: &Event) -> Value {
     json!({"id": event.id, "kind": event.kind, "at": event.time_ms as u64, "summary": event.summary, "fields": fields})
 }
 
-/// Returns the request for `events`. `now` is the time since the Unix epoch.
+/// Returns the request for `events`, or for their counts after a `refusal`. `now` is the time since the Unix epoch.
 pub(crate) fn build(
     format: Format,
     events: &[Event],
+    refusal: Option<&str>,
     settings: &Settings,
     now: Duration,
 ) -> Result<Request, Fault> {
-    let text = || message::render(format, settings.text("title"), events);
+    let text = || match refusal {
+        None => message::render(format, settings.text("title"), events),
+        Some(refusal) => message::render_counts(format, settings.text("title"), events, refusal),
+    };
     let secret = settings.get("secret").filter(|secret| !secret.is_empty());
     let mut body = match format {
         Format::Json => json!({"events": events.iter().map(event_json).collect::<Vec<_>>()}),

@@ -6,9 +6,14 @@ fn settings(pairs: &[(&str, &str)]) -> Settings {
     Settings::with_defaults(&Webhook::describe(), &[&[("url", "http://127.0.0.1:1/x")], pairs].concat())
 }
 
+fn post(format: &str, events: &[Event], endpoints: &FakeEndpoints) -> Delivery {
+    let settings = settings(&[("format", format)]);
+    post_batch(Format::of(&settings).unwrap(), events, &settings, endpoints, || ()).unwrap()
+}
+
 fn signed(format: Format) -> Request {
     let now = Duration::from_millis(1_700_000_000_123);
-    request::build(format, &[], &settings(&[("secret", "SEC1")]), now).unwrap()
+    request::build(format, &[], None, &settings(&[("secret", "SEC1")]), now).unwrap()
 }
 
 /// The expected signatures were computed with Python's `hmac` module.
@@ -49,6 +54,47 @@ fn long_batch_fits_and_keeps_the_events_about_services() {
 }
 
 #[test]
+fn outage_is_shown_after_a_burst_of_other_events() {
+    let mut events = vec![Event::new("1", "config.published", "a configuration was published"); 999];
+    events.push(Event::new("2", "service.down", "orders is down"));
+    assert!(message::render(Format::DingTalk, "T", &events).contains("orders is down"));
+}
+
+#[test]
+fn refused_chat_message_is_replaced_by_its_counts() {
+    let events =
+        [Event::new("1", "config.published", "by a@example.com"), Event::new("2", "service.down", "x")];
+    for (format, status, body, success) in [
+        ("feishu", 200, r#"{"code":11312}"#, r#"{"code":0}"#),
+        ("feishu", 400, r#"{"code":777}"#, r#"{"code":0}"#),
+        ("dingtalk", 200, r#"{"errcode":777}"#, r#"{"errcode":0}"#),
+        ("wecom", 403, "<html>", r#"{"errcode":0}"#),
+        ("slack", 400, "invalid_payload", "ok"),
+    ] {
+        let endpoints = FakeEndpoints::new().responds(status, body).responds(200, success);
+        assert_eq!(post(format, &events, &endpoints), Delivery::Delivered, "{format} {body}");
+        let text = String::from_utf8(endpoints.requests().remove(1).1.body).unwrap();
+        assert!(text.contains("1 service.down, 1 config.published") && !text.contains('@'), "{text}");
+    }
+}
+
+#[test]
+fn failure_that_no_text_can_fix_costs_one_message() {
+    for (format, status, body) in [
+        ("json", 400, ""),
+        ("slack", 404, "no_service"),
+        ("dingtalk", 200, r#"{"errcode":410100}"#),
+        ("dingtalk", 200, r#"{"errcode":-1}"#),
+        ("feishu", 200, r#"{"code":19001}"#),
+        ("feishu", 503, r#"{"code":777}"#),
+    ] {
+        let endpoints = FakeEndpoints::new().responds(status, body);
+        assert_ne!(post(format, &[], &endpoints), Delivery::Delivered);
+        assert_eq!(endpoints.requests().len(), 1, "{format} {body}");
+    }
+}
+
+#[test]
 fn only_a_refused_message_is_dropped() {
     for (format, status, body, expected) in [
         ("json", 204, "", "delivered"),
@@ -63,6 +109,9 @@ fn only_a_refused_message_is_dropped() {
         ("dingtalk", 200, r#"{"errcode":410100}"#, "later"),
         ("dingtalk", 200, r#"{"errcode":430102}"#, "rejected"),
         ("dingtalk", 200, "<html>", "retry"),
+        ("dingtalk", 200, r#"{"errcode":101002}"#, "rejected"),
+        ("feishu", 200, r#"{"code":11312}"#, "rejected"),
+        ("feishu", 200, r#"{"code":777}"#, "retry"),
         ("feishu", 200, r#"{"code":0,"msg":"success"}"#, "delivered"),
         ("feishu", 200, r#"{"code":19021}"#, "retry"),
         ("feishu", 400, r#"{"code":11232}"#, "later"),
@@ -70,8 +119,8 @@ fn only_a_refused_message_is_dropped() {
         ("wecom", 200, r#"{"errcode":45009}"#, "later"),
         ("wecom", 200, r#"{"errcode":93000}"#, "retry"),
     ] {
-        let endpoints = FakeEndpoints::new().responds(status, body);
-        let delivery = Webhook::deliver(&[], &settings(&[("format", format)]), &endpoints).unwrap();
+        let endpoints = FakeEndpoints::new().responds(status, body).responds(status, body);
+        let delivery = post(format, &[], &endpoints);
         let actual = match &delivery {
             Delivery::Delivered => "delivered",
             Delivery::Retry(Retry { after_ms: None, .. }) => "retry",
