@@ -146,7 +146,12 @@ fn build_call(loaded: &LoadedPlugin, settings: &Arc<Settings>, target: std::net:
         }),
         PluginKind::EventHook => {
             let settings = super::check::with_endpoints(loaded, &settings, target);
-            LiveCall::Deliver(muster_wasm::HookCall { events: super::events::samples(1), settings, deadline })
+            LiveCall::Deliver(muster_wasm::HookCall {
+                events: super::events::samples(1),
+                settings,
+                deadline,
+                proxy: None,
+            })
         }
         PluginKind::PushFilter => {
             let labels = [("zone".to_owned(), "x".to_owned()), ("cluster".to_owned(), "a".to_owned())].into();

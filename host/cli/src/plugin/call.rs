@@ -185,7 +185,7 @@ impl PluginCallArgs {
             }
             PluginKind::EventHook => {
                 let events = self.events.as_deref().map_or_else(|| Ok(events::samples(1)), events::read)?;
-                LiveCall::Deliver(HookCall { events, settings, deadline })
+                LiveCall::Deliver(HookCall { events, settings, deadline, proxy: None })
             }
         })
     }

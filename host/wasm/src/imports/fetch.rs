@@ -2,9 +2,10 @@
 //!
 //! A health check may fetch its target, and the URLs in the settings that its manifest names if their
 //! addresses are granted. A lookup or hook may fetch the URLs that its manifest names. Headers may reference
-//! secrets that are hidden from the guest.
+//! secrets that are hidden from the guest. A hook's proxy changes the route of a request, never its destination.
 
 mod destination;
+mod proxied;
 mod request;
 mod transport;
 
@@ -199,14 +200,21 @@ impl CallState {
         // Read past the limit so that a secret straddling it is still redacted.
         let max_secret_len = secrets.map_or(0, CallSecrets::max_pattern_len);
         let read_limit = (detail == ResponseDetail::All).then_some(max_body + max_secret_len);
-        let mut result = match (destination.tls, destination.host) {
+        let proxy = if let CallScope::Hook(_, proxy) = &self.scope { proxy.clone() } else { None };
+        let mut result = match (destination.tls, destination.host, proxy) {
+            (tls, host, Some(proxy)) => {
+                let exchange = Box::pin(proxied::exchange(*proxy, tls, host, request, read_limit));
+                let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
+                self.peer_certificate = certificate;
+                Ok(response)
+            }
             // Hot path for most checks, hundreds of times per second: no separate task. Boxed here and below
             // to avoid copying the future on every request.
-            (None, FetchPeer::Addresses(addresses)) => {
+            (None, FetchPeer::Addresses(addresses), None) => {
                 self.wait(with_deadline(deadline, Box::pin(exchange_plain(addresses, request, read_limit))))
                     .await?
             }
-            (tls, host) => {
+            (tls, host, None) => {
                 let exchange = Box::pin(exchange(tls, host, request, read_limit));
                 let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
                 self.peer_certificate = certificate;
@@ -255,7 +263,7 @@ impl CallState {
             (CallScope::Target(_, endpoints), Some(_)) => {
                 (endpoints.clone().unwrap_or_default(), MAX_CHECK_BODY_BYTES)
             }
-            (CallScope::Lookup(_, endpoints, _) | CallScope::Hook(endpoints), Some(_)) => {
+            (CallScope::Lookup(_, endpoints, _) | CallScope::Hook(endpoints, _), Some(_)) => {
                 (Arc::clone(endpoints), MAX_LOOKUP_BODY_BYTES)
             }
             _ => return Err(FetchError::Denied.into()),

@@ -2,6 +2,7 @@
 
 use crate::input::candidates::{Candidates, FilterSubscriber};
 use crate::input::sealed_secrets::SealedSecrets;
+use crate::net::proxy::HttpProxy;
 use muster_core::{
     ServiceKey,
     plugin::{Descriptor, Settings, Target},
@@ -129,4 +130,6 @@ pub struct HookCall {
     pub settings: Arc<Settings>,
     /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,
+    /// The proxy for all requests. The hook does not see it.
+    pub proxy: Option<HttpProxy>,
 }

@@ -85,7 +85,10 @@ impl EventHook {
     }
 }
 
-async fn deliver(plugin: &LoadedPlugin<HookWorld>, call: &HookCall) -> Result<Delivery, PluginError> {
+pub(crate) async fn deliver(
+    plugin: &LoadedPlugin<HookWorld>,
+    call: &HookCall,
+) -> Result<Delivery, PluginError> {
     let report = invoke(plugin, call, None, false).await;
     let secrets = || plugin.descriptor.secrets().filter_map(|key| call.settings.get(key).cloned());
     let explain = |reason: &str| {
@@ -117,7 +120,7 @@ pub(crate) async fn invoke(
 ) -> CallReport<Delivery> {
     let keys = &plugin.manifest.grants.fetch;
     // Exclude defaults, so that a plugin cannot grant itself an endpoint.
-    let scope = CallScope::Hook(endpoints(keys, keys, &call.settings));
+    let scope = CallScope::Hook(endpoints(keys, keys, &call.settings), call.proxy.clone().map(Box::new));
     let request = CallRequest {
         settings: Some(Arc::clone(&call.settings)),
         secrets: plugin.sealed.for_call(&call.settings),

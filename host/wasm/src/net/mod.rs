@@ -4,5 +4,6 @@ pub(crate) mod connection;
 pub(crate) mod datagram;
 pub(crate) mod dns;
 pub(crate) mod egress;
+pub(crate) mod proxy;
 pub(crate) mod resolver;
 pub(crate) mod tls;

@@ -2,6 +2,7 @@
 
 use crate::input::candidates::FilterView;
 use crate::net::egress::EgressPolicy;
+use crate::net::proxy::HttpProxy;
 use crate::policy::operator_limits::CappedLimits;
 use muster_core::plugin::Settings;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc};
@@ -14,8 +15,8 @@ pub(crate) enum CallScope {
     Target(SocketAddr, Option<Arc<GrantedEndpoints>>),
     /// A lookup: what both its manifest and the caller allow.
     Lookup(Arc<GrantedFiles>, Arc<GrantedEndpoints>, Arc<GrantedNames>),
-    /// A hook: the URLs that its manifest names.
-    Hook(Arc<GrantedEndpoints>),
+    /// A hook: the URLs that its manifest names, and the proxy that leads to them.
+    Hook(Arc<GrantedEndpoints>, Option<Box<HttpProxy>>),
     /// A filter: the list and the subscriber.
     Filter(Box<FilterView>),
 }

@@ -388,7 +388,7 @@ impl CallState {
     pub(crate) fn target(&self) -> Option<SocketAddr> {
         match self.scope {
             CallScope::Target(address, _) => Some(address),
-            CallScope::Nothing | CallScope::Lookup(..) | CallScope::Hook(_) | CallScope::Filter(_) => None,
+            CallScope::Nothing | CallScope::Lookup(..) | CallScope::Hook(..) | CallScope::Filter(_) => None,
         }
     }
 

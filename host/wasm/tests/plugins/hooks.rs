@@ -17,6 +17,7 @@ fn hook_call(receiver: SocketAddr) -> HookCall {
         events: [event("a"), event("b")].into(),
         settings: settings.into(),
         deadline: Duration::from_secs(30),
+        proxy: None,
     }
 }
 

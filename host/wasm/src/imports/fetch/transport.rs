@@ -38,7 +38,7 @@ pub(super) async fn with_deadline<T>(
 }
 
 /// Resolves a host with the system resolver.
-async fn resolve_system(name: &str, port: u16) -> Result<Vec<SocketAddr>, FetchError> {
+pub(super) async fn resolve_system(name: &str, port: u16) -> Result<Vec<SocketAddr>, FetchError> {
     let found = match name.parse() {
         Ok(address) => return Ok(vec![SocketAddr::new(address, port)]),
         Err(_) => resolve(name).await,
@@ -96,6 +96,16 @@ pub(super) async fn exchange(
         FetchPeer::Name(name, port) => resolve_system(&name, port).await?,
     };
     let stream = connect_for(&addresses, &mut request).await?;
+    exchange_on(stream, tls, request, max_body).await
+}
+
+/// Like [`exchange`], on an open connection.
+pub(super) async fn exchange_on(
+    stream: TcpStream,
+    tls: Option<TlsHandshake>,
+    request: OutgoingRequest,
+    max_body: Option<usize>,
+) -> Result<(Response, Option<CertificateDer<'static>>), SecureError> {
     match tls {
         None => Ok((send_request(stream, request, max_body, None).await?, None)),
         Some(handshake) => {
@@ -183,7 +193,7 @@ async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) ->
     Ok(Response { status: head.status.as_u16(), headers, body, cut })
 }
 
-fn connect_error(error: io::Error) -> FetchError {
+pub(super) fn connect_error(error: io::Error) -> FetchError {
     use crate::bindings::since_v0_1_5::dial::DialError;
     match crate::imports::dial::dial_error(error) {
         DialError::Refused => FetchError::Refused,
