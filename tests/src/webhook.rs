@@ -1,6 +1,9 @@
 //! A receiver of webhooks on the loopback address.
 
+use crate::tls::{TlsFiles, issue};
 use crate::wait::eventually;
+use rustls::pki_types::PrivateKeyDer;
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::Value;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -10,7 +13,7 @@ use std::time::Duration;
 /// A request that a [`Receiver`] got.
 #[derive(Clone, Debug)]
 pub struct Posted {
-    /// Path and query.
+    /// Path and query; at a proxy, the URL or the authority.
     pub target: String,
     /// The headers, with lower-case names.
     pub headers: Vec<(String, String)>,
@@ -34,6 +37,10 @@ impl Posted {
 
 struct State {
     response: (u16, String),
+    /// The response to bodies that contain a text.
+    refusal: Option<(String, (u16, String))>,
+    /// For the requests in a tunnel.
+    tls: Option<Arc<ServerConfig>>,
     requests: Vec<Posted>,
 }
 
@@ -52,15 +59,43 @@ impl Receiver {
     pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = listener.local_addr().expect("an address");
-        let state = Arc::new(Mutex::new(State { response: (200, String::new()), requests: Vec::new() }));
+        let state = Arc::new(Mutex::new(State {
+            response: (200, String::new()),
+            refusal: None,
+            tls: None,
+            requests: Vec::new(),
+        }));
         let weak = Arc::downgrade(&state);
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten().take_while(|_| weak.strong_count() > 0) {
                 let weak = weak.clone();
-                std::thread::spawn(move || serve(&stream, &weak));
+                std::thread::spawn(move || serve(&mut &stream, &weak));
             }
         });
         Self { address, state: Some(state) }
+    }
+
+    /// Starts a receiver that acts as an HTTP proxy and as every server behind it. In a tunnel, it has a certificate
+    /// for `localhost` from the CA of `files`.
+    pub fn start_proxy(files: &TlsFiles) -> Self {
+        let (certificate, key) = issue(&files.issuer);
+        let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
+        let builder = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = builder.with_safe_default_protocol_versions().expect("versions").with_no_client_auth();
+        let tls = builder.with_single_cert(vec![certificate.der().clone()], key).expect("a certificate");
+        let this = Self::start();
+        this.state().tls = Some(Arc::new(tls));
+        this
+    }
+
+    /// Returns the address that it listens on.
+    pub const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// Sets the response to requests whose body contains `text`.
+    pub fn refuse(&self, text: &str, status: u16, body: &str) {
+        self.state().refusal = Some((text.to_owned(), (status, body.to_owned())));
     }
 
     /// Returns `http://IP:PORT/hook`.
@@ -80,7 +115,8 @@ impl Receiver {
 
     /// Returns the events of the accepted requests in the format `json`.
     pub fn events(&self) -> Vec<Value> {
-        let accepted = self.requests().into_iter().filter(|request| request.status == 200);
+        let accepted =
+            self.requests().into_iter().filter(|request| request.status == 200 && !request.body.is_empty());
         accepted
             .flat_map(|request| request.json()["events"].as_array().cloned().unwrap_or_default())
             .collect()
@@ -114,8 +150,12 @@ impl Drop for Receiver {
     }
 }
 
-fn serve(mut stream: &TcpStream, state: &Weak<Mutex<State>>) -> io::Result<()> {
-    let mut reader = BufReader::new(stream);
+trait Stream: Read + Write {}
+
+impl<T: Read + Write> Stream for T {}
+
+fn serve(mut stream: &mut dyn Stream, state: &Weak<Mutex<State>>) -> io::Result<()> {
+    let mut reader = BufReader::new(&mut *stream);
     let head = reader.by_ref().lines().take_while(|line| !line.as_ref().is_ok_and(String::is_empty));
     let head = head.collect::<io::Result<Vec<_>>>()?;
     let Some(target) = head.first().and_then(|line| line.split(' ').nth(1)) else { return Ok(()) };
@@ -125,12 +165,26 @@ fn serve(mut stream: &TcpStream, state: &Weak<Mutex<State>>) -> io::Result<()> {
     let mut body = vec![0; posted.header("content-length").parse().unwrap_or(0)];
     reader.read_exact(&mut body)?;
     let Some(shared) = state.upgrade() else { return Ok(()) };
-    let (status, text) = lock(&shared).response.clone();
-    (posted.body, posted.status) = (String::from_utf8_lossy(&body).into_owned(), status);
-    lock(&shared).requests.push(posted);
+    posted.body = String::from_utf8_lossy(&body).into_owned();
+    let mut locked = lock(&shared);
+    let refusal = locked.refusal.clone().filter(|(text, _)| posted.body.contains(text));
+    let (status, text) = refusal.map_or_else(|| locked.response.clone(), |(_, response)| response);
+    locked.requests.push(Posted { status, ..posted });
+    let tunnel = locked.tls.clone().filter(|_| status == 200 && head[0].starts_with("CONNECT "));
+    drop(locked);
     drop(shared);
     if status == 0 {
         return reader.read(&mut [0]).map(drop);
     }
-    write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{text}", text.len())
+    if let Some(tls) = tunnel {
+        stream.write_all(b"HTTP/1.1 200 Connection established\r\n\r\n")?;
+        let connection = ServerConnection::new(tls).map_err(io::Error::other)?;
+        return serve(&mut StreamOwned::new(connection, &mut stream), state);
+    }
+    write!(
+        stream,
+        "HTTP/1.1 {status} X\r\ncontent-length: {}\r\nconnection: close\r\n\r\n{text}",
+        text.len()
+    )?;
+    stream.flush()
 }

@@ -24,7 +24,7 @@ struct Bus {
     clock: OnceLock<Clock>,
     is_live: AtomicBool,
     log: Mutex<EventLog>,
-    hooks: Vec<Arc<HookQueue>>,
+    hooks: RwLock<Vec<Arc<HookQueue>>>,
     reasons: Mutex<CheckReasons>,
     history: RwLock<HealthHistory>,
 }
@@ -37,7 +37,7 @@ impl Events {
             clock: OnceLock::new(),
             is_live: AtomicBool::new(false),
             log: Mutex::default(),
-            hooks: hooks.iter().cloned().map(HookQueue::new).map(Arc::new).collect(),
+            hooks: RwLock::new(hooks.iter().cloned().map(HookQueue::new).collect()),
             reasons: Mutex::default(),
             history: RwLock::default(),
         }))
@@ -48,11 +48,11 @@ impl Events {
         if events.is_empty() {
             return;
         }
-        let (is_live, mut log) = (self.is_live(), self.log());
+        let (is_live, hooks, mut log) = (self.is_live(), self.hooks(), self.log());
         for event in events.into_iter().map(Arc::new) {
             let number = log.push(event.clone());
             if is_live {
-                self.0.hooks.iter().for_each(|hook| hook.offer(number, &event));
+                hooks.iter().for_each(|hook| hook.offer(|| self.id(number), &event));
             }
             if is_live && !event.kind.is_routine() {
                 log.push_recent(&event);
@@ -71,8 +71,8 @@ impl Events {
     }
 
     /// Returns the name and counters of each hook.
-    pub fn hook_stats(&self) -> impl Iterator<Item = (&str, HookStats)> {
-        self.0.hooks.iter().map(|hook| (hook.settings.name.as_str(), hook.stats()))
+    pub fn hook_stats(&self) -> Vec<(String, HookStats)> {
+        self.hooks().iter().map(|hook| (hook.name.clone(), hook.lock().stats())).collect()
     }
 
     /// Returns the number of events since startup.
@@ -107,8 +107,12 @@ impl Events {
         id.split_once('-')?.1.parse().ok().filter(|number| self.id(*number) == id)
     }
 
-    pub(crate) fn hooks(&self) -> &[Arc<HookQueue>] {
-        &self.0.hooks
+    pub(crate) fn hooks(&self) -> Vec<Arc<HookQueue>> {
+        self.0.hooks.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    pub(crate) fn set_hooks(&self, hooks: Vec<Arc<HookQueue>>) {
+        *self.0.hooks.write().unwrap_or_else(PoisonError::into_inner) = hooks;
     }
 
     pub(crate) fn log(&self) -> MutexGuard<'_, EventLog> {

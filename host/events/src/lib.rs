@@ -4,7 +4,6 @@
 //! The model and the rules are in `muster_core::events`.
 
 mod bus;
-mod duty;
 pub mod hooks;
 pub mod http;
 mod log;

@@ -11,7 +11,7 @@ use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use muster_cluster::MemberList;
 use muster_core::cluster::date;
-use muster_core::events::{HealthState, ServiceTracker};
+use muster_core::events::{HealthState, ServiceTracker, ServiceUpdate};
 use muster_core::{Instance, Millis};
 use muster_registry::desired_state::DesiredPlugins;
 use muster_registry::naming::NamingHandle;
@@ -19,6 +19,8 @@ use muster_registry::rollout::RolloutHandle;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 const INTERVAL: Duration = Duration::from_millis(100);
 
@@ -44,6 +46,7 @@ impl std::fmt::Debug for Sources {
     }
 }
 
+#[derive(Debug)]
 struct Observer {
     events: Events,
     sources: Sources,
@@ -51,10 +54,29 @@ struct Observer {
     plugins: PluginTracker,
     /// The offset of the date that the health history is based on.
     date_offset: i64,
+    /// The hooks that the other members were told of.
+    advertised: Vec<String>,
 }
 
-/// Opens the bus and starts the task. The current state causes no events.
-pub async fn start(tasks: &Tasks, events: Events, sources: Sources) {
+/// The observer after its task has stopped.
+#[derive(Debug)]
+pub struct StoppedObserver(oneshot::Receiver<Observer>);
+
+impl StoppedObserver {
+    /// Derives the events of persistent services since the task stopped. Ephemeral ones are left out: the
+    /// connections that a stopping node closes are not failures.
+    pub async fn finish(self) {
+        if let Ok(mut observer) = self.0.await {
+            observer
+                .observe_services(|update| update.snapshot.as_ref().is_some_and(|service| !service.ephemeral))
+                .await;
+        }
+    }
+}
+
+/// Opens the bus and starts the task. The current state causes no events. `tasks` must end before the node closes
+/// its clients' connections.
+pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedObserver {
     let is_current = sources.has_current_data().await;
     let published = sources.naming.published();
     // Start collecting first, so that no change is missed.
@@ -62,8 +84,14 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) {
     let ((now, date_offset), services) = (sources.clock.date_and_offset(), published.all());
     let mut plugins = PluginTracker::default();
     plugins.observe(now, &sources.desired, &sources.rollouts);
-    let mut observer =
-        Observer { events, sources, services: ServiceTracker::default(), plugins, date_offset };
+    let mut observer = Observer {
+        events,
+        sources,
+        services: ServiceTracker::default(),
+        plugins,
+        date_offset,
+        advertised: Vec::new(),
+    };
     observer
         .events
         .history_mut()
@@ -72,16 +100,19 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) {
     if is_current {
         observer.go_live();
     }
+    let (sender, stopped) = oneshot::channel();
     tasks.spawn("events", |stop| async move {
         // In the task, so that a large registry does not delay the start.
         for service in services {
             observer.services.start(now, service.snapshot.clone(), &mut observer.events.history_mut());
             tokio::task::consume_budget().await;
         }
-        // The connections that a stopping node closes are not failures, so it ends at once.
-        stop.run_until_cancelled(observer.run()).await;
+        observer.run(&stop).await;
+        // The receiver is gone if the node failed to start.
+        let _ = sender.send(observer);
         Ok(())
     });
+    StoppedObserver(stopped)
 }
 
 impl Sources {
@@ -92,19 +123,26 @@ impl Sources {
 }
 
 impl Observer {
-    async fn run(mut self) {
+    /// Observes until `stop`, and once more after it.
+    async fn run(&mut self, stop: &CancellationToken) {
         loop {
-            let goes_live = !self.events.is_live() && self.sources.has_current_data().await;
+            let is_last = stop.is_cancelled();
+            let goes_live = !self.events.is_live()
+                && stop.run_until_cancelled(self.sources.has_current_data()).await == Some(true);
             let now = self.date();
             self.observe_members(now);
-            self.observe_services().await;
+            self.observe_services(|_| true).await;
             self.events.publish(self.plugins.observe(now, &self.sources.desired, &self.sources.rollouts));
             self.events.log().expire(now);
             self.events.reasons().expire(now);
             if goes_live {
                 self.go_live();
             }
-            tokio::time::sleep(INTERVAL).await;
+            self.advertise_hooks();
+            if is_last {
+                return;
+            }
+            stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await;
         }
     }
 
@@ -119,30 +157,35 @@ impl Observer {
     }
 
     /// Passes events to hooks from now on, and tells the other members so.
-    fn go_live(&self) {
-        self.assign_hooks(self.sources.clock.date(), &self.sources.members.list().load());
+    fn go_live(&mut self) {
+        self.assign_hooks(self.sources.clock.date(), &self.sources.members.list().load(), true);
         self.events.set_live();
-        let names: Vec<_> = self.events.hooks().iter().map(|hook| hook.settings.name.as_str()).collect();
-        if !names.is_empty() {
-            self.sources.members.set_info(HOOKS_INFO, names.into());
+        self.advertise_hooks();
+    }
+
+    fn advertise_hooks(&mut self) {
+        let names: Vec<_> = self.events.hooks().iter().map(|hook| hook.name.clone()).collect();
+        if self.events.is_live() && names != self.advertised {
+            self.sources.members.set_info(HOOKS_INFO, names.clone().into());
+            self.advertised = names;
         }
     }
 
-    fn assign_hooks(&self, now: Millis, members: &[Member]) {
-        self.events.hooks().iter().for_each(|hook| hook.set_members(now, members));
+    fn assign_hooks(&self, now: Millis, members: &[Member], is_live: bool) {
+        self.events.hooks().iter().for_each(|hook| hook.lock().set_members(now, members, is_live));
     }
 
     fn observe_members(&self, now: Millis) {
         let members = self.sources.members.list().load_full();
-        self.assign_hooks(now, &members);
+        self.assign_hooks(now, &members, self.events.is_live());
         let events = self.events.history_mut().observe_members(now, &member_states(&members));
         self.events.publish(events);
     }
 
-    async fn observe_services(&mut self) {
+    async fn observe_services(&mut self, is_observed: fn(&ServiceUpdate) -> bool) {
         let updates = self.sources.naming.published().updates().take();
         let now = self.date();
-        for (service, update) in updates {
+        for (service, update) in updates.into_iter().filter(|(_, update)| is_observed(update)) {
             let reason = |instance: &Instance| self.events.reasons().take(&service, instance);
             let events =
                 self.services.observe(now, (&service, &update), reason, &mut self.events.history_mut());

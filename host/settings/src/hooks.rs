@@ -4,6 +4,7 @@ use super::plugins::free_form_settings;
 use super::reader::{SectionReader, nearest};
 use super::tree::SettingValue;
 use super::values::FromSetting;
+use muster_base::secret::Secret;
 use muster_core::config::WildcardPattern;
 use muster_core::events::{EventFilter, EventKind};
 use muster_core::plugin;
@@ -13,6 +14,8 @@ use std::time::Duration;
 const SECOND: Duration = Duration::from_secs(1);
 /// Longest delay between two attempts to deliver a batch.
 pub const MAX_HOOK_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// Maximum number of events in a batch, for which the bundled plugin's limits are sized.
+const MAX_BATCH: usize = 1_000;
 
 /// `[[hook]]`: passes the selected events to a plugin.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +28,8 @@ pub struct HookSettings {
     pub filter: EventFilter,
     /// How long events are collected before a batch is delivered.
     pub batch_delay: Duration,
+    /// Minimum time from the end of one attempt to the next.
+    pub min_interval: Duration,
     /// Maximum number of events in a batch.
     pub max_batch: usize,
     /// Maximum number of waiting events.
@@ -33,6 +38,8 @@ pub struct HookSettings {
     pub timeout: Duration,
     /// Delay before the first retry.
     pub retry_delay: Duration,
+    /// URL of an HTTP proxy, or a reference to a secret that holds it.
+    pub proxy: Option<Secret>,
     /// The plugin's settings.
     pub settings: plugin::Settings,
 }
@@ -95,6 +102,18 @@ fn read_filter(section: &mut SectionReader<'_>) -> EventFilter {
     }
 }
 
+/// Returns the interval that keeps a chat format of `webhook` below the rate limit of its service. A plugin has no
+/// state between calls, so it cannot pace itself.
+fn default_min_interval(plugin: &str, settings: &plugin::Settings) -> Duration {
+    match (plugin, settings.get("format").map(String::as_str)) {
+        // They accept 20 messages a minute. The margin covers restarts and changes of the delivering member.
+        ("webhook", Some("dingtalk" | "wecom")) => SECOND * 4,
+        // Slack accepts one message a second, and Feishu 100 a minute.
+        ("webhook", Some("slack" | "feishu")) => SECOND,
+        _ => Duration::ZERO,
+    }
+}
+
 /// Reads all hooks.
 pub(super) fn read(root: &mut SectionReader<'_>) -> Vec<HookSettings> {
     let mut names = BTreeSet::new();
@@ -104,16 +123,22 @@ pub(super) fn read(root: &mut SectionReader<'_>) -> Vec<HookSettings> {
         if !names.insert(name.clone()) {
             section.problem("name", format!("another hook is called {name:?}; give each hook its own name"));
         }
+        let settings = free_form_settings(section);
+        let min_interval = default_min_interval(&plugin, &settings);
+        let min_interval = section.within("min-interval", min_interval, &(Duration::ZERO..=SECOND * 300));
+        let max_batch = if min_interval.is_zero() { MAX_BATCH / 2 } else { MAX_BATCH };
         HookSettings {
             name,
             plugin,
             filter: read_filter(section),
             batch_delay: section.within("batch-delay", SECOND, &(Duration::ZERO..=SECOND * 300)),
-            max_batch: section.within("max-batch", 500, &(1..=1_000)),
+            min_interval,
+            max_batch: section.within("max-batch", max_batch, &(1..=MAX_BATCH)),
             max_queued: section.within("max-queued", 20_000, &(1..=1_000_000)),
             timeout: section.within("timeout", SECOND * 10, &(SECOND / 10..=SECOND * 60)),
             retry_delay: section.within("retry-delay", SECOND, &(SECOND / 100..=MAX_HOOK_RETRY_DELAY)),
-            settings: free_form_settings(section),
+            proxy: section.optional::<String>("proxy").as_deref().map(Secret::new),
+            settings,
         }
     })
 }
@@ -134,6 +159,14 @@ mod tests {
         assert_eq!(kinds(""), EventKind::ALERTS.into());
         assert_eq!(kinds("events = [\"*.down\"]"), [EventKind::ServiceDown, EventKind::MemberDown].into());
         assert!(kinds("metadata-keys = [\"role\"]").contains(&EventKind::InstanceMetadata));
+    }
+
+    #[test]
+    fn chat_formats_are_paced_by_default() {
+        let interval = |text: &str| parse(text).unwrap().hooks[0].min_interval.as_secs();
+        let of_format = |format| interval(&format!("settings = {{ format = \"{format}\" }}"));
+        assert_eq!(["json", "slack", "feishu", "dingtalk", "wecom"].map(of_format), [0, 1, 1, 4, 4]);
+        assert_eq!(interval("min-interval = \"8s\"\nsettings = { format = \"wecom\" }"), 8);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use muster_tests::wait::ensure;
 use muster_tests::webhook::Receiver;
 use muster_tests::{Cluster, Grpc, Node, eventually};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::net::TcpListener;
 
 /// Waits until all members agree on the one that delivers, and returns it.
@@ -107,5 +108,77 @@ fn one_member_delivers_each_event_and_another_takes_over() {
         };
         ensure(members["items"].as_array().unwrap().iter().any(has_returned), || members.to_string())
     });
-    assert_eq!(cluster.node(first).metric(r#"muster_hook_delivered_events_total{hook="webhook"}"#), 0.0);
+    let published = receiver.events().into_iter().filter(|event| event["kind"] == "config.published");
+    let ids: BTreeSet<_> = published.map(|event| event["id"].to_string()).collect();
+    assert_eq!(ids.len(), 2, "a repeated event has the same id");
+}
+
+#[test]
+fn restarts_neither_lose_nor_repeat_events() {
+    let receiver = Receiver::start();
+    let hook = format!(
+        "[[hook]]\nplugin = \"webhook\"\nevents = [\"config.*\"]\nbatch-delay = \"200ms\"\nsettings = {{ url = \"{}\" }}\n",
+        receiver.url()
+    );
+    let mut cluster = Cluster::start_with(3, |config| config.append(&hook));
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let mut published = 0;
+    let mut publish = |cluster: &Cluster, node: usize| {
+        for _ in 0..5 {
+            let path = format!("/nacos/v1/cs/configs?dataId=c{published:02}&group=G&content=x");
+            cluster.node(node).post(path).is(200, "true");
+            published += 1;
+        }
+    };
+    let wait_delivered = |count: usize| {
+        let names: Vec<_> = (0..count).map(|number| format!("c{number:02}")).collect();
+        names.iter().for_each(|name| _ = receiver.wait_until(|event| event["fields"]["dataId"] == **name));
+        names
+    };
+    // Just after the start, the members may not know of each other's hook.
+    publish(&cluster, 0);
+    wait_delivered(5);
+    let first = deliverer(&cluster);
+    let other = (first + 1) % 3;
+
+    // The deliverer stops with recently delivered events, and with a backlog that it gets back.
+    publish(&cluster, other);
+    wait_delivered(10);
+    receiver.respond(503, "");
+    publish(&cluster, other);
+    cluster.stop(first);
+    wait_for_leader(&cluster, 3);
+    publish(&cluster, other);
+    cluster.revive(first);
+    publish(&cluster, other);
+    wait_all_up(&cluster);
+    eventually(ELECTION_TIMEOUT, || {
+        let queued = cluster.node(first).metric(r#"muster_hook_queued_events{hook="webhook"}"#);
+        ensure(queued == 15.0, || format!("{queued} events are queued"))
+    });
+
+    // The last member to stop saves the backlog.
+    (0..3).for_each(|offset| cluster.stop((first + offset) % 3));
+    receiver.respond(200, "");
+    cluster.revive_all();
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    wait_delivered(25);
+    publish(&cluster, other);
+    let names = wait_delivered(30);
+
+    let delivered: Vec<_> = receiver.events().iter().map(|event| event["fields"]["dataId"].clone()).collect();
+    assert_eq!(delivered.len(), 30, "{delivered:?}");
+    // Events just after a member's start may swap places.
+    assert_eq!(delivered[10..20], names[10..20]);
+    let attempted = receiver
+        .requests()
+        .into_iter()
+        .flat_map(|request| request.json()["events"].as_array().cloned().unwrap());
+    assert_eq!(
+        attempted.map(|event| event.to_string()).collect::<BTreeSet<_>>().len(),
+        30,
+        "ids and times are kept"
+    );
 }

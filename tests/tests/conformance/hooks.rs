@@ -3,10 +3,12 @@
 use crate::common::{LONG_LIVED, register, secs};
 use muster_tests::secrets::MARKER;
 use muster_tests::target::HttpTarget;
+use muster_tests::tls::TlsFiles;
 use muster_tests::wait::ensure;
 use muster_tests::webhook::{Posted, Receiver};
 use muster_tests::{Config, Node, encode, eventually};
 use serde_json::{Value, json};
+use std::time::Instant;
 
 fn hook(name: &str, options: &str, settings: &str) -> String {
     format!(
@@ -149,7 +151,7 @@ fn chat_presets_retry_after_their_errors() {
         let settings = format!(
             "url = \"secret:{format}\", format = \"{format}\", authorization = \"secret:sign\"{secret}"
         );
-        config = config.append(&hook(format, "batch-delay = \"0s\"", &settings));
+        config = config.append(&hook(format, "batch-delay = \"0s\"\nmin-interval = \"0s\"", &settings));
     }
     let node = Node::with(config);
     publish(&node, "a.yaml");
@@ -169,4 +171,118 @@ fn chat_presets_retry_after_their_errors() {
         assert!(request.header("authorization") == MARKER);
     }
     assert!(node.log().contains("error 310000") && !node.log().contains(MARKER));
+}
+
+#[test]
+fn refused_message_holds_back_no_later_alert() {
+    let (server, bot) = (Receiver::start(), Receiver::start());
+    server.refuse("forbidden", 500, "");
+    bot.respond(200, r#"{"code":0}"#);
+    bot.refuse("forbidden", 200, r#"{"code":99999}"#);
+    let chat = hook("chat", "batch-delay = \"0s\"", &format!("url = \"{}\", format = \"feishu\"", bot.url()));
+    let node = Node::with(Config::new().append(&json_hook(&server, "")).append(&chat));
+    publish(&node, "forbidden");
+    wait_requests(&server, 1);
+    wait_requests(&bot, 1);
+    publish(&node, "later");
+
+    server.wait_until(|event| event["fields"]["dataId"] == "later");
+    let messages = wait_requests(&bot, 3);
+    assert!(messages[1].body.contains("1 config.published") && messages[1].body.contains("error 99999"));
+    assert!(messages[2].body.contains("Configuration later"), "{messages:?}");
+    // The refused event was set aside, not dropped.
+    server.refuse("forbidden", 200, "");
+    server.wait_until(|event| event["fields"]["dataId"] == "forbidden");
+}
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "the test measures a timer")]
+fn chat_format_waits_between_messages_and_merges_what_arrives() {
+    let bot = Receiver::start();
+    let settings = format!("url = \"{}\", format = \"slack\"", bot.url());
+    let node = Node::with(Config::new().append(&hook("chat", "batch-delay = \"0s\"", &settings)));
+    let started = Instant::now();
+    (0..30).for_each(|number| publish(&node, &format!("c{number}")));
+    let messages = eventually(secs(60.0), || {
+        let messages = bot.requests();
+        let lines: usize = messages.iter().map(|message| message.body.matches("was published").count()).sum();
+        ensure(lines == 30, || format!("{lines} events")).map(|()| messages.len())
+    });
+    assert!(secs(messages as f64 - 1.0) <= started.elapsed(), "{messages} in {:?}", started.elapsed());
+}
+
+#[test]
+fn restart_keeps_undelivered_events_and_reports_instances_that_did_not_return() {
+    let receiver = Receiver::start();
+    receiver.respond(503, "");
+    let hook = json_hook(&receiver, "").replace("100ms", "1s");
+    let config = Config::new().append(&hook);
+    let mut node = Node::with(config.clone());
+    register(&node, "orders", "127.0.0.9", LONG_LIVED);
+    publish(&node, "c0");
+    let first = wait_requests(&receiver, 1).remove(0).json();
+    (1..5).for_each(|number| publish(&node, &format!("c{number}")));
+    node.stop();
+    let saved = node.data().join("undelivered-events.jsonl");
+    let text = std::fs::read_to_string(&saved).unwrap();
+    std::fs::write(&saved, text + "damaged\n").unwrap();
+    // A crash before they are delivered does not lose them either.
+    node.start_again();
+    node.kill();
+
+    receiver.respond(200, "");
+    node.start_again_with(config.text("naming", "restart-hold", "5s"));
+    receiver.wait_for("service.down");
+    let events = receiver.events();
+    assert_eq!(events[0], first["events"][0], "the id and the time are the same");
+    let subjects: Vec<_> =
+        events.iter().map(|event| event["fields"].get("dataId").unwrap_or(&event["kind"])).collect();
+    assert_eq!(subjects, ["c0", "c1", "c2", "c3", "c4", "instance.unhealthy", "service.down"]);
+    assert!(node.log().contains("skipped damaged lines"), "{}", node.log());
+    eventually(secs(30.0), || ensure(!saved.exists(), || "the file remains".into()));
+}
+
+/// The proxy's password is the marker, which no log line may show.
+#[test]
+fn only_a_hook_with_the_setting_uses_a_proxy() {
+    let files = TlsFiles::new();
+    let (proxy, behind, direct) = (Receiver::start_proxy(&files), Receiver::start(), Receiver::start());
+    proxy.respond(407, "");
+    let authority = format!("localhost:{}", behind.address().port());
+    let options = "batch-delay = \"0s\"\nproxy = \"secret:proxy\"";
+    let config = Config::new()
+        .env("MUSTER_LOG", "debug")
+        .env("HTTP_PROXY", &format!("http://{}", proxy.address()))
+        .text("secrets", "proxy", &format!("http://ops:{MARKER}@{}", proxy.address()))
+        .set("secrets", "ca", &format!("{{ file = {:?} }}", files.path("ca.pem")))
+        .append(&hook("plain", options, &format!("url = \"http://{authority}/plain?a=b\"")))
+        .append(&hook("tls", options, &format!("url = \"https://{authority}/tls\", tls-ca = \"secret:ca\"")))
+        .append(&hook("untrusted", options, &format!("url = \"https://{authority}/untrusted\"")))
+        .append(&json_hook(&direct, ""));
+    let node = Node::with(config);
+    publish(&node, "a.yaml");
+    direct.wait_for("config.published");
+    let wait_log = |hook: &str, reason: &str| {
+        let is_match = |line: &str| line.contains(&format!("hook=\"{hook}\"")) && line.contains(reason);
+        eventually(secs(60.0), || ensure(node.log().lines().any(is_match), || node.log()));
+    };
+    let refusal = format!("proxy {}: refused the request with status 407", proxy.address());
+    ["plain", "tls"].into_iter().for_each(|hook| wait_log(hook, &refusal));
+
+    proxy.respond(200, "");
+    let accepted = |target: &str| {
+        eventually(secs(60.0), || {
+            let is_match = |request: &Posted| request.status == 200 && request.target == target;
+            proxy.requests().into_iter().find(is_match).ok_or_else(|| format!("no request for {target}"))
+        })
+    };
+    for target in [format!("http://{authority}/plain?a=b"), authority.clone()] {
+        assert!(accepted(&target).header("proxy-authorization").starts_with("Basic b3BzO"));
+    }
+    let tunnelled = accepted("/tls");
+    assert_eq!(tunnelled.json()["events"][0]["kind"], "config.published");
+    assert_eq!((tunnelled.header("host"), tunnelled.header("proxy-authorization")), (&*authority, ""));
+    wait_log("untrusted", "TLS");
+    assert!(proxy.requests().iter().all(|request| !request.target.contains("untrusted")));
+    assert!(behind.requests().is_empty() && !node.log().contains(MARKER));
 }

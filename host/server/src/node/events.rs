@@ -3,23 +3,42 @@
 use super::error::StartError;
 use super::registry::RunningRegistry;
 use super::setup::StartContext;
-use muster_events::hooks::HookRunner;
+use muster_events::hooks::{HookRunner, Hooks, saved};
 use muster_events::http::{EventsApi, StreamSlots};
 use muster_events::observer::{self, Sources};
 use std::sync::Arc;
+use std::time::Duration;
 
-/// Validates the hooks and starts their delivery.
+/// Name of the file with the events that were not delivered before a stop.
+const SAVED_EVENTS: &str = "undelivered-events.jsonl";
+/// Time that a stopping node spends on its hooks: at most this, and at most this share of the shutdown timeout.
+const MAX_STOP_TIMEOUT: Duration = Duration::from_secs(4);
+const STOP_SHARE: f64 = 0.5;
+
+/// Validates the hooks and starts their delivery. It stops with the listeners, while the members are still connected.
 pub(super) async fn start_hooks(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
-) -> Result<(), StartError> {
-    let runner = HookRunner { plugins: registry.plugins.clone(), secrets: context.secrets.clone() };
-    runner.validate(&context.settings.hooks).await?;
-    runner.start(&context.stages.work, &context.events, &context.status.plugin_failures);
-    Ok(())
+) -> Result<Hooks, StartError> {
+    let hooks = Hooks {
+        runner: HookRunner { plugins: registry.plugins.clone(), secrets: context.secrets.clone() },
+        trials: registry.rollouts.trials().clone(),
+        events: context.events.clone(),
+        members: registry.members.clone(),
+        links: context.links.clone(),
+        failures: context.status.plugin_failures.clone(),
+        clock: context.clock.clone(),
+        tasks: context.stages.front.clone(),
+        stop_timeout: context.settings.http.shutdown_timeout.mul_f64(STOP_SHARE).min(MAX_STOP_TIMEOUT),
+    };
+    hooks.runner.validate(&context.settings.hooks).await?;
+    saved::restore(&context.stages.work, &context.events, context.data_dir.file(SAVED_EVENTS)).await;
+    hooks.start();
+    Ok(hooks)
 }
 
-/// Starts deriving events. It stops with the listeners, before the node closes its clients' connections.
+/// Starts deriving events, until the node closes its clients' connections. Undelivered ones are saved once the naming
+/// loop has stopped.
 pub(super) async fn start_observer(context: &StartContext<'_>, registry: &RunningRegistry) {
     let sources = Sources {
         naming: registry.naming.clone(),
@@ -29,7 +48,14 @@ pub(super) async fn start_observer(context: &StartContext<'_>, registry: &Runnin
         status: context.status.clone(),
         clock: context.clock.clone(),
     };
-    observer::start(&context.stages.front, context.events.clone(), sources).await;
+    let observer = observer::start(&context.stages.last_known, context.events.clone(), sources).await;
+    let (events, path) = (context.events.clone(), context.data_dir.file(SAVED_EVENTS));
+    context.stages.push.spawn("save events", |stop| async move {
+        stop.cancelled().await;
+        observer.finish().await;
+        saved::save(&events, path).await;
+        Ok(())
+    });
 }
 
 pub(super) fn api(context: &StartContext<'_>, registry: &RunningRegistry) -> Arc<EventsApi> {

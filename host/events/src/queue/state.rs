@@ -1,0 +1,368 @@
+//! The queue of one hook as this node knows it, and the rules by which members share it. There is no I/O here.
+//!
+//! One member queues an event, and announces it to the others before it delivers it. They replace their own copy by
+//! the announced one. A member that takes over thus has the events that were not delivered, with their ids, and the
+//! events that it saw and its predecessor did not.
+
+use super::backlog::{Attempt, Backlog, Entry, HookStats, Outcome};
+use super::duty::Deliverers;
+use super::identity::{Unpaired, is_within, subject_member};
+use super::mirror::{Intent, Mirror, QueueUpdate, UpdateContent, UpdateReply};
+use muster_base::member::{Member, MemberState};
+use muster_core::Millis;
+use muster_core::cluster::NodeId;
+use muster_settings::{HookSettings, millis};
+use muster_wasm::HookEvent;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Time within which a member that died is no longer seen as up.
+const FAILURE_DETECTION: Millis = Millis::from_secs(10);
+/// Time by which a member may derive an event later than another. Beyond it, the two copies count as two events.
+const MAX_LAG: Millis = Millis::from_secs(3);
+/// Time around a member's start in which it may or may not derive an event that another member derives. The others
+/// queue events for that long after it has begun to deliver.
+const JOIN_OVERLAP: Millis = Millis::from_secs(1);
+
+/// How much of this node's backlog another member has confirmed.
+#[derive(Clone, Copy, Debug, Default)]
+struct Cursor {
+    next: u64,
+    version: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// The node's data are not yet up to date.
+    Starting,
+    /// The node has derived events since this date.
+    Live(Millis),
+    Stopping,
+    /// Another member has taken over, and this node ignores further events.
+    Left,
+}
+
+#[derive(Debug)]
+pub(crate) struct QueueState {
+    settings: Arc<HookSettings>,
+    phase: Phase,
+    backlog: Backlog,
+    own_id: Option<NodeId>,
+    deliverers: Deliverers,
+    /// Members that are still seen as serving, but have announced that they are stopping.
+    left: BTreeSet<NodeId>,
+    /// When members began to deliver, for [`JOIN_OVERLAP`].
+    joined: BTreeMap<NodeId, Millis>,
+    /// Events that this node derived and that the given member has not announced. An older release never does.
+    standby: Unpaired<(NodeId, Arc<HookEvent>)>,
+    /// When events were announced that this node has not derived yet.
+    expected: Unpaired<Millis>,
+    mirrors: BTreeMap<NodeId, Mirror>,
+    /// One for each other member that is up.
+    cursors: BTreeMap<NodeId, Cursor>,
+    run: u64,
+    serial: u64,
+    /// Events with lower numbers may be known to other members.
+    announced: u64,
+}
+
+impl QueueState {
+    /// Creates an empty queue. `run` is a random number.
+    pub(super) fn new(settings: HookSettings, run: u64) -> Self {
+        Self {
+            settings: Arc::new(settings),
+            phase: Phase::Starting,
+            backlog: Backlog::default(),
+            own_id: None,
+            deliverers: Deliverers::default(),
+            left: BTreeSet::new(),
+            joined: BTreeMap::new(),
+            standby: Unpaired::default(),
+            expected: Unpaired::default(),
+            mirrors: BTreeMap::new(),
+            cursors: BTreeMap::new(),
+            run,
+            serial: 0,
+            announced: 0,
+        }
+    }
+
+    pub(crate) const fn settings(&self) -> &Arc<HookSettings> {
+        &self.settings
+    }
+
+    /// Replaces the settings. Events that were already selected stay.
+    pub(crate) fn set_settings(&mut self, settings: HookSettings) {
+        if *self.settings != settings {
+            self.settings = Arc::new(settings);
+            self.backlog.retry_now();
+        }
+    }
+
+    pub(crate) fn stats(&self) -> HookStats {
+        HookStats { is_active: self.deliverers.is_local_first(), ..self.backlog.stats() }
+    }
+
+    /// Returns the events that this node has to deliver, oldest first.
+    pub(crate) fn events(&self) -> Vec<Arc<HookEvent>> {
+        self.backlog.entries().map(|entry| entry.event.clone()).collect()
+    }
+
+    /// Returns the number that the next queued event gets.
+    pub(crate) const fn next_number(&self) -> u64 {
+        self.backlog.next_number()
+    }
+
+    /// Returns whether an event with a number below `end` is still queued.
+    pub(crate) fn holds_any_below(&self, end: u64) -> bool {
+        self.backlog.entries().any(|entry| entry.number < end)
+    }
+
+    /// Adds an event that this node derived.
+    pub(super) fn offer(&mut self, event: HookEvent) {
+        if self.phase != Phase::Left && self.expected.take(&event).is_none() {
+            self.route(Arc::new(event));
+        }
+    }
+
+    pub(super) fn is_batch_begun_or_full(&self) -> bool {
+        [1, self.settings.max_batch].contains(&self.backlog.ordered_len())
+    }
+
+    /// Queues events of another member or of an earlier process.
+    pub(crate) fn adopt(&mut self, events: Vec<Arc<HookEvent>>) {
+        self.backlog.adopt(events, &self.settings);
+    }
+
+    /// Returns the next attempt if one is due, and otherwise when it is. It has only events with numbers below `end`.
+    pub(crate) fn take(&mut self, now: Millis, end: u64) -> Result<Attempt, Option<Millis>> {
+        self.backlog.take(now, end, &self.settings)
+    }
+
+    /// Records the result of an attempt, and returns the number of events that this drops.
+    pub(crate) fn finish(&mut self, now: Millis, attempt: &Attempt, outcome: Outcome) -> u64 {
+        self.backlog.finish(now, attempt, outcome, &self.settings)
+    }
+
+    /// Stops collecting batches and taking over events.
+    pub(crate) fn begin_stop(&mut self) {
+        if !matches!(self.phase, Phase::Stopping | Phase::Left) {
+            self.phase = Phase::Stopping;
+            self.backlog.reset_batch_delay();
+            Arc::make_mut(&mut self.settings).batch_delay = Duration::ZERO;
+        }
+    }
+
+    /// Applies the member list, whose first entry is this node, and takes over from members that have gone.
+    pub(crate) fn set_members(&mut self, date: Millis, members: &[Member], is_live: bool) {
+        let was_live = self.phase != Phase::Starting;
+        match self.phase {
+            Phase::Starting if is_live => {
+                self.phase = Phase::Live(date);
+                while self.expected.pop_if(|announced| !is_within(date, *announced, JOIN_OVERLAP)).is_some() {
+                }
+            }
+            Phase::Starting | Phase::Live(_) => {}
+            Phase::Stopping | Phase::Left => return,
+        }
+        self.own_id = members.first().and_then(|member| member.id);
+        let others = members.iter().skip(1).filter_map(|member| Some((member.id?, member.state)));
+        let states: BTreeMap<_, _> = others.filter(|(id, _)| Some(*id) != self.own_id).collect();
+        self.left.retain(|id| states.get(id).is_some_and(|state| state.is_serving()));
+        let up = states.iter().filter(|(_, state)| **state == MemberState::Up);
+        self.cursors = up.map(|(id, _)| (*id, self.cursors.get(id).copied().unwrap_or_default())).collect();
+        self.expire(date);
+        let deliverers = Deliverers::new(&self.settings.name, members, &self.left);
+        let previous = std::mem::replace(&mut self.deliverers, deliverers);
+        let joined = self.deliverers.others().filter(|member| was_live && !previous.contains(*member));
+        self.joined.extend(joined.map(|member| (member, date)));
+        for member in previous.others() {
+            if !self.deliverers.contains(member) {
+                self.take_over_from(member);
+            }
+        }
+        self.mirrors.retain(|id, _| states.contains_key(id));
+    }
+
+    fn expire(&mut self, date: Millis) {
+        let max_age = FAILURE_DETECTION + millis(self.settings.batch_delay);
+        let is_delivered = |(member, event): &(NodeId, Arc<HookEvent>)| {
+            self.deliverers.is_up(*member) && !is_within(date, Millis(event.time_ms), max_age)
+        };
+        while self.standby.pop_if(is_delivered).is_some() {}
+        while self.expected.pop_if(|announced| !is_within(date, *announced, MAX_LAG)).is_some() {}
+        self.joined.retain(|_, joined| is_within(date, *joined, JOIN_OVERLAP));
+    }
+
+    fn route(&mut self, event: Arc<HookEvent>) {
+        // No member sees its own failure or return, so those events go to the next one.
+        let subject = subject_member(&event);
+        match self
+            .deliverers
+            .first_other(|id, address| subject == Some(address) || self.joined.contains_key(&id))
+        {
+            Some(member) => self.standby.push(&event, (member, event.clone()), self.settings.max_queued),
+            None => self.backlog.push(event, &self.settings),
+        }
+    }
+
+    /// Reassigns the events of a member that has stopped, crashed or lost the hook.
+    fn take_over_from(&mut self, gone: NodeId) {
+        let mut mirror = self.mirrors.remove(&gone).unwrap_or_default();
+        if self.deliverers.first_other(|id, _| id == gone).is_none() {
+            self.adopt(mirror.take_events());
+        }
+        for (member, event) in std::mem::take(&mut self.standby).into_values() {
+            if member == gone {
+                self.route(event);
+            } else {
+                self.standby.push(&event, (member, event.clone()), self.settings.max_queued);
+            }
+        }
+    }
+
+    // Sending updates.
+
+    /// Returns the members whose copy of the backlog is outdated.
+    pub(crate) fn outdated_members(&self) -> Vec<NodeId> {
+        let cursors = self.cursors.iter().filter(|_| self.phase != Phase::Starting);
+        cursors
+            .filter(|(_, cursor)| cursor.version != Some(self.backlog.version()))
+            .map(|(id, _)| *id)
+            .collect()
+    }
+
+    /// Returns whether `member` has seen the events with numbers below `end`.
+    pub(crate) fn has_confirmed(&self, member: NodeId, end: u64) -> bool {
+        self.cursors.get(&member).is_some_and(|cursor| cursor.next >= end)
+    }
+
+    /// Returns the member that should deliver the events that are queued here, if there are any.
+    pub(crate) fn rightful_member(&self) -> Option<NodeId> {
+        let first = self.deliverers.first_other(|_, _| false).filter(|first| self.deliverers.is_up(*first));
+        first.filter(|_| self.backlog.entries().next().is_some())
+    }
+
+    /// Returns the members that could take over from this node, in order.
+    pub(crate) fn successors(&self) -> Vec<NodeId> {
+        self.deliverers.others().filter(|member| self.deliverers.is_up(*member)).collect()
+    }
+
+    /// Returns the next update for `member`, with events below `end`, or `None` if it is not up.
+    pub(crate) fn update_for(&mut self, member: NodeId, end: u64, is_hand_over: bool) -> Option<QueueUpdate> {
+        let (from, cursor) = (self.own_id?, self.cursors.get(&member)?);
+        let content = UpdateContent::new(&self.backlog, cursor.next..end.max(cursor.next));
+        self.announced = self.announced.max(content.numbers.end);
+        self.serial += 1;
+        let intent = match self.phase {
+            Phase::Left => Intent::Leave,
+            _ if is_hand_over => Intent::HandOver,
+            _ => Intent::Mirror,
+        };
+        let (hook, version) = (self.settings.name.clone(), self.backlog.version());
+        Some(QueueUpdate { hook, from, run: self.run, serial: self.serial, intent, version, content })
+    }
+
+    /// Handles the reply of `member` to `update`; `None` if it has no such hook or is an older release. Returns
+    /// whether it has taken over the events.
+    pub(crate) fn confirm(
+        &mut self,
+        member: NodeId,
+        update: &QueueUpdate,
+        reply: Option<UpdateReply>,
+    ) -> bool {
+        let next = self.backlog.next_number();
+        let reply = reply.unwrap_or(UpdateReply { next, ..UpdateReply::default() });
+        if let Some(cursor) = self.cursors.get_mut(&member) {
+            *cursor = Cursor {
+                next: reply.next.min(next),
+                version: (reply.next >= next).then_some(update.version),
+            };
+        }
+        let duplicates: BTreeSet<_> = reply.duplicates.into_iter().collect();
+        if reply.is_adopted || !duplicates.is_empty() {
+            self.backlog
+                .remove(|number| duplicates.contains(&number) || (reply.is_adopted && number < reply.next));
+        }
+        if reply.is_adopted && self.phase == Phase::Stopping && self.backlog.entries().next().is_none() {
+            self.phase = Phase::Left;
+        }
+        reply.is_adopted
+    }
+
+    // Receiving updates.
+
+    /// Applies an update from another member.
+    pub(crate) fn receive(&mut self, date: Millis, update: &QueueUpdate) -> UpdateReply {
+        let (from, is_live) = (update.from, matches!(self.phase, Phase::Live(_)));
+        let known_run = self.mirrors.get(&from).map(|mirror| mirror.run);
+        if known_run != Some(update.run) {
+            if is_live && known_run.is_some() {
+                // It has restarted unnoticed.
+                self.joined.insert(from, date);
+                self.take_over_from(from);
+            }
+            self.left.remove(&from);
+            self.mirrors.insert(from, Mirror::new(update.run));
+            // The sender has started, and knows nothing of this node's backlog.
+            self.cursors.entry(from).and_modify(|cursor| *cursor = Cursor::default());
+        }
+        let mut mirror = self.mirrors.remove(&from).unwrap_or_default();
+        let mut reply = UpdateReply::default();
+        if let Some(news) = mirror.news(update) {
+            reply.duplicates = self.pair(date, from, news);
+            mirror.apply(update, news, 2 * (self.settings.max_queued + self.settings.max_batch));
+            reply.is_adopted = update.intent == Intent::HandOver && is_live && mirror.is_complete(update);
+            mirror.forget(&reply.duplicates);
+        }
+        if reply.is_adopted {
+            self.adopt(mirror.take_events());
+        }
+        if update.intent == Intent::Leave {
+            self.left.insert(from);
+        }
+        reply.next = mirror.next();
+        self.mirrors.insert(from, mirror);
+        reply
+    }
+
+    /// Pairs announced events with this node's copies. Returns those that this node delivers instead of the sender:
+    /// while their member lists differ, two members may queue the same event.
+    fn pair(&mut self, date: Millis, from: NodeId, news: &[Entry]) -> Vec<u64> {
+        let mut unpaired = news.iter().filter(|entry| entry.is_derived).collect::<Vec<_>>();
+        unpaired.retain(|entry| self.standby.take(&entry.event).is_none());
+        unpaired.retain(|entry| is_within(date, Millis(entry.event.time_ms), FAILURE_DETECTION));
+        if unpaired.is_empty() {
+            return Vec::new();
+        }
+        // The sender has paired the events that it has confirmed.
+        let confirmed = self.cursors.get(&from).map_or(0, |cursor| cursor.next);
+        let mut own = Unpaired::default();
+        for entry in self.backlog.unsent().filter(|entry| entry.is_derived && entry.number >= confirmed) {
+            if is_within(date, Millis(entry.event.time_ms), MAX_LAG) {
+                own.push(&entry.event, entry, usize::MAX);
+            }
+        }
+        let (mut duplicates, mut withdrawn) = (Vec::new(), BTreeSet::new());
+        for theirs in unpaired {
+            match own.take(&theirs.event) {
+                // If both were announced, both members keep the one with the higher id.
+                Some(ours) if ours.number < self.announced && ours.event.id > theirs.event.id => {
+                    duplicates.push(theirs.number);
+                }
+                Some(ours) => _ = withdrawn.insert(ours.number),
+                // This node will not derive what happened before its start.
+                None if matches!(self.phase, Phase::Live(since) if Millis(theirs.event.time_ms) + JOIN_OVERLAP < since) =>
+                    {}
+                None => {
+                    self.expected.push(&theirs.event, date, self.settings.max_queued);
+                }
+            }
+        }
+        if !withdrawn.is_empty() {
+            self.backlog.remove(|number| withdrawn.contains(&number));
+        }
+        duplicates
+    }
+}
