@@ -25,7 +25,13 @@ function Summary({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   const { title, tone, href, detail } = describeProblem(worst);
   const service = 'service' in worst ? worst.service : undefined;
   const areMembersWell = !problems.some((problem) => 'member' in problem || 'quorum' in problem);
-  const others = services ? services.total - services.degraded - services.down : 0;
+  // The totals count a service as well if only its number of primaries is wrong.
+  const uncounted = problems.filter((problem) => {
+    if (!('service' in problem) || hasIncident(problem)) return false;
+    const { status, subscribers } = problem.service;
+    return status === 'healthy' || (status === 'empty' && subscribers === 0);
+  });
+  const others = services ? services.total - services.degraded - services.down - uncounted.length : 0;
   const sentences = [
     worst.since && t.duration(duration(time - worst.since), service?.namespaceId),
     service && others > 0 && t.rest(others, areMembersWell ? (cluster?.members ?? 0) : 0),
