@@ -61,7 +61,7 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
     print_line(node.ready_line());
     let (status, naming) = (node.status(), node.naming());
     systemd.ready(&status);
-    let mut reloader = node.reloader();
+    let reloader = node.reloader();
     let reload = async || {
         systemd.reloading();
         let settings = reloader.reload().await;

@@ -12,6 +12,8 @@ mod error;
 mod evaluate;
 mod explain;
 mod last_results;
+mod local;
+mod probation;
 mod retries;
 mod subscribers;
 
@@ -22,11 +24,13 @@ pub(crate) use comparison::compare_versions;
 pub use error::FilterError;
 pub use evaluate::{FILTER_BATCH_SIZE, FilterOutcome, FilterResult};
 pub use explain::FilterExplanation;
+pub use local::LocalFilters;
 pub use subscribers::{LabelledNetwork, SubscriberInfo};
 
+use crate::rollout::ActiveTrials;
 use crate::secrets::SecretStore;
 use arc_swap::ArcSwap;
-use binding::{ActiveBinding, bind, validate_settings};
+use binding::ActiveBinding;
 use cache::{CachedList, ListKey};
 use last_results::LastResults;
 use muster_base::clock::Clock;
@@ -46,16 +50,15 @@ pub struct PushFilters(Arc<FiltersInner>);
 struct FiltersInner {
     /// Most specific scope first; for equal scopes, cluster-wide bindings first.
     bindings: ArcSwap<Vec<Arc<ActiveBinding>>>,
-    /// Bindings from this node's settings.
-    local_bindings: Vec<Arc<ActiveBinding>>,
     /// Longest prefix first; for equal prefixes, cluster-wide labels first.
     networks: ArcSwap<Vec<LabelledNetwork>>,
-    /// Networks from this node's settings.
-    local_networks: Vec<LabelledNetwork>,
+    /// Bindings and networks from this node's settings.
+    local: ArcSwap<LocalFilters>,
     cache: Mutex<HashMap<ListKey, Arc<CachedList>>>,
     last_results: Mutex<LastResults>,
     retries: Mutex<FilterRetries>,
     failures: OnceLock<(PluginFailures, Clock)>,
+    trials: OnceLock<ActiveTrials>,
 }
 
 impl std::fmt::Debug for PushFilters {
@@ -75,25 +78,17 @@ impl PushFilters {
         filters: &[settings::FilterSettings],
         subscribers: &[settings::SubscriberSettings],
     ) -> Result<Self, FilterError> {
-        let mut bindings = Vec::new();
-        for filter in filters {
-            validate_settings(host, filter).await?;
-            bindings.push(Arc::new(bind(host, secrets, filter)?));
-        }
-        let network = |item: &settings::SubscriberSettings| LabelledNetwork {
-            cidr: item.cidr,
-            labels: item.labels.clone(),
-            is_cluster_wide: false,
-        };
-        let networks = subscribers.iter().map(network).collect();
-        let filters = Self(Arc::new(FiltersInner {
-            local_bindings: bindings,
-            local_networks: networks,
-            ..FiltersInner::default()
-        }));
+        let local = LocalFilters::load(host, secrets, filters, subscribers).await?;
+        let filters = Self::default();
+        filters.set_local(local);
         filters.set_cluster_bindings(Vec::new());
         filters.set_cluster_labels(&Labels::new());
         Ok(filters)
+    }
+
+    /// Makes the previous version of a filter supervise one in probation. Only the first call has an effect.
+    pub fn follow_trials(&self, trials: ActiveTrials) {
+        self.0.trials.get_or_init(|| trials);
     }
 
     /// Records failed calls in `failures` from now on. Only the first call has an effect.

@@ -7,7 +7,7 @@ mod trial;
 
 use crate::check_failures::CheckFailures;
 use crate::naming::{NamingHandle, Proposal};
-use crate::rollout::{ActiveTrials, TrialCall};
+use crate::rollout::ActiveTrials;
 use crate::secrets::{SecretGrants, SecretStore};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -18,7 +18,7 @@ use muster_core::Millis;
 use muster_core::naming::{ProbeJob, ProbeReport, TargetId};
 use muster_core::network;
 use muster_core::persist::outcome::DeleteOutcome;
-use muster_core::plugin::{Descriptor, Outcome, Settings, Target, Verdict};
+use muster_core::plugin::{Descriptor, Outcome, PluginKind, Settings, Target, Verdict};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::{TargetAllowList, TargetDenied};
 use muster_raft::AuditContext;
@@ -203,17 +203,18 @@ impl ProbeRunner {
             Ok(active) => active,
             Err(report) => return PendingProbe::finished(job.id, report),
         };
-        let Some((samples, trial)) = self.context.trials.get(&job.checker.kind) else {
+        let Some(samples) = self.context.trials.samples(&job.checker.kind) else {
             return PendingProbe::active_only(active, job);
         };
-        let trial = trial.and_then(|state| {
+        let trial = self.context.trials.get(PluginKind::HealthCheck, &job.checker.kind).and_then(|state| {
+            let check =
+                if state.is_probation() { &state.baseline } else { &state.candidate }.health_check()?;
             // A missing secret was already reported, during validation or for the active version.
-            let secrets = &self.context.secrets;
             let settings =
-                resolve(&mut self.trial_settings, secrets, &state.descriptor, &job.checker).ok()?;
-            let other =
-                CheckVersion { check: state.check.clone(), settings, targets: active.targets.clone() };
-            let route = state.route(&job.target, || self.context.plugins.has_spare_capacity());
+                resolve(&mut self.trial_settings, &self.context.secrets, &check.descriptor(), &job.checker)
+                    .ok()?;
+            let other = CheckVersion { check, settings, targets: active.targets.clone() };
+            let route = state.route(&job, || self.context.plugins.has_spare_capacity());
             Some(Trial { state, other, route })
         });
         ObservedProbe { job, active, samples, trial }.start()
@@ -278,13 +279,6 @@ enum CheckAttempt {
 }
 
 impl CheckAttempt {
-    fn call(&self) -> Option<TrialCall<'_>> {
-        match self {
-            Self::Unresolved(..) => None,
-            Self::Called(result, elapsed) => Some(TrialCall { result: result.as_ref(), elapsed: *elapsed }),
-        }
-    }
-
     fn report(self) -> ProbeReport {
         match self {
             Self::Unresolved(verdict, elapsed) => ProbeReport { verdict, duration: elapsed },

@@ -2,10 +2,10 @@
 
 use crate::filters::{FilterBinder, compare_versions, covers, to_filter_settings};
 use crate::lookup::ActiveLookup;
-use crate::naming::PublishedServices;
+use crate::naming::{NamingError, PublishedServices};
 use futures_util::future::BoxFuture;
 use muster_core::health::{CheckRules, ServiceScope};
-use muster_core::naming::ServiceSnapshot;
+use muster_core::naming::{ProbedTargets, ServiceSnapshot};
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::Comparison;
 use muster_protocols::grpc::GrpcServer;
@@ -13,6 +13,9 @@ use muster_rollout::RolloutRegistry;
 use muster_rollout::plugins::PluginIdentity;
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
+use std::time::Duration;
+
+const OVERLOAD_DELAY: Duration = Duration::from_secs(1);
 
 /// The [`RolloutRegistry`] of a running node.
 pub struct RolloutTarget {
@@ -36,7 +39,19 @@ impl RolloutRegistry for RolloutTarget {
         snapshots.filter(|snapshot| covers(scope, &snapshot.key)).collect()
     }
 
-    fn check_rules(&self) -> &CheckRules {
+    fn probed_targets<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ProbedTargets> {
+        Box::pin(async move {
+            loop {
+                let name = name.to_owned();
+                match self.binder.naming.step(move |naming, _| naming.probed_targets(&name)).await {
+                    Err(NamingError::Overloaded) => tokio::time::sleep(OVERLOAD_DELAY).await,
+                    result => return result.unwrap_or_default(),
+                }
+            }
+        })
+    }
+
+    fn check_rules(&self) -> Arc<CheckRules> {
         self.published.check_rules()
     }
 
@@ -59,7 +74,7 @@ impl RolloutRegistry for RolloutTarget {
 
     fn push_filtered_lists<'a>(&'a self, plugin: &'a PluginIdentity) -> BoxFuture<'a, ()> {
         if plugin.0 == PluginKind::MemberLookup {
-            self.lookup.refresh(&plugin.1, &self.binder.plugins);
+            self.lookup.refresh(&plugin.1);
         }
         Box::pin(self.binder.push_filtered_lists(plugin))
     }
@@ -77,6 +92,6 @@ impl RolloutRegistry for RolloutTarget {
         candidate: &'a PluginVersion,
         active: &'a PluginVersion,
     ) -> BoxFuture<'a, Result<Comparison, String>> {
-        Box::pin(self.lookup.compare_versions(candidate, active, &self.binder.plugins))
+        Box::pin(self.lookup.compare_versions(candidate, active))
     }
 }

@@ -1,17 +1,16 @@
 //! Rollout state of one plugin: its candidate, preparation steps and statistics.
 
-use crate::comparison::VersionTrial;
 use crate::history::{HistoryEvent, RolloutHistory};
 use crate::package::VersionOrigin;
-use crate::samples::ProbeSamples;
 use crate::status::{CandidateView, RollbackRecord};
+use crate::trial::VersionTrial;
 use muster_core::Millis;
-use muster_core::plugin::PluginKind;
+use muster_core::naming::ProbedTargets;
 use muster_core::rollout::{
     Comparison, Difference, PluginDigests, PluginOp, Review, Rollout, RolloutDecisions, RolloutStage,
     RolloutStats, merge_differences,
 };
-use muster_wasm::{PluginCounters, PluginVersion};
+use muster_wasm::PluginVersion;
 use std::sync::Arc;
 
 /// Maximum number of rolled-back versions retained per plugin.
@@ -80,17 +79,15 @@ pub(crate) struct LocalCandidate {
     pub(crate) decisions: RolloutDecisions,
     /// The differences found on this node or reported by other members.
     pub(crate) differences: Vec<Difference>,
-    /// Number of cases in the latest comparison, and how many of them differed.
+    /// Number of cases in its validation, and how many of them differed.
     pub(crate) tests: (u64, u64),
-    /// `None` unless it is a health check.
-    pub(crate) samples: Option<Arc<ProbeSamples>>,
+    /// The targets of a health check on this node, at its validation.
+    pub(crate) targets: Option<ProbedTargets>,
     /// Whether no reachable member has its files.
     pub(crate) files_missing: bool,
     pub(crate) rollout: Rollout,
     pub(crate) version: Option<PluginVersion>,
     pub(crate) trial: Option<Arc<VersionTrial>>,
-    /// Its counters at activation.
-    pub(crate) baseline: PluginCounters,
 }
 
 impl LocalCandidate {
@@ -104,16 +101,22 @@ impl LocalCandidate {
 
     /// Returns the statistics of the current stage.
     pub(crate) fn stats(&self) -> RolloutStats {
-        let calls = match (&self.trial, &self.version) {
-            (Some(trial), _) => trial.stats(),
-            (None, Some(version)) if self.rollout.stage() == RolloutStage::Probation => {
-                let info = version.info();
-                stats_since(info.kind, &self.baseline, &info.counters)
+        let calls = self.trial.as_ref().map(|trial| trial.stats()).unwrap_or_default();
+        let probe_cycle = self.targets.as_ref().map(|targets| targets.max_interval);
+        RolloutStats { test_cases: self.tests.0, test_differences: self.tests.1, probe_cycle, ..calls }
+    }
+
+    /// Returns the decisions about it, including those that follow from its scope.
+    pub(crate) fn effective_decisions(&self) -> RolloutDecisions {
+        match self.scope {
+            RolloutScope::Local => {
+                RolloutDecisions { activated: self.rollout.ready() == Some(true), ..self.decisions }
             }
-            _ => RolloutStats::default(),
-        };
-        let is_unused_here = self.samples.as_ref().is_some_and(|samples| !samples.is_used());
-        RolloutStats { test_cases: self.tests.0, test_differences: self.tests.1, is_unused_here, ..calls }
+            RolloutScope::Cluster(_) => self.decisions,
+            RolloutScope::CatchUp(_) => {
+                RolloutDecisions { accepted: true, activated: true, ..self.decisions }
+            }
+        }
     }
 
     pub(crate) fn set_comparison(&mut self, comparison: &Comparison) {
@@ -138,51 +141,9 @@ impl LocalCandidate {
             rollout: self.rollout.clone(),
             stats: self.stats(),
             differences: self.differences.clone(),
-            is_accepted: self.decisions.accepts_differences(),
+            decisions: self.decisions,
             version: self.version.clone(),
             files_missing: self.files_missing,
         }
-    }
-}
-
-/// Returns the statistics of a version since its activation. Errors that a lookup reports about its source
-/// are not its own faults.
-fn stats_since(kind: PluginKind, before: &PluginCounters, now: &PluginCounters) -> RolloutStats {
-    let count = |code: &str| {
-        let faults = |counters: &PluginCounters| counters.faults.get(code).copied().unwrap_or(0);
-        faults(now).saturating_sub(faults(before))
-    };
-    let reported_faults = if kind == PluginKind::MemberLookup {
-        0
-    } else {
-        count("plugin.fault.internal") + count("plugin.fault.unsupported")
-    };
-    let stats = RolloutStats {
-        traps: count("plugin.trap"),
-        timeouts: count("plugin.deadline") + count("plugin.cpu"),
-        faults: reported_faults + count("plugin.output-too-large") + count("plugin.wrong-answer"),
-        ..RolloutStats::default()
-    };
-    let calls = now.calls.saturating_sub(before.calls);
-    RolloutStats { responses: calls.saturating_sub(stats.failures()), ..stats }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn probation_counts_only_calls_since_activation() {
-        let before =
-            PluginCounters { calls: 10, faults: [("plugin.trap", 2)].into(), ..PluginCounters::default() };
-        let faults = [("plugin.trap", 3), ("plugin.cpu", 1), ("plugin.fault.internal", 4)].into();
-        let now = PluginCounters { calls: 30, faults, ..PluginCounters::default() };
-        let stats = stats_since(PluginKind::HealthCheck, &before, &now);
-        assert_eq!((stats.traps, stats.timeouts, stats.faults, stats.responses), (1, 1, 4, 14));
-        assert_eq!(
-            stats_since(PluginKind::MemberLookup, &before, &now).faults,
-            0,
-            "its source may be unavailable"
-        );
     }
 }

@@ -1,10 +1,10 @@
 //! The handle through which other tasks send commands to the rollout task and read its status.
 
-use crate::comparison::ActiveTrials;
 use crate::error::RolloutError;
 use crate::package::PluginPackage;
 use crate::plugins::PluginIdentity;
 use crate::status::RolloutView;
+use crate::trial::ActiveTrials;
 use arc_swap::ArcSwap;
 use muster_core::audit::AuditActor;
 use muster_raft::AuditContext;
@@ -84,7 +84,7 @@ impl RolloutHandle {
         self.0.views.load_full()
     }
 
-    /// Returns the candidates that take part in probes.
+    /// Returns the candidates that take part in calls.
     pub fn trials(&self) -> &ActiveTrials {
         &self.0.trials
     }

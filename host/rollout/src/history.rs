@@ -53,8 +53,8 @@ pub(crate) enum HistoryEvent {
     Ready,
     /// Activated, replacing the given version.
     Activated(Option<String>),
-    /// Passed probation.
-    ProbationPassed,
+    /// Passed probation with this number of calls on this node.
+    ProbationPassed(u64),
     /// Rolled back.
     Failed(RolloutStage, RollbackReason, Option<String>),
     /// Replaced by the given version.
@@ -217,8 +217,11 @@ impl HistoryEntry {
             }
             HistoryEvent::Requested(actor, action) => by(action.names(), &actor),
             HistoryEvent::Validated(cases) => {
-                let tests =
-                    if cases == 0 { String::new() } else { format!("; compared on {cases} test cases") };
+                let tests = if cases == 0 {
+                    String::new()
+                } else {
+                    format!("; compared on {}", count(cases, "test case"))
+                };
                 entry(
                     "validated",
                     json!({ "cases": cases }),
@@ -232,7 +235,10 @@ impl HistoryEntry {
                 let share = f64::from(share) / 10.0;
                 let values =
                     json!({ "share": share / 100.0, "agreed": stats.agreed, "disagreed": stats.disagreed });
-                let comparison = describe_comparison(stats);
+                let mut comparison = describe_comparison(stats);
+                if stats.awaited_targets > 0 {
+                    comparison += &format!("{} not compared; ", count(stats.awaited_targets, "target"));
+                }
                 entry(
                     "canary",
                     values,
@@ -245,7 +251,13 @@ impl HistoryEntry {
                 entry("activated", json!({ "version": previous }), &format!("active, replacing {previous}"))
             }
             HistoryEvent::Activated(None) => plain("activated", "active, the first version"),
-            HistoryEvent::ProbationPassed => plain("probation-passed", "passed probation"),
+            HistoryEvent::ProbationPassed(0) => {
+                plain("probation-passed", "passed probation on another member")
+            }
+            HistoryEvent::ProbationPassed(calls) => {
+                let text = format!("passed probation after {}", count(calls, "call"));
+                entry("probation-passed", json!({ "calls": calls }), &text)
+            }
             HistoryEvent::Failed(stage, reason, example) => {
                 let values = json!({ "stage": stage.as_str(), "reason": reason.as_str() });
                 let example = example.map(|text| format!(" ({text})")).unwrap_or_default();
@@ -254,11 +266,10 @@ impl HistoryEntry {
                     other => (None, other.to_string()),
                 };
                 let reason = (reason + &example).chars().take(MAX_REASON_CHARS).collect();
-                Self {
-                    member,
-                    reason,
-                    ..entry("rolled-back", values, &format!("rolled back {}: ", describe_stage(stage)))
-                }
+                // The other member may have been in another stage.
+                let stage =
+                    if member.is_some() { String::new() } else { format!(" {}", describe_stage(stage)) };
+                Self { member, reason, ..entry("rolled-back", values, &format!("rolled back{stage}: ")) }
             }
             HistoryEvent::Replaced(by) => {
                 entry("replaced", json!({ "version": by }), &format!("replaced by {by}"))
@@ -266,6 +277,10 @@ impl HistoryEntry {
             HistoryEvent::Restored => plain("restored", "active again"),
         }
     }
+}
+
+fn count(number: u64, noun: &str) -> String {
+    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
 }
 
 /// Returns a phrase that completes "rolled back".

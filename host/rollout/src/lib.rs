@@ -18,13 +18,12 @@
 //! - `registry`: the interface to the service registry.
 //! - `samples`: recorded probes, on which a health check's next version is tested.
 //! - `preparation`, `validation`: fetch, compile and validate a candidate, and compare it with the active version.
-//! - `candidate`, `comparison`: the state of a candidate, and its shadow and canary calls.
+//! - `candidate`, `trial`: the state of a candidate, and its calls in shadow, canary and probation.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
 //! - `history`, `status`, `report`: the status shown to operators, and its JSON form.
 
 mod backup;
 mod candidate;
-mod comparison;
 pub mod desired_state;
 mod directory_watcher;
 mod error;
@@ -40,11 +39,11 @@ mod samples;
 mod selection;
 mod status;
 mod task;
+mod trial;
 mod validation;
 mod version_store;
 
 pub use backup::{PluginBackupError, PluginRestore};
-pub use comparison::{ActiveTrials, ProbeRoute, TrialCall, VersionTrial};
 pub use error::RolloutError;
 pub use file_transfer::{FETCH_FILE, PluginChunkRequest, PluginFileChunk};
 pub use handle::{RolloutHandle, RolloutInbox, RolloutRequest};
@@ -55,4 +54,5 @@ pub use samples::{ProbeSample, ProbeSamples, SampleKey};
 pub use selection::{PluginSelection, SkippedFile};
 pub use status::{CandidateView, MembersView, RollbackRecord, RolloutView};
 pub use task::RolloutContext;
+pub use trial::{ActiveTrials, ProbeRoute, TrialCall, TrialInput, VersionTrial};
 pub use version_store::{PluginFiles, PluginStore};

@@ -4,9 +4,11 @@ use crate::file_transfer::{FetchError, fetch};
 use crate::package::{PluginPackage, VersionOrigin, verify};
 use crate::plugins::{PluginIdentity, PluginStoreError};
 use crate::registry::RolloutRegistry;
-use crate::validation::PluginUsers;
+use crate::validation::{PluginUsers, VersionFiles};
 use crate::version_store::PluginStore;
+use futures_util::future::BoxFuture;
 use muster_cluster::MemberLinks;
+use muster_core::naming::ProbedTargets;
 use muster_core::rollout::{Comparison, PluginDigests};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_trust::TrustPolicy;
@@ -16,8 +18,6 @@ use std::time::Duration;
 
 /// Delay before retrying to fetch files that no member had.
 const FETCH_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Interval between the comparisons of a filter or lookup on probation.
-const RECOMPARE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A long-running step in preparing a candidate.
 pub(crate) enum PreparationStep {
@@ -25,12 +25,12 @@ pub(crate) enum PreparationStep {
     /// Also stores the package if it came from another member.
     Verify(Arc<PluginPackage>, TrustPolicy, VersionOrigin, Option<PluginStore>),
     Compile(Arc<PluginPackage>),
-    /// The candidate, the active version and the plugin's users.
-    Validate(PluginVersion, Option<PluginVersion>, PluginUsers),
+    /// The candidate, the active version, the plugin's users and the files of both versions.
+    Validate(PluginVersion, Option<PluginVersion>, PluginUsers, Box<VersionFiles>),
     /// Only validates the settings, for a version that the cluster has activated already.
     CatchUp(PluginVersion, PluginUsers),
-    /// Compares a filter or lookup on probation with the previous version, after a delay.
-    Recompare(PluginVersion, PluginVersion, PluginUsers),
+    /// Finds out whether a version has passed its probation on another member.
+    AskMembers(Box<dyn FnOnce() -> BoxFuture<'static, bool> + Send + Sync>),
 }
 
 impl PreparationStep {
@@ -65,23 +65,24 @@ impl PreparationStep {
                 let prepared = host.prepare(component.wasm, component.manifest).await;
                 prepared.map(StepOutput::Compiled).map_err(|error| format_error_chain(&error))
             }
-            Self::Validate(version, active, users) => {
+            Self::Validate(version, active, users, files) => {
                 users.validate_settings(&version, &secrets).await?;
                 if let Some(active) = &active {
                     // A bundled version may never have been called, and waiting for it is no difference.
                     active.compile().await.map_err(|error| error.to_string())?;
                 }
-                let comparison = users.compare(&version, active.as_ref(), &secrets, registry).await?;
-                Ok(StepOutput::Validated(users.has_instances && active.is_some(), comparison))
+                let mut comparison = users.compare(&version, active.as_ref(), &secrets, registry).await?;
+                files.compare_traces(&version, &mut comparison).await?;
+                let (has_trial, descriptor) = (users.has_instances && active.is_some(), version.descriptor());
+                let targets =
+                    if has_trial { Some(registry.probed_targets(&descriptor.name).await) } else { None };
+                Ok(StepOutput::Validated(has_trial, comparison, targets))
             }
             Self::CatchUp(version, users) => {
                 users.validate_settings(&version, &secrets).await?;
-                Ok(StepOutput::Validated(false, Comparison::default()))
+                Ok(StepOutput::Validated(false, Comparison::default(), None))
             }
-            Self::Recompare(version, previous, users) => {
-                tokio::time::sleep(RECOMPARE_INTERVAL).await;
-                Ok(StepOutput::Recompared(users.compare(&version, Some(&previous), &secrets, registry).await))
-            }
+            Self::AskMembers(ask) => Ok(StepOutput::PassedElsewhere(ask().await)),
         }
     }
 }
@@ -118,9 +119,9 @@ pub(crate) enum StepOutput {
     Fetched(Option<Arc<PluginPackage>>),
     Verified(Arc<PluginPackage>),
     Compiled(PluginVersion),
-    /// Whether the candidate can be compared on real targets, and the result of its tests.
-    Validated(bool, Comparison),
-    Recompared(Result<Comparison, String>),
+    /// Whether the candidate can be compared on real targets, the result of its tests, and this node's targets.
+    Validated(bool, Comparison, Option<ProbedTargets>),
+    PassedElsewhere(bool),
 }
 
 /// Logs the error and returns a message for other members, without the local path.

@@ -3,7 +3,7 @@
 use crate::plugins::PluginIdentity;
 use futures_util::future::BoxFuture;
 use muster_core::health::{CheckRules, ServiceScope};
-use muster_core::naming::ServiceSnapshot;
+use muster_core::naming::{ProbedTargets, ServiceSnapshot};
 use muster_core::rollout::Comparison;
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
@@ -16,8 +16,11 @@ pub trait RolloutRegistry: Send + Sync {
     /// Returns the current snapshots of the services in `scope`.
     fn services(&self, scope: &ServiceScope) -> Vec<Arc<ServiceSnapshot>>;
 
+    /// Returns the targets that this node probes with the health check `name`.
+    fn probed_targets<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ProbedTargets>;
+
     /// Returns the rules that select the check of a service cluster.
-    fn check_rules(&self) -> &CheckRules;
+    fn check_rules(&self) -> Arc<CheckRules>;
 
     /// Returns the valid filter bindings that were made through the API.
     fn cluster_filters(&self) -> Vec<muster_settings::FilterSettings>;

@@ -120,18 +120,17 @@ impl VersionReporter {
                 None => past_versions.push(self.past_version_json(history)),
             }
         }
-        let name = view.map(|view| view.name.as_str()).unwrap_or_default();
         let members = view.and_then(|view| view.members.as_ref()).map(|members| self.member_names(members));
         let samples = info
             .filter(|info| info.kind == PluginKind::HealthCheck)
-            .and_then(|info| self.rollouts.trials().get(&info.name));
-        let samples = samples.map(|(samples, _)| samples.all()).unwrap_or_default();
+            .and_then(|info| self.rollouts.trials().samples(&info.name));
+        let samples = samples.map(|samples| samples.all()).unwrap_or_default();
         let recorded = samples.iter().map(|sample| json!({ "outcome": sample.outcome, "code": sample.code }));
         let fields = json!({
             "recorded": recorded.collect::<Vec<_>>(),
             "versions": versions,
             "former": past_versions,
-            "rollout": candidate.map(|candidate| self.rollout_json(name, candidate, members.as_ref())),
+            "rollout": view.zip(candidate).map(|(view, candidate)| self.rollout_json(view, candidate, members.as_ref())),
             "failed": rolled_back.last().map(|record| self.failure_json(record)),
             "hasPrevious": view.is_some_and(|view| view.has_previous),
             "previous": view.and_then(|view| view.previous.as_ref()).map(|item| &item.component),
@@ -144,7 +143,7 @@ impl VersionReporter {
 
     fn rollout_json(
         &self,
-        name: &str,
+        view: &RolloutView,
         candidate: &CandidateView,
         members: Option<&MemberReadiness>,
     ) -> Value {
@@ -155,11 +154,13 @@ impl VersionReporter {
             RolloutStage::Canary => Some(limits.canary_share),
             _ => None,
         };
-        let (runs, time) = limits.requirements(stage);
+        let (runs, time) =
+            (limits.requirements(stage).0, candidate.rollout.min_duration(candidate.decisions));
         let progress =
-            share.map(|_| json!({ "runs": stats.progress(stage), "neededRuns": runs, "neededMillis": time }));
-        let (waiting, waits_for) =
-            candidate.waits_for(name, members.map_or(&[], |members| &members.waiting), now).unzip();
+            share.map(|_| json!({ "runs": candidate.rollout.progress(&stats), "neededRuns": runs, "neededMillis": time }));
+        let (waiting, waits_for) = candidate
+            .waits_for((view.kind, &view.name), members.map_or(&[], |members| &members.waiting), now)
+            .unzip();
         let fraction = |permille: u16| f64::from(permille) / 1000.0;
         json!({
             "stage": stage.as_str(),
@@ -178,7 +179,7 @@ impl VersionReporter {
             },
             "tests": { "cases": stats.test_cases, "differences": stats.test_differences },
             "differences": candidate.differences,
-            "accepted": candidate.is_accepted,
+            "accepted": candidate.decisions.accepts_differences(),
             "answers": stats.responses,
             "agreed": stats.agreed,
             "disagreed": stats.disagreed,

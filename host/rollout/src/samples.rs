@@ -2,11 +2,11 @@
 //! tested on them, so that it meets real failures even while all targets are healthy.
 
 use muster_core::plugin::{Descriptor, Outcome, Target, Verdict};
+use muster_core::rollout::CallEffect;
 use muster_core::service::CheckerSettings;
 use muster_wasm::RecordedProbe;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -29,6 +29,8 @@ pub struct ProbeSample {
     pub address: SocketAddr,
     /// The check's settings, with secrets unresolved.
     pub checker: Arc<CheckerSettings>,
+    /// The facts that are published for the instance.
+    pub facts: Arc<[String]>,
     /// The outcome at the time.
     pub outcome: Outcome,
     /// The code of the verdict that prompted the recording.
@@ -43,7 +45,7 @@ pub struct SampleKey {
     outcome: Outcome,
     /// Hash of the outcome, the code and the address family.
     class: u64,
-    /// Hash of the settings, and of the message without its numbers.
+    /// Hash of the settings, of the role, and of the message without its numbers.
     variant: u64,
 }
 
@@ -52,7 +54,7 @@ impl SampleKey {
         let mut hasher = DefaultHasher::new();
         (verdict.outcome, &verdict.code, target.address.contains(':')).hash(&mut hasher);
         let class = hasher.finish();
-        checker.settings.hash(&mut hasher);
+        (&checker.settings, CallEffect::of_verdict(verdict, &[])).hash(&mut hasher);
         verdict.message.bytes().filter(|byte| !byte.is_ascii_digit()).for_each(|byte| hasher.write_u8(byte));
         Self { outcome: verdict.outcome, class, variant: hasher.finish() }
     }
@@ -73,19 +75,9 @@ struct Slot {
 #[derive(Debug, Default)]
 pub struct ProbeSamples {
     slots: Mutex<Vec<Slot>>,
-    is_used: AtomicBool,
 }
 
 impl ProbeSamples {
-    /// Notes that this node probes a target with the plugin.
-    pub fn mark_used(&self) {
-        self.is_used.store(true, Ordering::Relaxed);
-    }
-
-    pub(crate) fn is_used(&self) -> bool {
-        self.is_used.load(Ordering::Relaxed)
-    }
-
     /// Returns a key if this kind of result has no sample yet. The caller then records a probe of the target.
     pub fn claim(
         &self,
@@ -172,8 +164,18 @@ mod tests {
             let key = self.samples.claim(&self.version, &target, &checker, &verdict);
             let probe = RecordedProbe::simulated(TargetFault::Refuses);
             key.map(|key| {
-                self.samples
-                    .store(key, ProbeSample { target, address, checker, outcome, code: code.into(), probe })
+                self.samples.store(
+                    key,
+                    ProbeSample {
+                        target,
+                        address,
+                        checker,
+                        facts: Arc::default(),
+                        outcome,
+                        code: code.into(),
+                        probe,
+                    },
+                )
             })
             .is_some()
         }

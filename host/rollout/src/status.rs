@@ -3,7 +3,9 @@
 use crate::history::{HistoryEvent, VersionHistory};
 use muster_core::Millis;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{Difference, PluginDigests, RollbackReason, Rollout, RolloutStage, RolloutStats};
+use muster_core::rollout::{
+    Difference, PluginDigests, RollbackReason, Rollout, RolloutDecisions, RolloutStage, RolloutStats,
+};
 use muster_wasm::{PluginInfo, PluginVersion};
 use std::sync::Arc;
 
@@ -52,8 +54,7 @@ pub struct CandidateView {
     pub stats: RolloutStats,
     /// Its differences from the active version.
     pub differences: Vec<Difference>,
-    /// Whether an operator has accepted its differences.
-    pub is_accepted: bool,
+    pub(crate) decisions: RolloutDecisions,
     pub(crate) version: Option<PluginVersion>,
     pub(crate) files_missing: bool,
 }
@@ -69,7 +70,7 @@ pub struct RollbackRecord {
     pub stage: RolloutStage,
     /// The cause.
     pub reason: RollbackReason,
-    /// The first failed call, or the first difference.
+    /// A failed call, or the first difference.
     pub example: Option<String>,
     /// Time of the rollback.
     pub at: Millis,
@@ -84,10 +85,12 @@ impl CandidateView {
     /// Returns the least time until the candidate can become active, or until its probation ends.
     pub(crate) fn remaining(&self, now: Millis) -> Option<Millis> {
         let (limits, stage) = (self.rollout.limits(), self.rollout.stage());
-        let left = limits.requirements(stage).1.0.saturating_sub(now.since(self.rollout.entered_at()).0);
+        let time = self.rollout.min_duration(self.decisions);
+        let left = time.0.saturating_sub(now.since(self.rollout.entered_at()).0);
         match stage {
             RolloutStage::Shadow => Some(Millis(left.saturating_add(limits.canary_time.0))),
-            RolloutStage::Canary | RolloutStage::Probation => Some(Millis(left)),
+            RolloutStage::Canary => Some(Millis(left)),
+            RolloutStage::Probation if self.stats.responses > 0 => Some(Millis(left)),
             _ => None,
         }
     }
@@ -95,15 +98,16 @@ impl CandidateView {
     /// Returns what the candidate is waiting for, as a code and as text. `members` are those that are not ready.
     pub(crate) fn waits_for(
         &self,
-        name: &str,
+        (kind, name): (PluginKind, &str),
         members: &[String],
         now: Millis,
     ) -> Option<(&'static str, String)> {
         let hint =
             |subject: &str| format!("{subject}; `muster plugin rollout {name} --to active` does not wait");
         let stage = self.rollout.stage();
-        let (runs, time) = self.rollout.limits().requirements(stage);
-        let (count, seconds) = (self.stats.progress(stage), time.0.div_ceil(1000));
+        let (runs, count) = (self.rollout.limits().requirements(stage).0, self.rollout.progress(&self.stats));
+        let seconds = self.rollout.min_duration(self.decisions).0.div_ceil(1000);
+        let is_prolonged = count >= runs && self.rollout.has_suspicion(&self.stats, self.decisions);
         Some(match stage {
             _ if self.files_missing => ("files", "its files, which no reachable member has".to_owned()),
             RolloutStage::Paused => {
@@ -111,6 +115,12 @@ impl CandidateView {
             }
             RolloutStage::Shadow if self.stats.responses > 0 && count == 0 => {
                 ("active-verdict", hint("a verdict of the active version to compare with"))
+            }
+            RolloutStage::Shadow | RolloutStage::Canary | RolloutStage::Probation if is_prolonged => {
+                ("runs", "more calls, because the versions have not always behaved alike".to_owned())
+            }
+            RolloutStage::Shadow if count >= runs && self.rollout.awaits_targets(now, &self.stats) => {
+                ("runs", "a comparison on every target".to_owned())
             }
             RolloutStage::Shadow | RolloutStage::Canary => {
                 let unit = if stage == RolloutStage::Shadow { "comparisons" } else { "checks" };
@@ -127,8 +137,17 @@ impl CandidateView {
             RolloutStage::Ready if self.rollout.ready() == Some(false) => {
                 ("probes", hint("a check that both versions complete, on any member"))
             }
+            RolloutStage::Probation if count == 0 => {
+                let call = match kind {
+                    PluginKind::HealthCheck => "a check of a target",
+                    PluginKind::MemberLookup => "a lookup of the members",
+                    PluginKind::PushFilter => "a list to filter",
+                    PluginKind::EventHook => "a delivered batch of events",
+                };
+                ("calls", format!("{call}; the version is active meanwhile"))
+            }
             RolloutStage::Probation => {
-                ("probation", format!("the end of probation, which lasts {seconds} s"))
+                ("probation", format!("the end of probation, which lasts at least {seconds} s"))
             }
             _ => return None,
         })

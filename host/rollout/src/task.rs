@@ -36,7 +36,10 @@ use tokio::time::MissedTickBehavior;
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The dependencies of the rollout task.
+#[derive(Clone)]
 pub struct RolloutContext {
+    /// The settings in use, of which the filters and hooks can be reloaded.
+    pub settings: settings::CurrentSettings,
     /// The plugin host.
     pub plugins: PluginHost,
     /// Resolves secret references in settings.
@@ -96,9 +99,7 @@ impl RolloutHandle {
             store,
             limits: settings.plugins.rollout.clone(),
             trust: TrustPolicy::from_settings(settings),
-            filters: settings.filters.clone(),
             lookup: settings.lookup.clone(),
-            hooks: settings.hooks.clone(),
             bundled: bundled.iter().map(plugins::PluginComponent::identity).collect(),
             replace_bundled: settings.plugins.replace_bundled,
             watcher: settings.plugins.directory.as_deref().map(DirectoryWatcher::new),
@@ -152,9 +153,7 @@ pub(crate) struct RolloutTask {
     pub(crate) store: PluginStore,
     limits: RolloutLimits,
     pub(crate) trust: TrustPolicy,
-    filters: Vec<settings::FilterSettings>,
     lookup: settings::LookupSettings,
-    hooks: Vec<settings::HookSettings>,
     bundled: BTreeSet<PluginIdentity>,
     replace_bundled: bool,
     watcher: Option<DirectoryWatcher>,
@@ -192,6 +191,7 @@ impl RolloutTask {
                     plugin.history.begin(active, date, HistoryEvent::Loaded);
                 }
             }
+            self.resume_probation(&identity).await;
             let Some(digests) = entry.candidate else { continue };
             if !self.is_local(&identity) || entry.directory_file.as_ref() != Some(&digests) {
                 // Cluster rollouts are resumed below.
@@ -262,7 +262,7 @@ impl RolloutTask {
             self.store.all().filter(|(_, entry)| entry.active.is_some()).map(|(identity, _)| identity);
         let replaceable = self.bundled.iter().filter(|_| self.replace_bundled);
         for (_, name) in installed.chain(replaceable).filter(|(kind, _)| *kind == PluginKind::HealthCheck) {
-            self.shared.0.trials.samples(name);
+            self.shared.0.trials.collect_samples(name);
         }
     }
 
@@ -297,6 +297,7 @@ pub(crate) mod cluster;
 pub(crate) mod commands;
 mod directory;
 mod prepare;
+mod probation;
 mod promote;
 mod recording;
 mod rollback;

@@ -1,10 +1,13 @@
 //! Validates a candidate against the plugin's current users and their settings.
 
 mod checks;
+mod hooks;
+mod traces;
 
-pub(crate) use checks::inconclusive;
 #[cfg(test)]
 pub(crate) use checks::simulated_target;
+pub(crate) use hooks::compare_deliveries;
+pub(crate) use traces::VersionFiles;
 
 use crate::registry::RolloutRegistry;
 use crate::samples::ProbeSample;
@@ -82,7 +85,7 @@ impl PluginUsers {
                     users.has_instances |= has_instances;
                 }
             };
-            for_each_checker(snapshot, rules, &mut visit);
+            for_each_checker(snapshot, &rules, &mut visit);
         }
         users
     }
@@ -108,6 +111,18 @@ impl PluginUsers {
         match (candidate.manifest().plugin.kind, active) {
             (PluginKind::PushFilter, Some(active)) => registry.compare_filters(candidate, active).await,
             (PluginKind::MemberLookup, Some(active)) => registry.compare_lookups(candidate, active).await,
+            (PluginKind::EventHook, Some(active)) => {
+                let (versions, mut comparison) = ([active, candidate], Comparison::default());
+                for (settings, user) in &self.settings {
+                    let resolved = versions
+                        .map(|version| secrets.resolve(&version.descriptor(), settings).map(Arc::new));
+                    // The active version may not accept the settings, and then delivers nothing.
+                    if let [Ok(before), Ok(after)] = resolved {
+                        hooks::compare_hooks(user, versions, [before, after], &mut comparison).await?;
+                    }
+                }
+                Ok(comparison)
+            }
             _ => Ok(Comparison::default()),
         }
     }
@@ -147,7 +162,7 @@ impl PluginUsers {
 pub(crate) fn checks_in_use(registry: &dyn RolloutRegistry) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for service in registry.services(&ServiceScope::default()) {
-        for_each_checker(&service, registry.check_rules(), &mut |_, checker, _| {
+        for_each_checker(&service, &registry.check_rules(), &mut |_, checker, _| {
             if !names.contains(&checker.kind) {
                 names.insert(checker.kind.clone());
             }

@@ -71,6 +71,9 @@ pub(crate) struct PluginEntry {
     /// The differences of a candidate that is rolled out locally. Those of other candidates are replicated.
     #[serde(default, skip_serializing_if = "Review::is_empty")]
     pub(crate) review: Review,
+    /// While the active version is in probation: whether its differences are accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) probation_accepted: Option<bool>,
 }
 
 impl PluginEntry {
@@ -89,13 +92,14 @@ impl PluginEntry {
             retry: false,
             disabled: false,
             review: Review::default(),
+            probation_accepted: None,
         }
     }
 
     /// Records that a file of `plugins.directory` became active without a rollout.
     pub(crate) fn activate_file(&mut self, file: PluginDigests) {
         self.candidate.take_if(|candidate| *candidate == file);
-        (self.origin, self.retry) = (VersionOrigin::Directory, false);
+        (self.origin, self.retry, self.probation_accepted) = (VersionOrigin::Directory, false, None);
         (self.active, self.directory_file) = (Some(file.clone()), Some(file));
     }
 

@@ -185,7 +185,7 @@ components:
         time: {type: integer}
         text: {type: string, description: 'The entry in English'}
         code: {type: string, enum: [installed, found, loaded, switched, replicated, caught-up, validated, shadow, canary, paused, ready, activated, probation-passed, rolled-back, replaced, restored, promoted, activation-requested, accepted, rollback-requested, quarantined, released, text], description: '`text`: written by an older release'}
-        values: {type: object, description: 'user and from: commands of an operator. cases: validated. share, agreed, disagreed: canary. version: the other one, for activated and replaced. stage, reason, message, member: rolled-back.', properties: {user: {type: [string, 'null']}, from: {type: string}, cases: {type: integer}, share: {type: number}, agreed: {type: integer}, disagreed: {type: integer}, version: {type: string}, stage: {$ref: '#/components/schemas/RolloutStage'}, reason: {type: string}, message: {type: string}, member: {type: string}}}
+        values: {type: object, description: 'user and from: commands of an operator. cases: validated. calls: probation-passed, if on this member. share, agreed, disagreed: canary. version: the other one, for activated and replaced. stage, reason, message, member: rolled-back.', properties: {user: {type: [string, 'null']}, from: {type: string}, cases: {type: integer}, calls: {type: integer}, share: {type: number}, agreed: {type: integer}, disagreed: {type: integer}, version: {type: string}, stage: {$ref: '#/components/schemas/RolloutStage'}, reason: {type: string}, message: {type: string}, member: {type: string}}}
     PluginRollback:
       type: object
       required: [sha256, manifestSha256, version, stage, reason, message, example, time]
@@ -196,12 +196,12 @@ components:
         stage: {type: string}
         reason: {type: string, enum: [refused, trap, deadline, fault, mismatch, latency, operator, replaced, member, fooled], description: '`member`: it failed on another member. `mismatch`: it differed during probation.'}
         message: {type: string}
-        example: {type: [string, 'null'], description: 'The first failed call, with its stack trace'}
+        example: {type: [string, 'null'], description: 'A failed call, with its stack trace'}
         approve: {type: [string, 'null'], description: 'The digest to install it with, if it requests more than the active version'}
         time: {type: integer}
     Rollout:
       type: object
-      description: 'Counts are those of the current stage on this member.'
+      description: 'Counts are those of this member: results in the current stage, failures in all.'
       required: [stage, since, sha256, share, answers, agreed, disagreed, traps, deadlines, faults, p99Micros, activeP99Micros, quiet, waitsFor, members]
       properties:
         stage: {$ref: '#/components/schemas/RolloutStage'}
@@ -225,12 +225,12 @@ components:
         activeP99Micros: {type: integer}
         quiet: {type: boolean, description: 'Stalled for lack of probes'}
         waitsFor: {type: [string, 'null'], description: '`waiting` in English'}
-        waiting: {type: [string, 'null'], enum: [files, decision, active-verdict, runs, probes, members, probation, null]}
+        waiting: {type: [string, 'null'], enum: [files, decision, active-verdict, runs, probes, members, calls, probation, null]}
         members: {oneOf: [{type: object, required: [ready, waiting], properties: {ready: {type: array, items: {type: string}}, waiting: {type: array, items: {type: string}}}}, {type: 'null'}]}
     RolloutDifference:
       oneOf:
         - {type: object, required: [kind, namespace, group, service, address, recorded, active, candidate], properties: {kind: {type: string, enum: [health]}, namespace: {type: string}, group: {type: string}, service: {type: string}, address: {type: string}, recorded: {type: boolean, description: 'For a response that the instance sent earlier'}, active: {$ref: '#/components/schemas/ComparedVerdict'}, candidate: {$ref: '#/components/schemas/ComparedVerdict'}}}
-        - {type: object, required: [kind, fault, description, active, candidate], properties: {kind: {type: string, enum: [simulated]}, fault: {type: string, enum: [refuses, unreachable, times-out, closes, noise, ipv6]}, description: {type: string}, active: {$ref: '#/components/schemas/ComparedVerdict'}, candidate: {$ref: '#/components/schemas/ComparedVerdict'}}}
+        - {type: object, required: [kind, fault, description, active, candidate], properties: {kind: {type: string, enum: [simulated]}, fault: {type: string, description: 'For a simulated target: refuses, unreachable, times-out, closes, noise or ipv6. For another test case: KIND:NAME'}, description: {type: string, description: 'For a simulated target, its behaviour. For another test case, what would change'}, active: {$ref: '#/components/schemas/ComparedVerdict'}, candidate: {$ref: '#/components/schemas/ComparedVerdict'}}}
         - {type: object, required: [kind, namespace, group, service, subscriber, gained, lost], properties: {kind: {type: string, enum: [filter]}, namespace: {type: string}, group: {type: string}, service: {type: string}, subscriber: {type: string}, gained: {$ref: '#/components/schemas/AddressList'}, lost: {$ref: '#/components/schemas/AddressList'}}}
         - {type: object, required: [kind, added, dropped], properties: {kind: {type: string, enum: [lookup]}, added: {$ref: '#/components/schemas/AddressList'}, dropped: {$ref: '#/components/schemas/AddressList'}}}
     ComparedVerdict:

@@ -268,10 +268,6 @@ impl PluginHost {
         }
     }
 
-    pub(crate) fn inner(&self) -> &HostInner {
-        &self.0
-    }
-
     /// Returns the guest runtime, for callers that schedule calls on it themselves (see `check_inline`).
     #[doc(hidden)]
     pub fn guest_runtime(&self) -> Handle {

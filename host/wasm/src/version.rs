@@ -1,9 +1,11 @@
 //! A specific plugin version, callable before it is activated and after it is replaced.
 
-use crate::error::PluginError;
+use crate::error::{FaultKind, PluginError};
 use crate::input::candidates::SubscriberReads;
-use crate::input::requests::{FilterCall, LookupCall};
+use crate::input::requests::{FilterCall, HookCall, LookupCall};
+use crate::kinds::event_hook::{self, Delivery};
 use crate::kinds::health_check::HealthCheck;
+use crate::kinds::simulated_receiver::{self, SimulatedDelivery, SimulatedReceiver};
 use crate::kinds::{member_lookup, push_filter};
 use crate::policy::manifest::PluginManifest;
 use crate::runtime::plugin::LoadedPlugin;
@@ -19,12 +21,12 @@ type SelectResult = Result<(Selection, SubscriberReads), PluginError>;
 /// A compiled, callable plugin version, active or not. Cloning is cheap.
 #[derive(Clone)]
 pub struct PluginVersion {
-    plugin: AnyPlugin,
-    host: Arc<HostInner>,
+    pub(crate) plugin: AnyPlugin,
+    pub(crate) host: Arc<HostInner>,
 }
 
 #[derive(Clone)]
-enum AnyPlugin {
+pub(crate) enum AnyPlugin {
     Check(Arc<LoadedPlugin<CheckWorld>>),
     Lookup(Arc<LoadedPlugin<LookupWorld>>),
     Filter(Arc<LoadedPlugin<FilterWorld>>),
@@ -129,31 +131,65 @@ impl PluginVersion {
         }
     }
 
-    /// Selects the instances that a subscriber receives from this version. Returns `None` if it is not a filter.
+    /// Selects the instances that a subscriber receives from this version.
     ///
     /// # Errors
-    /// Returns [`PluginError`] if the call failed.
-    pub fn select(&self, call: FilterCall) -> Option<BoxFuture<'_, SelectResult>> {
-        let AnyPlugin::Filter(plugin) = &self.plugin else { return None };
-        let (plugin, name) = (Arc::clone(plugin), Arc::clone(&plugin.name));
-        Some(Box::pin(async move {
-            self.host.run(&name, async move { push_filter::select(&plugin, call).await }).await?
-        }))
+    /// Returns [`PluginError`] if the call failed, or this is not a filter.
+    pub fn select(&self, call: FilterCall) -> BoxFuture<'_, SelectResult> {
+        Box::pin(async move {
+            let AnyPlugin::Filter(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            self.run(async move { push_filter::select(&plugin, call).await }).await
+        })
     }
 
-    /// Looks up the members with this version. Returns `None` if it is not a lookup.
+    /// Looks up the members with this version.
     ///
     /// # Errors
-    /// Returns [`PluginError`] if the call failed.
-    pub fn find_members(
+    /// Returns [`PluginError`] if the call failed, or this is not a lookup.
+    pub fn find_members(&self, call: LookupCall) -> BoxFuture<'_, Result<LookupResponse, PluginError>> {
+        Box::pin(async move {
+            let AnyPlugin::Lookup(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            self.run(async move { member_lookup::find(&plugin, call).await }).await
+        })
+    }
+
+    /// Like [`EventHook::deliver`](crate::EventHook::deliver), with this version.
+    ///
+    /// # Errors
+    /// Returns [`PluginError`] if the call failed, or this is not a hook.
+    pub fn deliver(&self, call: HookCall) -> BoxFuture<'_, Result<Delivery, PluginError>> {
+        Box::pin(async move {
+            let AnyPlugin::Hook(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            self.run(async move { event_hook::deliver(&plugin, &call).await }).await
+        })
+    }
+
+    /// Passes a batch of events to this version, but sends nothing. The call is not counted.
+    ///
+    /// # Errors
+    /// See [`Self::deliver`].
+    pub fn simulate_delivery(
         &self,
-        call: LookupCall,
-    ) -> Option<BoxFuture<'_, Result<LookupResponse, PluginError>>> {
-        let AnyPlugin::Lookup(plugin) = &self.plugin else { return None };
-        let (plugin, name) = (Arc::clone(plugin), Arc::clone(&plugin.name));
-        Some(Box::pin(async move {
-            self.host.run(&name, async move { member_lookup::find(&plugin, call).await }).await?
-        }))
+        call: HookCall,
+        receiver: SimulatedReceiver,
+    ) -> BoxFuture<'_, Result<SimulatedDelivery, PluginError>> {
+        Box::pin(async move {
+            let AnyPlugin::Hook(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            self.run(async move { simulated_receiver::deliver(&plugin, &call, receiver).await }).await
+        })
+    }
+
+    /// Runs a call on the guest threads.
+    async fn run<T: Send + 'static>(
+        &self,
+        call: impl Future<Output = Result<T, PluginError>> + Send + 'static,
+    ) -> Result<T, PluginError> {
+        self.host.run(&self.descriptor().name, call).await?
+    }
+
+    pub(crate) fn wrong_kind(&self) -> PluginError {
+        let message = format!("it is {}", self.manifest().plugin.kind.with_article());
+        PluginError::Fault { plugin: self.descriptor().name.clone(), kind: FaultKind::Unsupported, message }
     }
 
     /// Drops its idle instances, because it will not be called for now.

@@ -45,6 +45,15 @@ pub struct TargetId {
     pub(crate) generation: NonZeroU32,
 }
 
+/// The targets that a node probes with one plugin.
+#[derive(Clone, Debug, Default)]
+pub struct ProbedTargets {
+    /// Their ids.
+    pub ids: Vec<TargetId>,
+    /// The longest interval between two probes of one.
+    pub max_interval: Millis,
+}
+
 /// A probe to run.
 #[derive(Clone, Debug)]
 pub struct ProbeJob {
@@ -56,6 +65,8 @@ pub struct ProbeJob {
     pub checker: Arc<CheckerSettings>,
     /// Timeout of the probe.
     pub timeout: Millis,
+    /// The facts that are published as metadata or exported as metrics.
+    pub facts: Arc<[String]>,
     /// Delay between the time the check was due and its start.
     pub lateness: Millis,
 }

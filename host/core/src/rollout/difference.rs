@@ -1,6 +1,8 @@
 //! Differences between a candidate and the active version, and the operator's decision about them.
+//!
+//! They are replicated, so a new variant or field needs a new command level.
 
-use super::verdict::VerdictEffect;
+use super::verdict::published_facts;
 use crate::ids::ServiceKey;
 use crate::plugin::{Outcome, Target, Verdict};
 use serde::{Deserialize, Serialize};
@@ -33,11 +35,12 @@ pub enum Difference {
         /// The candidate's verdict.
         candidate: VerdictSummary,
     },
-    /// The versions of a health check judge a simulated failure differently.
+    /// The versions respond differently to a test case.
     Simulated {
-        /// `refuses`, `unreachable`, `times-out`, `closes`, `noise` or `ipv6`.
+        /// For a simulated target: `refuses`, `unreachable`, `times-out`, `closes`, `noise` or `ipv6`. For any other
+        /// case: `KIND:NAME`.
         fault: String,
-        /// A phrase that completes "a target that".
+        /// For a simulated target, a phrase that completes "a target that". For any other case, the whole headline.
         description: String,
         /// The active version's verdict.
         active: VerdictSummary,
@@ -146,7 +149,7 @@ pub fn merge_differences(all: &mut Vec<Difference>, new: &[Difference]) -> bool 
 
 impl Difference {
     /// Describes two verdicts on an instance.
-    pub fn health(target: &Target, recorded: bool, active: &Verdict, candidate: &Verdict) -> Self {
+    pub fn health(target: &Target, recorded: bool, [active, candidate]: [VerdictSummary; 2]) -> Self {
         let Target { address, port, .. } = target;
         let is_bare_ipv6 = address.contains(':') && !address.starts_with('[');
         Self::Health {
@@ -155,9 +158,14 @@ impl Difference {
             service: target.service.clone(),
             address: if is_bare_ipv6 { format!("[{address}]:{port}") } else { format!("{address}:{port}") },
             recorded,
-            active: active.into(),
-            candidate: candidate.into(),
+            active,
+            candidate,
         }
+    }
+
+    /// Describes a test case other than a simulated target.
+    pub fn case(kind: &str, name: &str, headline: String, [active, candidate]: [VerdictSummary; 2]) -> Self {
+        Self::Simulated { fault: format!("{kind}:{name}"), description: headline, active, candidate }
     }
 
     /// Compares the instances that two versions of a filter select. Returns `None` if they are the same.
@@ -208,6 +216,7 @@ impl Difference {
                 let source = if *recorded { ", given a response that it sent earlier" } else { "" };
                 format!("{address} of {} would {}{source}", service(), consequence(active, candidate))
             }
+            Self::Simulated { fault, description, .. } if fault.contains(':') => description.clone(),
             Self::Simulated { description, active, candidate, .. } => {
                 format!("a target that {description} would {}", consequence(active, candidate))
             }
@@ -221,7 +230,7 @@ impl Difference {
         }
     }
 
-    /// Returns the verdicts of the active version and of the candidate, for a health check.
+    /// Returns the verdicts of the active version and of the candidate, unless lists differ.
     pub const fn verdicts(&self) -> Option<(&VerdictSummary, &VerdictSummary)> {
         match self {
             Self::Health { active, candidate, .. } | Self::Simulated { active, candidate, .. } => {
@@ -233,12 +242,16 @@ impl Difference {
 }
 
 fn consequence(active: &VerdictSummary, candidate: &VerdictSummary) -> &'static str {
-    match (active.outcome.into(), candidate.outcome.into()) {
-        (_, VerdictEffect::Up) => "be healthy",
-        (_, VerdictEffect::Neutral) => "keep its previous health",
-        (VerdictEffect::Down, VerdictEffect::DownNow) => "be unhealthy after the first failure",
-        (VerdictEffect::DownNow, VerdictEffect::Down) => "be unhealthy only after several failures",
-        (_, VerdictEffect::Down | VerdictEffect::DownNow) => "be unhealthy",
+    use Outcome::{Failed, FailedNow, Inconclusive, Passed, Warning};
+    match (active.outcome, candidate.outcome) {
+        (before, after) if before == after => "publish other facts",
+        (Warning, Passed) => "lose its warning",
+        (Passed, Warning) => "have a warning",
+        (_, Passed | Warning) => "be healthy",
+        (_, Inconclusive) => "keep its previous health",
+        (Failed, FailedNow) => "be unhealthy after the first failure",
+        (FailedNow, Failed) => "be unhealthy only after several failures",
+        (_, Failed | FailedNow) => "be unhealthy",
     }
 }
 
@@ -255,16 +268,31 @@ impl fmt::Display for Difference {
     }
 }
 
-impl From<&Verdict> for VerdictSummary {
-    fn from(verdict: &Verdict) -> Self {
-        Self { outcome: verdict.outcome, code: verdict.code.clone(), message: verdict.message.clone() }
+impl VerdictSummary {
+    /// Summarises a result that is no verdict.
+    pub fn new(outcome: Outcome, message: impl Into<String>) -> Self {
+        Self { outcome, code: String::new(), message: message.into() }
+    }
+
+    /// Summarises two verdicts that differ. If their outcomes are equal, it shows the facts `published`.
+    pub fn pair(verdicts: [&Verdict; 2], published: &[String]) -> [Self; 2] {
+        verdicts.map(|verdict| {
+            let facts = published_facts(verdict, published).map(|(name, value)| format!("{name}={value}"));
+            let message = match facts.collect::<Vec<_>>().join(" ") {
+                _ if verdicts[0].outcome != verdicts[1].outcome => verdict.message.clone(),
+                facts if facts.is_empty() => "no facts".to_owned(),
+                facts => facts,
+            };
+            Self { outcome: verdict.outcome, code: verdict.code.clone(), message }
+        })
     }
 }
 
 impl fmt::Display for VerdictSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let detail = if self.message.is_empty() { &self.code } else { &self.message };
-        write!(f, "{}, {detail}", self.outcome.as_str())
+        f.write_str(self.outcome.as_str())?;
+        let detail = [&self.message, &self.code].into_iter().find(|text| !text.is_empty());
+        detail.map_or(Ok(()), |detail| write!(f, ", {detail}"))
     }
 }
 

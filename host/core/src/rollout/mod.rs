@@ -7,8 +7,10 @@
 
 mod desired;
 mod difference;
+mod evidence;
 mod limits;
 mod reason;
+mod stats;
 mod verdict;
 
 pub use desired::{
@@ -18,11 +20,18 @@ pub use desired::{
 pub use difference::{
     AddressList, Comparison, Difference, MAX_DIFFERENCES, Review, VerdictSummary, merge_differences,
 };
+pub use evidence::{CallEffect, CallFailure, Evidence, Finding, MAX_REPETITIONS, ObservedCall, fingerprint};
 pub use limits::RolloutLimits;
 pub use reason::RollbackReason;
-pub use verdict::{VerdictEffect, share_position, verdicts_agree};
+pub use stats::{Certainty, RolloutStats};
+pub use verdict::share_position;
 
 use crate::time::Millis;
+
+/// Multiple of its required runs after which a stage ends although a suspicion is neither proven nor cleared.
+const MAX_PROLONGATION: u64 = 4;
+/// Longest time that shadow waits for the next probe of a target, unless the stall timeout is longer.
+const MAX_PROBE_CYCLE: Millis = Millis::from_secs(300);
 
 /// The stage of a candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,55 +81,6 @@ impl RolloutStage {
     }
 }
 
-/// Statistics of the current stage. Excludes calls for which both versions failed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct RolloutStats {
-    /// Calls that returned a verdict.
-    pub responses: u64,
-    /// Comparisons in which both verdicts had the same effect.
-    pub agreed: u64,
-    /// Comparisons in which the effects differed.
-    pub disagreed: u64,
-    /// Calls that trapped.
-    pub traps: u64,
-    /// Calls that exceeded the time or CPU limit.
-    pub timeouts: u64,
-    /// Calls that failed for another reason attributable to the candidate.
-    pub faults: u64,
-    /// The candidate's p99 latency in microseconds, over the comparisons that agreed.
-    pub p99_us: u64,
-    /// The active version's p99 latency over the same comparisons.
-    pub active_p99_us: u64,
-    /// Cases in the latest [`Comparison`].
-    pub test_cases: u64,
-    /// How many of them differed.
-    pub test_differences: u64,
-    /// Whether this node has never probed a target with the plugin.
-    pub is_unused_here: bool,
-}
-
-impl RolloutStats {
-    /// Returns the number of calls of the candidate.
-    pub const fn runs(&self) -> u64 {
-        self.responses + self.failures()
-    }
-
-    /// Returns the number of failed calls.
-    pub const fn failures(&self) -> u64 {
-        self.traps + self.timeouts + self.faults
-    }
-
-    /// Returns the number of calls whose effects could be compared.
-    pub const fn compared(&self) -> u64 {
-        self.agreed + self.disagreed
-    }
-
-    /// Returns the count that `stage` needs to complete.
-    pub const fn progress(&self, stage: RolloutStage) -> u64 {
-        if matches!(stage, RolloutStage::Canary) { self.responses } else { self.compared() }
-    }
-}
-
 /// The decisions of operators and other members about a candidate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RolloutDecisions {
@@ -132,6 +92,8 @@ pub struct RolloutDecisions {
     pub accepted: bool,
     /// It is to become the active version.
     pub activated: bool,
+    /// Another member has exercised it, and has completed the stage: the trial before activation, probation after.
+    pub passed_elsewhere: bool,
 }
 
 impl RolloutDecisions {
@@ -178,13 +140,30 @@ pub struct Rollout {
     exercised: bool,
     /// Time and count of the latest progress.
     last_progress: (Millis, u64),
+    /// Time and count of the latest change in the number of awaited targets.
+    last_coverage: (Millis, u64),
 }
 
 impl Rollout {
     /// Starts the rollout of a newly received candidate.
     pub const fn new(now: Millis, limits: RolloutLimits) -> Self {
         let stage = RolloutStage::Received;
-        Self { limits, stage, entered_at: now, has_trial: false, exercised: false, last_progress: (now, 0) }
+        Self {
+            limits,
+            stage,
+            entered_at: now,
+            has_trial: false,
+            exercised: false,
+            last_progress: (now, 0),
+            last_coverage: (now, 0),
+        }
+    }
+
+    /// Resumes the probation of the active version.
+    pub const fn in_probation(now: Millis, limits: RolloutLimits) -> Self {
+        let mut rollout = Self::new(now, limits);
+        rollout.enter(now, RolloutStage::Probation);
+        rollout
     }
 
     /// Returns the current stage. After a rollback, this is the stage that failed.
@@ -244,7 +223,52 @@ impl Rollout {
         }
     }
 
-    /// Takes at most one step. Time alone never activates a version.
+    /// Returns the count that the current stage needs to complete.
+    pub const fn progress(&self, stats: &RolloutStats) -> u64 {
+        match self.stage {
+            RolloutStage::Canary | RolloutStage::Probation => stats.responses,
+            _ => stats.compared(),
+        }
+    }
+
+    /// Returns the minimum duration of the current stage.
+    pub fn min_duration(&self, decisions: RolloutDecisions) -> Millis {
+        // A member that restarts must not delay the others by more than its own evidence takes.
+        let is_waived = decisions.passed_elsewhere && self.stage != RolloutStage::Probation;
+        if is_waived { Millis(0) } else { self.limits.requirements(self.stage).1 }
+    }
+
+    /// Returns whether shadow waits for the first comparison on some targets. It gives up when none has come for
+    /// too long, because they may have left.
+    pub fn awaits_targets(&self, now: Millis, stats: &RolloutStats) -> bool {
+        let cycle = stats.probe_cycle.unwrap_or_default();
+        let patience = (cycle + cycle).min(MAX_PROBE_CYCLE).max(self.limits.stall_timeout);
+        self.stage == RolloutStage::Shadow
+            && stats.awaited_targets > 0
+            && now.since(self.last_coverage.0) < patience
+    }
+
+    /// Returns whether the stage is prolonged to prove or clear a suspicion.
+    pub fn has_suspicion(&self, stats: &RolloutStats, decisions: RolloutDecisions) -> bool {
+        let differs = if decisions.accepts_differences() { Certainty::No } else { stats.differs };
+        let runs = self.limits.requirements(self.stage).0.max(MAX_REPETITIONS.into());
+        [differs, stats.fails, self.limits.slowness(stats)].contains(&Certainty::Suspected)
+            && self.progress(stats) < runs.saturating_mul(MAX_PROLONGATION)
+    }
+
+    /// Returns how many more runs shadow or canary needs now. They are spread over three quarters of the stage, which
+    /// leaves room for the interval between probes.
+    pub fn missing_runs(&self, now: Millis, stats: &RolloutStats, decisions: RolloutDecisions) -> u64 {
+        if !matches!(self.stage, RolloutStage::Shadow | RolloutStage::Canary) {
+            return 0;
+        }
+        let (runs, time) = (self.limits.requirements(self.stage).0, self.min_duration(decisions));
+        let due = runs.saturating_mul(now.since(self.entered_at).0).saturating_mul(4) / time.0.max(1) / 3;
+        let missing = due.min(runs).saturating_sub(self.progress(stats));
+        if self.has_suspicion(stats, decisions) { missing.max(MAX_REPETITIONS.into()) } else { missing }
+    }
+
+    /// Takes at most one step. Time alone completes no stage.
     pub fn advance(
         &mut self,
         now: Millis,
@@ -255,24 +279,36 @@ impl Rollout {
         if self.stage.is_preparing() || self.stage == Active {
             return None;
         }
-        if let Some(reason) = self.limits.malfunction(self.stage, stats) {
+        if let Some(reason) = self.limits.malfunction(stats) {
             return Some(RolloutStep::RollBack(reason));
         }
-        let progress = stats.progress(self.stage);
+        let progress = self.progress(stats);
         if progress > self.last_progress.1 {
             self.last_progress = (now, progress);
         }
-        let (runs, time) = self.limits.requirements(self.stage);
-        let has_elapsed = now.since(self.entered_at) >= time;
-        let is_complete = has_elapsed && progress >= runs;
-        let is_idle = progress == 0 && (self.is_stalled(now) || (has_elapsed && stats.is_unused_here));
+        if stats.awaited_targets != self.last_coverage.1 {
+            self.last_coverage = (now, stats.awaited_targets);
+        }
+        let has_elapsed = now.since(self.entered_at) >= self.min_duration(decisions);
+        let has_runs = progress >= self.limits.requirements(self.stage).0;
+        let is_complete = has_elapsed
+            && has_runs
+            && !self.has_suspicion(stats, decisions)
+            && !self.awaits_targets(now, stats);
+        let is_unused = stats.probe_cycle == Some(Millis(0));
+        let is_idle = progress == 0
+            && (self.is_stalled(now) || (has_elapsed && is_unused))
+            && !self.awaits_targets(now, stats);
         let is_accepted = decisions.accepts_differences();
         let is_promoted = decisions.promotion == Promotion::Active;
-        let differs = !is_accepted && (decisions.paused || self.limits.differs(self.stage, stats));
+        let differs = !is_accepted
+            && (decisions.paused || stats.differs == Certainty::Proven || stats.test_differences > 0);
         let next = match self.stage {
             // The caller restores the previous version, and makes this one a paused candidate.
             Probation if differs => return Some(RolloutStep::RollBack(RollbackReason::Mismatch)),
-            Probation if has_elapsed => Active,
+            Probation if is_complete || (has_elapsed && stats.runs() == 0 && decisions.passed_elsewhere) => {
+                Active
+            }
             Probation => return None,
             _ if decisions.activated => Probation,
             Paused if !is_accepted => return None,

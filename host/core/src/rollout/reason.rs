@@ -22,8 +22,8 @@ pub enum RollbackReason {
         /// Total calls.
         runs: u64,
     },
-    /// It failed to return a verdict.
-    #[error("returned no verdict in {faults} of {runs} calls")]
+    /// It reported faults, or its output was invalid or refused.
+    #[error("failed in {faults} of {runs} calls")]
     Faults {
         /// Number of failed calls.
         faults: u64,

@@ -1,3 +1,5 @@
+mod mutations;
+
 use super::RolloutStage::{Active, Canary, Paused, Probation, Ready, Shadow};
 use super::*;
 use crate::ids::ServiceKey;
@@ -15,8 +17,13 @@ const LIMITS: fn() -> RolloutLimits = || RolloutLimits {
     ..RolloutLimits::default()
 };
 
-const NONE: RolloutDecisions =
-    RolloutDecisions { promotion: Promotion::None, paused: false, accepted: false, activated: false };
+const NONE: RolloutDecisions = RolloutDecisions {
+    promotion: Promotion::None,
+    paused: false,
+    accepted: false,
+    activated: false,
+    passed_elsewhere: false,
+};
 const ACCEPTED: RolloutDecisions = RolloutDecisions { accepted: true, ..NONE };
 const PROMOTED: RolloutDecisions = RolloutDecisions { promotion: Promotion::Active, ..NONE };
 const ACTIVATED: RolloutDecisions = RolloutDecisions { activated: true, ..NONE };
@@ -41,8 +48,8 @@ fn good(responses: u64) -> RolloutStats {
     RolloutStats { responses, agreed: responses, p99_us: 900, active_p99_us: 900, ..RolloutStats::default() }
 }
 
-fn differing(disagreed: u64, agreed: u64) -> RolloutStats {
-    RolloutStats { responses: disagreed + agreed, disagreed, ..good(agreed) }
+fn differing(differs: Certainty, responses: u64) -> RolloutStats {
+    RolloutStats { differs, ..good(responses) }
 }
 
 #[test]
@@ -67,7 +74,13 @@ fn a_good_candidate_goes_through_all_stages() {
 
 #[test]
 fn first_malfunction_rolls_back_in_every_stage_whatever_was_accepted() {
-    let stats = |traps, timeouts, faults| RolloutStats { traps, timeouts, faults, ..good(5) };
+    let stats = |traps, timeouts, faults| RolloutStats {
+        traps,
+        timeouts,
+        faults,
+        fails: Certainty::Proven,
+        ..good(5)
+    };
     for (stats, reason) in [
         (stats(1, 0, 0), RollbackReason::Traps { traps: 1, runs: 6 }),
         (stats(0, 1, 0), RollbackReason::Timeouts { timeouts: 1, runs: 6 }),
@@ -82,32 +95,23 @@ fn first_malfunction_rolls_back_in_every_stage_whatever_was_accepted() {
 }
 
 #[test]
-fn some_faults_may_be_allowed() {
-    let limits = RolloutLimits { max_faults: 100, ..LIMITS() };
-    let malfunction =
-        |faults, responses| limits.malfunction(Shadow, &RolloutStats { faults, ..good(responses) });
-    assert_eq!(malfunction(1, 0), None, "one of at least ten");
-    assert_eq!(malfunction(2, 8), Some(RollbackReason::Faults { faults: 2, runs: 10 }));
-}
-
-#[test]
-fn slow_candidate_is_rolled_back_given_enough_samples() {
-    let slow = |responses, p99_us, active_p99_us| {
-        LIMITS().malfunction(Shadow, &RolloutStats { p99_us, active_p99_us, ..good(responses) })
+fn slow_calls_count_if_they_show_in_the_percentile() {
+    let slow = |is_slow, p99_us, active_p99_us| {
+        LIMITS().malfunction(&RolloutStats { is_slow, p99_us, active_p99_us, ..good(5) })
     };
-    assert_eq!(slow(99, 900_000, 1_000), None, "too few calls");
-    assert_eq!(slow(100, 100_000, 1_000), None, "within the slack");
-    assert_eq!(slow(100, 300_000, 100_000), None, "three times is allowed");
-    let reason = slow(100, 300_001, 100_000).unwrap();
+    assert_eq!(slow(Certainty::Suspected, 900_000, 1_000), None, "the node may have been busy");
+    assert_eq!(slow(Certainty::Proven, 100_000, 1_000), None, "within the slack");
+    assert_eq!(slow(Certainty::Proven, 300_000, 100_000), None, "three times is allowed");
+    let reason = slow(Certainty::Proven, 300_001, 100_000).unwrap();
     assert_eq!(reason.to_string(), "p99 latency was 301 ms, against 100 ms for the active version");
 }
 
 #[test]
-fn differences_above_the_tolerance_pause() {
+fn proven_differences_pause() {
     for stage in [Shadow, Canary, Ready] {
         let mut rollout = in_stage(stage);
-        assert_eq!(rollout.advance(Millis(10), &differing(1, 0), NONE), None, "a target may have changed");
-        assert_eq!(rollout.advance(Millis(20), &differing(2, 3), NONE), enter(Paused));
+        assert_eq!(rollout.advance(Millis(10), &differing(Certainty::Suspected, 1), NONE), None);
+        assert_eq!(rollout.advance(Millis(20), &differing(Certainty::Proven, 5), NONE), enter(Paused));
         assert_eq!(
             rollout.advance(Millis(86_400_000), &good(10_000), NONE),
             None,
@@ -118,26 +122,53 @@ fn differences_above_the_tolerance_pause() {
             enter(Paused)
         );
     }
-    assert_eq!(in_stage(Shadow).advance(Millis(1_000), &differing(10, 90), NONE), enter(Canary));
-    let step = in_stage(Probation).advance(Millis(1), &differing(2, 0), ACTIVATED);
+    let step = in_stage(Probation).advance(Millis(1), &differing(Certainty::Proven, 5), ACTIVATED);
     assert_eq!(step, Some(RolloutStep::RollBack(RollbackReason::Mismatch)));
-}
-
-#[test]
-fn one_differing_test_case_pauses_by_default() {
-    let stats = RolloutStats { test_cases: 10_000, test_differences: 1, ..RolloutStats::default() };
-    assert!(RolloutLimits::default().differs(Shadow, &stats));
-    let tolerant = RolloutLimits { max_mismatches: 1000, ..LIMITS() };
-    assert!(!tolerant.differs(Shadow, &RolloutStats { test_differences: 50, ..stats }));
     for has_trial in [true, false] {
-        let stats = RolloutStats { test_cases: 5, ..stats };
+        let stats = RolloutStats { test_cases: 10_000, test_differences: 1, ..RolloutStats::default() };
         assert_eq!(validated(has_trial).advance(Millis(1), &stats, NONE), enter(Paused));
     }
 }
 
 #[test]
+fn suspicion_prolongs_a_stage_for_a_bounded_number_of_runs() {
+    let (mut rollout, suspected) = (in_stage(Shadow), |runs| differing(Certainty::Suspected, runs));
+    assert_eq!(rollout.advance(Millis(1_000), &suspected(39), NONE), None);
+    assert_eq!(rollout.missing_runs(Millis(1_000), &suspected(39), NONE), 10);
+    assert_eq!(rollout.advance(Millis(1_000), &suspected(40), NONE), enter(Canary));
+}
+
+#[test]
+fn probation_waits_for_a_call_on_some_member() {
+    let elsewhere = RolloutDecisions { passed_elsewhere: true, ..ACTIVATED };
+    assert_eq!(in_stage(Probation).advance(Millis(86_400_000), &good(0), ACTIVATED), None);
+    assert_eq!(in_stage(Probation).advance(Millis(10_000), &good(1), ACTIVATED), enter(Active));
+    assert_eq!(in_stage(Probation).advance(Millis(9_999), &good(0), elsewhere), None);
+    assert_eq!(in_stage(Probation).advance(Millis(10_000), &good(0), elsewhere), enter(Active));
+}
+
+#[test]
+fn late_member_needs_its_runs_but_not_their_time() {
+    let (mut rollout, elsewhere) = (in_stage(Shadow), RolloutDecisions { passed_elsewhere: true, ..NONE });
+    assert_eq!(rollout.advance(Millis(1), &good(9), elsewhere), None);
+    assert_eq!(rollout.advance(Millis(2), &good(10), elsewhere), enter(Canary));
+    assert_eq!(rollout.advance(Millis(3), &good(10), elsewhere), enter(Ready));
+}
+
+#[test]
+fn shadow_waits_for_every_target_while_they_keep_coming() {
+    let awaiting = |awaited_targets| RolloutStats { awaited_targets, ..good(100) };
+    let mut rollout = in_stage(Shadow);
+    for (now, awaited) in [(1_000, 3), (5_999, 2), (10_998, 2)] {
+        assert_eq!(rollout.advance(Millis(now), &awaiting(awaited), NONE), None);
+    }
+    assert_eq!(rollout.clone().advance(Millis(10_998), &awaiting(0), NONE), enter(Canary));
+    assert_eq!(rollout.advance(Millis(10_999), &awaiting(2), NONE), enter(Canary), "the rest has left");
+}
+
+#[test]
 fn accepted_differences_hold_through_probation() {
-    let stats = RolloutStats { test_cases: 1, test_differences: 1, ..differing(50, 0) };
+    let stats = RolloutStats { test_cases: 1, test_differences: 1, ..differing(Certainty::Proven, 50) };
     for (decision, expected) in
         [(ACCEPTED, &[Canary, Ready, Probation, Active][..]), (PROMOTED, &[Ready, Probation, Active])]
     {
@@ -184,7 +215,7 @@ fn too_few_probes_stall_the_rollout() {
 #[test]
 fn member_without_targets_delays_nobody() {
     let (mut rollout, unused) =
-        (in_stage(Shadow), RolloutStats { is_unused_here: true, ..RolloutStats::default() });
+        (in_stage(Shadow), RolloutStats { probe_cycle: Some(Millis(0)), ..RolloutStats::default() });
     assert_eq!(rollout.advance(Millis(999), &unused, NONE), None);
     assert_eq!((rollout.advance(Millis(1_000), &unused, NONE), rollout.ready()), (enter(Ready), Some(false)));
 }
@@ -211,14 +242,6 @@ fn operator_can_promote_a_validated_candidate() {
     assert_eq!(in_stage(Shadow).advance(Millis(1), &good(0), to_canary), enter(Canary));
 }
 
-#[test]
-fn verdicts_are_compared_by_effect() {
-    assert!(verdicts_agree(Outcome::Passed, Outcome::Warning));
-    for other in [Outcome::Passed, Outcome::FailedNow, Outcome::Inconclusive] {
-        assert!(!verdicts_agree(Outcome::Failed, other));
-    }
-}
-
 fn target(nth: u16) -> Target {
     Target {
         address: format!("10.0.{}.{}", nth / 250, nth % 250),
@@ -242,12 +265,8 @@ fn target_shares_are_proportional() {
 
 fn health(nth: u16, recorded: bool) -> Difference {
     let active = Verdict::from_host(Outcome::Passed, "up", "");
-    Difference::health(
-        &target(nth),
-        recorded,
-        &active,
-        &Verdict::from_host(Outcome::Failed, "role", "a replica"),
-    )
+    let candidate = Verdict::from_host(Outcome::Failed, "role", "a replica");
+    Difference::health(&target(nth), recorded, VerdictSummary::pair([&active, &candidate], &[]))
 }
 
 #[test]

@@ -1,41 +1,31 @@
 //! Compares verdicts, and decides which targets the candidate gets.
 
-use crate::plugin::{Outcome, Target};
+use super::evidence::{CallEffect, fingerprint};
+use crate::plugin::{Outcome, Target, Verdict};
+use crate::{facts, roles};
 
-/// The effect of a verdict on health. Verdicts with the same effect agree.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum VerdictEffect {
-    /// Counts as a pass.
-    Up,
-    /// Counts as a failure.
-    Down,
-    /// Marks the target unhealthy immediately.
-    DownNow,
-    /// No effect.
-    Neutral,
-}
-
-impl From<Outcome> for VerdictEffect {
-    fn from(outcome: Outcome) -> Self {
-        match outcome {
-            Outcome::Passed | Outcome::Warning => Self::Up,
-            Outcome::Failed => Self::Down,
-            Outcome::FailedNow => Self::DownNow,
-            Outcome::Inconclusive => Self::Neutral,
-        }
+impl CallEffect {
+    /// Returns the effect of a verdict on a target for which the facts `published` are published.
+    pub fn of_verdict(verdict: &Verdict, published: &[String]) -> Self {
+        // The message only explains the outcome, as does the code except for the rules on roles.
+        let Verdict { outcome, code: _, message: _, facts: _ } = verdict;
+        // Numbers change by themselves, so only their presence counts.
+        let facts = published_facts(verdict, published);
+        let facts: Vec<_> =
+            facts.map(|(name, value)| (name, facts::number(value).is_none().then_some(value))).collect();
+        Self::Result { main: fingerprint(outcome), details: fingerprint(&(facts, roles::rejected(verdict))) }
     }
 }
 
-impl VerdictEffect {
-    /// Returns whether the verdict counts against the target.
-    pub const fn is_down(self) -> bool {
-        matches!(self, Self::Down | Self::DownNow)
-    }
-}
-
-/// Returns whether both outcomes have the same effect.
-pub fn verdicts_agree(one: Outcome, other: Outcome) -> bool {
-    VerdictEffect::from(one) == VerdictEffect::from(other)
+/// Returns the verdict's role, which affects health, and those of the facts `published` that it would set.
+pub(super) fn published_facts<'a>(
+    verdict: &'a Verdict,
+    published: &'a [String],
+) -> impl Iterator<Item = (&'a str, &'a str)> {
+    let others = published.iter().map(String::as_str).filter(|name| *name != facts::ROLE);
+    let names =
+        std::iter::once(facts::ROLE).chain(others).filter(|_| verdict.outcome != Outcome::Inconclusive);
+    names.filter_map(|name| Some((name, facts::value(&verdict.facts, name)?)))
 }
 
 /// Returns a number below 1000 that is the same on all nodes. A share in permille contains the targets whose

@@ -6,7 +6,7 @@ use super::subscribers::{ListRecipient, SubscriberInfo};
 use super::{FilterBinder, PushFilters};
 use crate::naming::NamingError;
 use muster_core::naming::{InstanceQuery, ServiceSnapshot, Subscription};
-use muster_core::plugin::{PluginKind, Selection, Settings};
+use muster_core::plugin::{Selection, Settings};
 use muster_core::rollout::{Comparison, Difference, MAX_DIFFERENCES};
 use muster_core::{ClientId, Instance, ServiceKey};
 use muster_protocols::grpc::GrpcServer;
@@ -23,8 +23,8 @@ const CLASS_BUDGET: usize = 10_000;
 const CLASSES_PER_SERVICE: RangeInclusive<usize> = 8..=512;
 /// Timeout of a call. No subscriber waits for it, and a busy node must not fail a candidate.
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Attempts of a call that the host has no capacity for, and the delay between them.
-const OVERLOAD_ATTEMPTS: u32 = 5;
+/// Attempts of a call that a busy node may have made fail, and the delay between them.
+const OVERLOAD_ATTEMPTS: u32 = 4;
 const OVERLOAD_DELAY: Duration = Duration::from_secs(1);
 const MAX_DESCRIPTION_CHARS: usize = 200;
 
@@ -35,8 +35,8 @@ struct Selections {
     candidate: Vec<u32>,
     /// The attributes that each version read.
     reads: [SubscriberReads; 2],
-    /// Whether the list is the current one, with the active version's selection marked unhealthy.
-    is_simulated: bool,
+    /// How the list differs from the current one, as a conditional clause.
+    simulation: Option<&'static str>,
 }
 
 /// The two versions, with the settings of one binding.
@@ -49,9 +49,8 @@ struct BoundVersions<'a> {
 
 /// Compares the versions for every service that the filter applies to.
 ///
-/// Before the candidate is active, it also meets cases that have not occurred: a client without labels and one
-/// in each labelled network, since HTTP clients do not subscribe; each subscriber's instances turning
-/// unhealthy; and an empty list.
+/// The candidate also meets cases that have not occurred: a client without labels and one in each labelled network,
+/// since HTTP clients do not subscribe; each subscriber's instances turning unhealthy or leaving; and an empty list.
 ///
 /// # Errors
 /// Returns a message if the candidate fails where the active version does not.
@@ -62,9 +61,6 @@ pub(crate) async fn compare_versions(
     grpc: &GrpcServer,
 ) -> Result<Comparison, String> {
     let (filters, name) = (&binder.filters, candidate.manifest().plugin.name);
-    let in_use = binder.plugins.active(PluginKind::PushFilter, &name);
-    let is_probation =
-        in_use.is_some_and(|version| Arc::ptr_eq(&version.descriptor(), &candidate.descriptor()));
     let bound = binder.naming.published().all().into_iter().filter_map(|service| {
         let binding = filters.binding(&service.snapshot.key).filter(|binding| binding.plugin == name)?;
         Some((service.snapshot.clone(), binding))
@@ -72,7 +68,7 @@ pub(crate) async fn compare_versions(
     let bound: Vec<_> = bound.collect();
     let max_classes =
         (CLASS_BUDGET / bound.len().max(1)).clamp(*CLASSES_PER_SERVICE.start(), *CLASSES_PER_SERVICE.end());
-    let (mut comparison, mut simulates) = (Comparison::default(), !is_probation);
+    let (mut comparison, mut simulates) = (Comparison::default(), true);
     for (snapshot, binding) in &bound {
         let resolve = |version: &PluginVersion| {
             let resolved = binder.secrets.resolve(&version.descriptor(), &binding.configured_settings);
@@ -88,7 +84,7 @@ pub(crate) async fn compare_versions(
         let subscribers = subscriptions.iter().map(|subscription| subscriber(filters, grpc, subscription));
         let networks = filters.networks();
         let addresses = networks.iter().map(|network| network.cidr.network().to_string());
-        let possible = std::iter::once(String::new()).chain(addresses).filter(|_| !is_probation);
+        let possible = std::iter::once(String::new()).chain(addresses);
         let possible = possible.map(|ip| {
             (filters.recipient("", &SubscriberInfo { ip: &ip, ..SubscriberInfo::default() }), false)
         });
@@ -182,10 +178,19 @@ impl BoundVersions<'_> {
                 Arc::make_mut(instance).healthy = false;
             }
         }
-        for (instances, case) in
-            [(unhealthy, " if its instances are unhealthy"), (Vec::new(), " if the list is empty")]
-        {
-            let Some((simulated, true)) = self.select(instances, subscriber, case).await? else {
+        let all = current.list.instances().iter().zip(0..);
+        let others = all
+            .filter(|(_, index)| current.active.binary_search(index).is_err())
+            .map(|(instance, _)| instance.clone());
+        let others: Vec<_> = others.collect();
+        let cases = [
+            (Vec::new(), "if the list is empty"),
+            (unhealthy, "if its instances turned unhealthy"),
+            (others, "if its instances left"),
+        ];
+        for (instances, case) in cases {
+            let Some((simulated, true)) = self.select(instances, subscriber, &format!(" {case}")).await?
+            else {
                 // More failures could get the active version quarantined.
                 *simulates = false;
                 break;
@@ -194,7 +199,7 @@ impl BoundVersions<'_> {
                 merge_reads(all, reads);
             }
             if simulated.active != simulated.candidate {
-                return Ok(Some(Selections { reads: current.reads, is_simulated: true, ..simulated }));
+                return Ok(Some(Selections { reads: current.reads, simulation: Some(case), ..simulated }));
             }
         }
         Ok(Some(current))
@@ -244,7 +249,7 @@ impl BoundVersions<'_> {
         };
         let (active, candidate, reads) =
             (indices(active), indices(candidate), [active_reads, candidate_reads]);
-        Ok(Some((Selections { list, active, candidate, reads, is_simulated: false }, answered)))
+        Ok(Some((Selections { list, active, candidate, reads, simulation: None }, answered)))
     }
 
     async fn call(
@@ -262,11 +267,10 @@ impl BoundVersions<'_> {
         };
         let mut attempt = 1;
         loop {
-            let Some(select) = version.select(call.clone()) else {
-                return Ok((Selection::All, SubscriberReads::default()));
-            };
-            match select.await {
-                Err(PluginError::Overloaded { .. }) if attempt < OVERLOAD_ATTEMPTS => attempt += 1,
+            match version.select(call.clone()).await {
+                Err(
+                    PluginError::Overloaded { .. } | PluginError::Cpu { .. } | PluginError::Deadline { .. },
+                ) if attempt < OVERLOAD_ATTEMPTS => attempt += 1,
                 result => return result,
             }
             tokio::time::sleep(OVERLOAD_DELAY).await;
@@ -284,29 +288,30 @@ impl Selections {
         if self.active == self.candidate {
             return None;
         }
-        let addresses = |indices: &[u32]| -> BTreeSet<String> {
-            let instances = indices.iter().filter_map(|index| self.list.instances().get(*index as usize));
-            let address =
-                |instance: &Arc<Instance>| match instance.ip.contains(':') && !instance.ip.starts_with('[') {
-                    true => format!("[{}]:{}", instance.ip, instance.port),
-                    false => format!("{}:{}", instance.ip, instance.port),
-                };
-            instances.map(address).collect()
-        };
+        let addresses = |indices: &[u32]| addresses(&self.list, indices);
         let read_labels = self.reads.iter().flat_map(|reads| reads.labels.keys()).collect();
         let mut description = describe(subscriber, &read_labels);
         if !is_real && !subscriber.address.is_empty() {
             description.insert_str(0, "such as ");
         }
-        if self.is_simulated {
-            description.push_str(" (if its instances turned unhealthy)");
-        }
+        description.extend(self.simulation.map(|case| format!(" ({case})")));
         Difference::filter(service, description, &addresses(&self.active), &addresses(&self.candidate))
     }
 }
 
+/// Returns the `address:port` of the instances at `indices`.
+pub(super) fn addresses(list: &SnapshotCandidates, indices: &[u32]) -> BTreeSet<String> {
+    let instances = indices.iter().filter_map(|index| list.instances().get(*index as usize));
+    let address = |instance: &Arc<Instance>| match instance.ip.contains(':') && !instance.ip.starts_with('[')
+    {
+        true => format!("[{}]:{}", instance.ip, instance.port),
+        false => format!("{}:{}", instance.ip, instance.port),
+    };
+    instances.map(address).collect()
+}
+
 /// Returns the subscriber's address and those of its labels that are in `names`.
-fn describe(subscriber: &FilterSubscriber, names: &BTreeSet<&String>) -> String {
+pub(super) fn describe(subscriber: &FilterSubscriber, names: &BTreeSet<&String>) -> String {
     if subscriber.address.is_empty() {
         return "without labels".to_owned();
     }
@@ -316,7 +321,10 @@ fn describe(subscriber: &FilterSubscriber, names: &BTreeSet<&String>) -> String 
     format!("{}{labels}", subscriber.address).chars().take(MAX_DESCRIPTION_CHARS).collect()
 }
 
-fn merge_reads(all: &mut SubscriberReads, SubscriberReads { address, app, agent, labels }: SubscriberReads) {
+pub(super) fn merge_reads(
+    all: &mut SubscriberReads,
+    SubscriberReads { address, app, agent, labels }: SubscriberReads,
+) {
     for (known, read) in [(&mut all.address, address), (&mut all.app, app), (&mut all.agent, agent)] {
         *known = known.take().or(read);
     }

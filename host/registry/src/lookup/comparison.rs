@@ -1,11 +1,12 @@
-//! Compares two versions of the lookup in use, by the addresses and ports that they find.
+//! Compares two versions of the lookup in use, by the members that they find.
 
-use super::plugin::{LookupError, LookupInput, ProbationGuard};
+use super::plugin::{Listing, LookupInput};
+use crate::rollout::ActiveTrials;
 use arc_swap::ArcSwapOption;
 use muster_cluster::MemberList;
-use muster_core::plugin::PluginKind;
-use muster_core::rollout::{Comparison, Difference};
-use muster_wasm::{PluginError, PluginHost, PluginVersion};
+use muster_core::plugin::{LookupResponse, Outcome};
+use muster_core::rollout::{Comparison, Difference, VerdictSummary};
+use muster_wasm::{PluginError, PluginVersion};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,33 +15,36 @@ use tokio::sync::Notify;
 /// Delay before the versions are called again, after an attempt that proved nothing.
 const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Attempts in which the candidate must fail while the active version answers. One may be the source's fault.
-const MAX_FAILURES: u32 = 2;
+const MAX_FAILURES: u32 = 3;
 /// Attempts before a candidate that cannot be compared is rejected.
 const MAX_ATTEMPTS: u32 = 30;
+/// Calls in which the candidate gets its own cookie.
+const CALLS_WITH_COOKIE: usize = 3;
 
 /// The lookup in use, as rollouts see it. Cheap to clone.
 #[derive(Clone)]
 pub struct ActiveLookup {
     members: MemberList,
     input: Arc<ArcSwapOption<LookupInput>>,
+    trials: ActiveTrials,
     /// Wakes the lookup task.
     pub(super) version_changed: Arc<Notify>,
 }
 
 impl ActiveLookup {
     /// Creates the handle for the lookup that publishes to `members`.
-    pub fn new(members: MemberList) -> Self {
-        Self { members, input: Arc::default(), version_changed: Arc::default() }
+    pub fn new(members: MemberList, trials: ActiveTrials) -> Self {
+        Self { members, trials, input: Arc::default(), version_changed: Arc::default() }
     }
 
     pub(super) fn set_input(&self, input: Arc<LookupInput>) {
+        input.trials.get_or_init(|| self.trials.clone());
         self.input.store(Some(input));
     }
 
     /// Makes the lookup run now if it is the plugin `name`, whose active version has changed.
-    pub(crate) fn refresh(&self, name: &str, host: &PluginHost) {
-        if let Some((input, version)) = self.input(name).zip(host.active(PluginKind::MemberLookup, name)) {
-            input.record_activation(&version);
+    pub(crate) fn refresh(&self, name: &str) {
+        if self.input(name).is_some() {
             self.version_changed.notify_one();
         }
     }
@@ -53,29 +57,18 @@ impl ActiveLookup {
     ///
     /// # Errors
     /// Returns a message if the candidate fails where the active version finds members, or if the source is
-    /// unavailable for so long that a candidate that is not active yet cannot be judged.
+    /// unavailable for so long that the candidate cannot be judged.
     pub(crate) async fn compare_versions(
         &self,
         candidate: &PluginVersion,
         active: &PluginVersion,
-        host: &PluginHost,
     ) -> Result<Comparison, String> {
         let (name, mut comparison) = (candidate.manifest().plugin.name, Comparison::default());
         let Some(input) = self.input(&name) else { return Ok(comparison) };
-        let in_use = host.active(PluginKind::MemberLookup, &name);
-        let is_probation =
-            in_use.is_some_and(|version| Arc::ptr_eq(&version.descriptor(), &candidate.descriptor()));
-        let guard = || input.set_guard(ProbationGuard::new(candidate, active, &self.members));
-        if is_probation {
-            guard();
-        }
         let (mut failures, mut obstacle) = (0, String::new());
         for _ in 0..MAX_ATTEMPTS {
-            match self.attempt(&input, candidate, active, is_probation).await {
+            match self.attempt(&input, candidate, active).await {
                 Attempt::Compared(difference) => {
-                    if difference.is_none() {
-                        guard();
-                    }
                     comparison.record(difference);
                     return Ok(comparison);
                 }
@@ -85,8 +78,6 @@ impl ActiveLookup {
                         return Err(reason);
                     }
                 }
-                // Probation compares again shortly.
-                Attempt::Inconclusive(_) if is_probation => return Ok(comparison),
                 Attempt::Inconclusive(reason) => obstacle = reason,
             }
             tokio::time::sleep(RETRY_DELAY).await;
@@ -101,29 +92,35 @@ impl ActiveLookup {
         input: &LookupInput,
         candidate: &PluginVersion,
         active: &PluginVersion,
-        is_probation: bool,
     ) -> Attempt {
-        let (before, found) = (input.addresses(active).await, input.addresses(candidate).await);
-        if matches!((&before, &found), (Ok(before), Ok(found)) if before == found && !found.is_empty()) {
-            return Attempt::Compared(None);
+        let usable = |result: Result<Listing, _>| result.ok().filter(|listing| !listing.members.is_empty());
+        let members = |listing: &Option<Listing>| listing.as_ref().map(|listing| listing.members.clone());
+        let (before, mut found) = (usable(input.find(active, None).await), input.find(candidate, None).await);
+        // As long as it agrees, call it as it would be called later.
+        for remaining in (0..=CALLS_WITH_COOKIE).rev() {
+            let Some((before, listing)) = before.as_ref().zip(found.as_ref().ok()) else { break };
+            if before.members != listing.members {
+                break;
+            } else if remaining == 0 {
+                return Attempt::Compared(
+                    missed_change(input, [(active, before), (candidate, listing)]).await,
+                );
+            }
+            found = input.find(candidate, Some(listing)).await;
         }
-        let usable = |result: Result<BTreeSet<String>, _>| result.ok().filter(|list| !list.is_empty());
-        let before = usable(before);
-        // The source may have changed or failed between the two calls.
-        if before != usable(input.addresses(active).await) {
+        // The source may have changed or failed between the calls.
+        if members(&before) != members(&usable(input.find(active, None).await)) {
             return Attempt::Inconclusive("the source keeps changing".into());
         }
-        match (before, found) {
+        match (members(&before), found.map(|listing| listing.members)) {
             (
                 _,
-                Err(LookupError::Plugin {
-                    source:
-                        source @ (PluginError::Overloaded { .. }
-                        | PluginError::Stopped { .. }
-                        | PluginError::Disabled { .. }),
-                    ..
-                }),
-            ) => Attempt::Inconclusive(format!("it cannot be called: {source}")),
+                Err(
+                    error @ (PluginError::Overloaded { .. }
+                    | PluginError::Stopped { .. }
+                    | PluginError::Disabled { .. }),
+                ),
+            ) => Attempt::Inconclusive(format!("it cannot be called: {error}")),
             (Some(_), Err(error)) => {
                 Attempt::CandidateFailed(format!("it fails where the active version finds members: {error}"))
             }
@@ -133,15 +130,45 @@ impl ActiveLookup {
             )),
             (Some(before), Ok(found)) => Attempt::Compared(Difference::lookup(&before, &found)),
             // The candidate may be the fix. The list in use is the last that the active version found.
-            (None, Ok(found)) if !found.is_empty() && !is_probation => {
+            (None, Ok(found)) if !found.is_empty() => {
                 let current =
                     self.members.list().load().iter().map(|member| member.address.clone()).collect();
+                let found: BTreeSet<_> =
+                    found.iter().filter_map(|member| member.split(' ').next().map(str::to_owned)).collect();
                 Attempt::Compared(Difference::lookup(&current, &found))
             }
             (None, Ok(_)) => Attempt::Inconclusive("neither finds members".into()),
             (None, Err(error)) => Attempt::Inconclusive(format!("both fail: {error}")),
         }
     }
+}
+
+/// Simulates a change of the source, by giving each version a cookie that differs from its last one in every byte.
+/// Returns a difference if only the active version then reads the list again.
+async fn missed_change(
+    input: &LookupInput,
+    [active, candidate]: [(&PluginVersion, &Listing); 2],
+) -> Option<Difference> {
+    async fn respond(
+        input: &LookupInput,
+        (version, listing): (&PluginVersion, &Listing),
+    ) -> Option<LookupResponse> {
+        let mut outdated = listing.clone();
+        outdated.cookie = Some(listing.cookie.iter().flatten().map(|byte| byte ^ 1).chain([b'0']).collect());
+        input.find(version, Some(&outdated)).await.ok().map(|listing| listing.response)
+    }
+    let misses = matches!(respond(input, candidate).await?, LookupResponse::Unchanged(_))
+        && matches!(respond(input, active).await?, LookupResponse::Changed { .. });
+    misses.then(|| {
+        let results = [(Outcome::Passed, "returns the list"), (Outcome::Failed, "reports no change")];
+        let summaries = results.map(|(outcome, message)| VerdictSummary::new(outcome, message));
+        Difference::case(
+            "lookup",
+            "change",
+            "the member list would miss a change of its source".into(),
+            summaries,
+        )
+    })
 }
 
 enum Attempt {

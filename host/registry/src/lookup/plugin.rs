@@ -2,18 +2,19 @@
 
 use super::{MemberSource, NoMembers};
 use crate::plugins::PluginComponent;
+use crate::rollout::{ActiveTrials, TrialInput};
 use crate::secrets::{SecretError, SecretStore};
 use arc_swap::{ArcSwap, ArcSwapOption};
-use muster_cluster::MemberList;
+use futures_util::future::BoxFuture;
+use muster_core::facts;
 use muster_core::plugin::{Descriptor, FoundMember, LookupResponse, PluginKind, SettingSpec, Settings};
+use muster_core::rollout::{CallEffect, Difference};
 use muster_settings::{self as settings, STANDALONE, nearest};
 use muster_wasm::{
-    LookupCall, LookupFiles, LookupNames, MemberLookup, PluginError, PluginHost, PluginVersion, ThisNode,
+    FaultKind, LookupCall, LookupFiles, LookupNames, PluginError, PluginHost, PluginVersion, ThisNode,
 };
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::Instant;
+use std::sync::{Arc, OnceLock};
 
 /// Error returned when the lookup cannot be set up.
 #[derive(Debug, thiserror::Error)]
@@ -147,32 +148,19 @@ pub(super) struct LookupInput {
     /// Its settings still have references to secrets, which are resolved for each call.
     call: LookupCall,
     secrets: ArcSwap<SecretStore>,
-    guard: ArcSwapOption<ProbationGuard>,
+    /// Set once the lookup is in use.
+    pub(super) trials: OnceLock<ActiveTrials>,
 }
 
-/// Keeps a version in probation from dropping members that the previous version still finds. Its rollout
-/// notices the difference only seconds later, and needs those members to act on it.
-pub(super) struct ProbationGuard {
-    /// Identifies the version in probation.
-    candidate: Arc<Descriptor>,
-    previous: PluginVersion,
-    members: MemberList,
-    expires: Instant,
-}
-
-impl ProbationGuard {
-    /// The activation and each comparison renew the guard, so it ends soon after probation does.
-    const LIFETIME: Duration = Duration::from_secs(30);
-
-    pub(super) fn new(candidate: &PluginVersion, previous: &PluginVersion, members: &MemberList) -> Self {
-        let (previous, members) = (previous.clone(), members.clone());
-        Self {
-            candidate: candidate.descriptor(),
-            previous,
-            members,
-            expires: Instant::now() + Self::LIFETIME,
-        }
-    }
+/// The response of one version, and the list that results from it.
+#[derive(Clone)]
+pub(super) struct Listing {
+    /// Identifies the version, which alone may be given the cookie.
+    version: Arc<Descriptor>,
+    pub(super) cookie: Option<Vec<u8>>,
+    pub(super) response: LookupResponse,
+    /// `HOST:PORT` of each member, with its metadata.
+    pub(super) members: BTreeSet<String>,
 }
 
 impl LookupInput {
@@ -217,7 +205,7 @@ impl LookupInput {
             kind: kind.clone(),
             call,
             secrets: ArcSwap::from_pointee(secrets.clone()),
-            guard: ArcSwapOption::empty(),
+            trials: OnceLock::new(),
         })
     }
 
@@ -232,50 +220,51 @@ impl LookupInput {
         &self,
         version: &PluginVersion,
     ) -> Result<(Vec<FoundMember>, bool), LookupError> {
-        let find = version.find_members(self.call(&version.descriptor(), None)?);
-        let found = find.ok_or_else(|| unknown_lookup_error(&self.kind, &[]))?.await;
+        let found = version.find_members(self.call(&version.descriptor(), None)?).await;
         match found.map_err(|source| LookupError::Plugin { kind: self.kind.clone(), source })? {
             LookupResponse::Changed { members, lacks_ipv6, .. } => Ok((members, lacks_ipv6)),
             LookupResponse::Unchanged(_) => Ok((Vec::new(), false)),
         }
     }
 
-    /// Returns the `HOST:PORT` of the members that `version` finds now.
-    pub(super) async fn addresses(&self, version: &PluginVersion) -> Result<BTreeSet<String>, LookupError> {
-        Ok(self.to_addresses(&self.list(version).await?.0))
+    /// Calls `version`, with the cookie of `earlier` if that is its own. With another version's cookie it would report
+    /// no change although it reads the source differently.
+    pub(super) async fn find(
+        &self,
+        version: &PluginVersion,
+        earlier: Option<&Listing>,
+    ) -> Result<Listing, PluginError> {
+        let descriptor = version.descriptor();
+        let earlier = earlier.filter(|earlier| Arc::ptr_eq(&earlier.version, &descriptor));
+        let cookie = earlier.and_then(|earlier| earlier.cookie.clone());
+        let call = self
+            .call(&descriptor, cookie.clone())
+            .map_err(|error| self.fault(FaultKind::BadSettings, error.to_string()))?;
+        let response = version.find_members(call).await?;
+        let (members, cookie) = match &response {
+            LookupResponse::Changed { members, cookie, next: _, lacks_ipv6: _ } => {
+                (members.iter().map(|member| self.describe(member)).collect(), Some(cookie.clone()))
+            }
+            LookupResponse::Unchanged(_) => {
+                (earlier.map(|earlier| earlier.members.clone()).unwrap_or_default(), cookie)
+            }
+        };
+        Ok(Listing { version: descriptor, cookie, response, members })
     }
 
-    fn to_addresses(&self, members: &[FoundMember]) -> BTreeSet<String> {
-        members.iter().map(|member| member_address(member, self.call.node.port)).collect()
+    fn describe(&self, member: &FoundMember) -> String {
+        let FoundMember { address: _, port: _, metadata } = member;
+        // Numbers change by themselves, so only their presence counts.
+        let entry = |(key, value): &(String, String)| match facts::number(value) {
+            Some(_) => format!(" {key}"),
+            None => format!(" {key}={value}"),
+        };
+        let metadata: BTreeSet<String> = metadata.iter().map(entry).collect();
+        std::iter::once(member_address(member, self.call.node.port)).chain(metadata).collect()
     }
 
-    pub(super) fn set_guard(&self, guard: ProbationGuard) {
-        self.guard.store(Some(Arc::new(guard)));
-    }
-
-    /// Renews the guard if `version` is the one that it watches, and otherwise removes it.
-    pub(super) fn record_activation(&self, version: &PluginVersion) {
-        let guard =
-            self.guard.load_full().filter(|guard| Arc::ptr_eq(&guard.candidate, &version.descriptor()));
-        self.guard.store(
-            guard.map(|guard| Arc::new(ProbationGuard::new(version, &guard.previous, &guard.members))),
-        );
-    }
-
-    /// Returns a current member that a version in probation omits although the previous version finds it.
-    async fn lost_member(&self, version: &Arc<Descriptor>, found: &[FoundMember]) -> Option<String> {
-        let guard = self.guard.load_full()?;
-        if guard.expires <= Instant::now() || !Arc::ptr_eq(&guard.candidate, version) {
-            return None;
-        }
-        let (found, members) = (self.to_addresses(found), guard.members.list().load_full());
-        let others = members.iter().skip(1).map(|member| member.address.clone());
-        let dropped: Vec<String> = others.filter(|address| !found.contains(address)).collect();
-        if dropped.is_empty() {
-            return None;
-        }
-        let previous = self.addresses(&guard.previous).await.ok()?;
-        dropped.into_iter().find(|address| previous.contains(address))
+    fn fault(&self, kind: FaultKind, message: String) -> PluginError {
+        PluginError::Fault { plugin: self.kind.clone(), kind, message }
     }
 
     fn call(&self, descriptor: &Descriptor, cookie: Option<Vec<u8>>) -> Result<LookupCall, LookupError> {
@@ -287,10 +276,10 @@ impl LookupInput {
 
 /// Gets the members from the active version of a plugin.
 pub struct PluginSource {
-    plugin: MemberLookup,
+    host: PluginHost,
     pub(super) input: Arc<LookupInput>,
-    /// Identifies the version that returned the last list.
-    cookie_owner: ArcSwap<Descriptor>,
+    /// The last list that had members.
+    last: ArcSwapOption<Listing>,
 }
 
 impl PluginSource {
@@ -307,33 +296,75 @@ impl PluginSource {
         port: u16,
     ) -> Result<Self, LookupError> {
         let kind = &settings.lookup.kind;
-        let (plugin, version) = host
-            .member_lookup(kind)
-            .zip(host.active(PluginKind::MemberLookup, kind))
+        let version = host
+            .active(PluginKind::MemberLookup, kind)
             .ok_or_else(|| unknown_lookup_error(kind, &host.names(PluginKind::MemberLookup)))?;
         let input = LookupInput::new(&version, secrets, settings, granted, (address, port)).await?;
-        Ok(Self { plugin, input: Arc::new(input), cookie_owner: ArcSwap::new(version.descriptor()) })
+        Ok(Self { host: host.clone(), input: Arc::new(input), last: ArcSwapOption::empty() })
     }
 }
 
 impl MemberSource for PluginSource {
     async fn find(&self, cookie: Option<Vec<u8>>) -> Result<LookupResponse, String> {
-        let descriptor = self.plugin.descriptor();
-        // With another version's cookie, it would report "unchanged" although it reads the source differently.
-        let cookie = cookie.filter(|_| Arc::ptr_eq(&self.cookie_owner.load(), &descriptor));
-        let call = self.input.call(&descriptor, cookie).map_err(|error| error.to_string())?;
-        let response = self.plugin.find(call).await.map_err(|error| error.to_string())?;
-        if let LookupResponse::Changed { members, .. } = &response
-            && !members.is_empty()
-        {
-            if let Some(lost) = self.input.lost_member(&descriptor, members).await {
-                return Err(format!(
-                    "the version in probation drops {lost}, which the previous version finds"
-                ));
-            }
-            self.cookie_owner.store(descriptor);
+        let (input, kind) = (&*self.input, PluginKind::MemberLookup);
+        let version = self
+            .host
+            .active(kind, &input.kind)
+            .ok_or_else(|| unknown_lookup_error(&input.kind, &[]).to_string())?;
+        // The caller keeps its cookie if it refuses a list.
+        let earlier = self.last.load_full().filter(|last| cookie.is_some() && last.cookie == cookie);
+        let trial = input.trials.get().and_then(|trials| trials.get(kind, &input.kind));
+        // A lookup switch may have activated another version.
+        let listing =
+            match trial.filter(|trial| Arc::ptr_eq(&trial.candidate.descriptor(), &version.descriptor())) {
+                Some(trial) => trial
+                    .supervise(&Poll { input, earlier: earlier.as_deref() })
+                    .await
+                    .map(|(listing, _)| listing),
+                None => input.find(&version, earlier.as_deref()).await,
+            };
+        let listing = listing.map_err(|error| error.to_string())?;
+        let response = listing.response.clone();
+        if !listing.members.is_empty() {
+            self.last.store(Some(Arc::new(listing)));
         }
         Ok(response)
+    }
+}
+
+/// One poll of the source during probation.
+struct Poll<'a> {
+    input: &'a LookupInput,
+    earlier: Option<&'a Listing>,
+}
+
+impl TrialInput for Poll<'_> {
+    type Output = Listing;
+    const IS_FIXED: bool = false;
+
+    fn target(&self) -> u64 {
+        0
+    }
+
+    fn call<'a>(&'a self, version: &'a PluginVersion) -> BoxFuture<'a, Result<Listing, PluginError>> {
+        Box::pin(async move {
+            let listing = self.input.find(version, self.earlier).await?;
+            // The node would refuse the list.
+            let is_empty = listing.members.is_empty();
+            if is_empty {
+                Err(self.input.fault(FaultKind::Internal, "it finds no members".into()))
+            } else {
+                Ok(listing)
+            }
+        })
+    }
+
+    fn effect(&self, listing: &Listing) -> CallEffect {
+        CallEffect::of(&listing.members)
+    }
+
+    fn difference(&self, baseline: &Listing, candidate: &Listing) -> Option<Difference> {
+        Difference::lookup(&baseline.members, &candidate.members)
     }
 }
 

@@ -2,10 +2,14 @@
 //! during a rollout.
 
 use super::{CheckAttempt, CheckVersion, PendingProbe};
-use crate::rollout::{ProbeRoute, ProbeSample, ProbeSamples, VersionTrial};
+use crate::rollout::{ProbeRoute, ProbeSample, ProbeSamples, TrialCall, VersionTrial};
 use futures_util::FutureExt;
 use futures_util::future::join;
 use muster_core::naming::ProbeJob;
+use muster_core::plugin::{Outcome, Verdict};
+use muster_core::rollout::{CallEffect, Difference, Finding, VerdictSummary, fingerprint};
+use muster_wasm::PluginError;
+use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -31,7 +35,6 @@ pub(super) struct ObservedProbe {
 impl ObservedProbe {
     /// Splits the probe into its report and the work that the report does not wait for.
     pub(super) fn start(self) -> PendingProbe {
-        self.samples.mark_used();
         let (probe, (sender, receiver)) = (Arc::new(self), oneshot::channel());
         let background = AssertUnwindSafe(probe.clone().observe(receiver)).catch_unwind().map(drop);
         let run = PendingProbe::new(probe.job.id, async move { probe.decide(sender).await.report() });
@@ -42,72 +45,123 @@ impl ObservedProbe {
         version.check(&self.job.target, self.job.timeout).await
     }
 
-    /// Returns the result that counts. Sends the active version's result to [`Self::observe`], unless the
-    /// previous version had to stand in.
-    async fn decide(&self, sender: oneshot::Sender<CheckAttempt>) -> CheckAttempt {
-        let (active, candidate) = match &self.trial {
-            Some(trial @ Trial { route: ProbeRoute::Canary, .. }) => {
-                let (active, candidate) = join(self.call(&self.active), self.call(&trial.other)).await;
-                let agrees = self.count(trial, &active, Some(&candidate)) == Some(true);
-                (active, agrees.then_some(candidate))
+    /// Returns the result that counts, and sends the active version's result to [`Self::observe`], with the finding if
+    /// both versions were called.
+    async fn decide(&self, sender: oneshot::Sender<(CheckAttempt, Option<Finding>)>) -> CheckAttempt {
+        let (active, mut other) = match &self.trial {
+            Some(Trial { route: ProbeRoute::Canary, other, .. }) => {
+                let (active, candidate) = join(self.call(&self.active), self.call(other)).await;
+                (active, Some(candidate))
             }
             _ => (self.call(&self.active).await, None),
         };
-        if let Some(trial) = &self.trial
-            && active.call().is_some_and(|call| trial.state.needs_fallback(&call))
-        {
-            let previous = self.call(&trial.other).await;
-            self.count(trial, &active, Some(&previous));
-            return previous;
+        let has_failed = |trial: &&Trial| matches!(&active, CheckAttempt::Called(Err(error), _) if trial.state.needs_fallback(error));
+        let fallback = self.trial.as_ref().filter(has_failed);
+        if let Some(trial) = fallback {
+            other = Some(self.call(&trial.other).await);
         }
+        let finding = self
+            .trial
+            .as_ref()
+            .zip(other.as_ref())
+            .map(|(trial, other)| self.count(trial, &active, Some(other)));
         // The receiver is gone only during shutdown.
-        let _ = sender.send(active.clone());
-        candidate.unwrap_or(active)
+        let _ = sender.send((active.clone(), finding));
+        other.filter(|_| fallback.is_some() || finding == Some(Finding::Agreed)).unwrap_or(active)
     }
 
-    async fn observe(self: Arc<Self>, active: oneshot::Receiver<CheckAttempt>) {
+    async fn observe(self: Arc<Self>, decided: oneshot::Receiver<(CheckAttempt, Option<Finding>)>) {
         let other = match &self.trial {
             Some(Trial { route: ProbeRoute::Shadow(_), other, .. }) => Some(self.call(other).await),
             _ => None,
         };
-        let Ok(active) = active.await else { return };
-        let trial = self.trial.as_ref();
-        if let Some(trial) = trial.filter(|trial| !matches!(trial.route, ProbeRoute::Canary)) {
-            self.count(trial, &active, other.as_ref());
-        }
+        let Ok((active, finding)) = decided.await else { return };
+        let counted = self
+            .trial
+            .as_ref()
+            .map(|trial| (trial, finding.unwrap_or_else(|| self.count(trial, &active, other.as_ref()))));
         self.record_sample(&active).await;
-        if let Some(trial) = trial.filter(|trial| !matches!(trial.route, ProbeRoute::Active)) {
-            self.catch_up(trial).await;
+        if let Some((trial, finding)) = counted {
+            self.repeat(trial, finding).await;
         }
     }
 
-    /// Returns whether the versions agree, or `None` if they cannot be compared.
-    fn count(&self, trial: &Trial, active: &CheckAttempt, other: Option<&CheckAttempt>) -> Option<bool> {
-        trial.state.record(&self.job.target, active.call(), other.and_then(CheckAttempt::call))
+    fn count(&self, trial: &Trial, active: &CheckAttempt, other: Option<&CheckAttempt>) -> Finding {
+        let (candidate, baseline) =
+            if trial.state.is_probation() { (Some(active), other) } else { (other, Some(active)) };
+        let Some(call) = candidate.and_then(|attempt| self.trial_call(attempt)) else {
+            return Finding::Other;
+        };
+        let describe = || {
+            let (baseline, candidate) =
+                (comparable_verdict(baseline?)?.ok()?, comparable_verdict(candidate?)?.ok()?);
+            Some(Difference::health(
+                &self.job.target,
+                false,
+                VerdictSummary::pair([&baseline, &candidate], &self.job.facts),
+            ))
+        };
+        trial.state.record(
+            fingerprint(&self.job.id),
+            call,
+            baseline.and_then(|attempt| self.trial_call(attempt)),
+            describe,
+        )
     }
 
-    /// Probes the target again while the stage is behind schedule, so that a service with few instances takes
-    /// no longer than a large one. These results do not affect health.
-    async fn catch_up(&self, trial: &Trial) {
-        let Some(_permit) = trial.state.catch_up_permit() else { return };
-        for _ in (0..MAX_EXTRA_COMPARISONS).take_while(|_| trial.state.is_behind()) {
-            let (active, other) = join(self.call(&self.active), self.call(&trial.other)).await;
-            if self.count(trial, &active, Some(&other)) != Some(true) {
-                return;
-            }
+    fn trial_call<'a>(&self, attempt: &'a CheckAttempt) -> Option<TrialCall<'a>> {
+        let CheckAttempt::Called(_, elapsed) = attempt else { return None };
+        let result =
+            comparable_verdict(attempt)?.map(|verdict| CallEffect::of_verdict(&verdict, &self.job.facts));
+        Some(TrialCall { result, elapsed: *elapsed })
+    }
+
+    /// Probes the target again to confirm an anomaly, and while the stage is behind schedule, so that a service with
+    /// few instances takes no longer than a large one. These results do not affect health.
+    async fn repeat(&self, trial: &Trial, mut finding: Finding) {
+        let Some(_permit) = trial.state.repetition_permit() else { return };
+        for round in 0..MAX_EXTRA_COMPARISONS {
+            let (active, other) = match finding {
+                // In turn and in changing order, so that a target that alternates cannot always favour one version.
+                Finding::Unconfirmed if round % 2 == 0 => {
+                    (self.call(&self.active).await, self.call(&trial.other).await)
+                }
+                Finding::Unconfirmed => {
+                    let other = self.call(&trial.other).await;
+                    (self.call(&self.active).await, other)
+                }
+                Finding::Agreed if trial.state.claim_missing_run() => {
+                    join(self.call(&self.active), self.call(&trial.other)).await
+                }
+                Finding::Agreed | Finding::Other => return,
+            };
+            finding = self.count(trial, &active, Some(&other));
         }
     }
 
     /// Repeats the probe and records it, if this kind of result is new.
     async fn record_sample(&self, result: &CheckAttempt) -> Option<()> {
-        let (ProbeJob { target, checker, timeout, .. }, check) = (&self.job, &self.active.check);
-        let verdict = result.call()?.result.ok().filter(|_| check.is_replayable())?;
+        let (ProbeJob { target, checker, timeout, facts, .. }, check) = (&self.job, &self.active.check);
+        let CheckAttempt::Called(Ok(verdict), _) = result else { return None };
+        let verdict = Some(verdict).filter(|_| check.is_replayable())?;
         let key = self.samples.claim(&check.descriptor(), target, checker, verdict)?;
         let call = self.active.build_call(target, *timeout).await.ok()?;
         let (address, target, checker) = (call.address, target.clone(), checker.clone());
         let (outcome, probe) = check.record(call).await?;
-        self.samples
-            .store(key, ProbeSample { target, address, checker, outcome, code: verdict.code.clone(), probe });
+        let (facts, code) = (facts.clone(), verdict.code.clone());
+        self.samples.store(key, ProbeSample { target, address, checker, facts, outcome, code, probe });
         Some(())
     }
+}
+
+/// Returns the result of a call. The timeout of a third-party endpoint is no malfunction, and is compared as the
+/// inconclusive verdict that it amounts to.
+fn comparable_verdict(attempt: &CheckAttempt) -> Option<Result<Cow<'_, Verdict>, &PluginError>> {
+    let CheckAttempt::Called(result, _) = attempt else { return None };
+    Some(match result {
+        Err(error @ PluginError::EndpointTimedOut { .. }) => {
+            Ok(Cow::Owned(Verdict::from_host(Outcome::Inconclusive, error.code(), error.to_string())))
+        }
+        result => result.as_ref().map(Cow::Borrowed),
+    })
 }

@@ -345,6 +345,8 @@ impl RolloutTask {
             Some(desired_candidate) if local == Some(desired_candidate.serial) => {
                 if let Some(candidate) = self.candidate(identity) {
                     candidate.decisions.promotion = desired_candidate.promotion;
+                    candidate.decisions.passed_elsewhere =
+                        desired_candidate.ready.values().any(|exercised| *exercised);
                 }
                 self.advance(identity).await;
             }

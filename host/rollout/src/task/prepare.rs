@@ -7,7 +7,7 @@ use crate::history::HistoryEvent;
 use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginIdentity;
 use crate::preparation::{FinishedStep, PendingStep, PreparationStep, StepOutput};
-use crate::validation::PluginUsers;
+use crate::validation::{PluginUsers, VersionFiles};
 use crate::version_store::signing_statement;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PluginDigests, Review, RollbackReason, Rollout, RolloutDecisions, RolloutStage};
@@ -32,31 +32,16 @@ impl RolloutTask {
         origin: VersionOrigin,
         scope: RolloutScope,
     ) {
-        self.serial += 1;
-        // End the trial of a version on probation, which this one replaces.
+        // End the probation of the active version, which this one replaces.
         self.end_trial(identity);
+        self.store.entry(identity, origin).probation_accepted = None;
         let review = match scope {
             RolloutScope::Local => self.store.get(identity).map(|entry| entry.review.clone()),
             RolloutScope::Cluster(_) => self.context.desired.get(identity).map(|row| row.review.clone()),
             RolloutScope::CatchUp(_) => None,
         };
         let review: Review = review.unwrap_or_default();
-        let is_check = identity.0 == PluginKind::HealthCheck;
-        let mut candidate = LocalCandidate {
-            serial: self.serial,
-            digests,
-            origin,
-            scope,
-            decisions: RolloutDecisions::default(),
-            differences: Vec::new(),
-            tests: (0, 0),
-            samples: is_check.then(|| self.shared.0.trials.samples(&identity.1)),
-            files_missing: false,
-            rollout: Rollout::new(self.context.clock.now(), self.limits.clone()),
-            version: None,
-            trial: None,
-            baseline: muster_wasm::PluginCounters::default(),
-        };
+        let mut candidate = self.new_candidate(identity, digests, origin, scope);
         candidate.set_review(&review);
         tracing::info!(plugin = identity.1, sha256 = candidate.digests.component, "rollout started");
         let (date, arrival) = (self.context.clock.date(), self.arrival_event(&candidate.digests, scope));
@@ -67,6 +52,34 @@ impl RolloutTask {
         }
         plugin.clear_rollback(&candidate.digests);
         plugin.candidate = Some(candidate);
+    }
+
+    pub(super) fn new_candidate(
+        &mut self,
+        identity: &PluginIdentity,
+        digests: PluginDigests,
+        origin: VersionOrigin,
+        scope: RolloutScope,
+    ) -> LocalCandidate {
+        self.serial += 1;
+        if identity.0 == PluginKind::HealthCheck {
+            // Probes look for a trial only if they collect samples.
+            self.shared.0.trials.collect_samples(&identity.1);
+        }
+        LocalCandidate {
+            serial: self.serial,
+            digests,
+            origin,
+            scope,
+            decisions: RolloutDecisions::default(),
+            differences: Vec::new(),
+            tests: (0, 0),
+            targets: None,
+            files_missing: false,
+            rollout: Rollout::new(self.context.clock.now(), self.limits.clone()),
+            version: None,
+            trial: None,
+        }
     }
 
     pub(crate) fn fetch(&mut self, identity: &PluginIdentity) {
@@ -117,20 +130,25 @@ impl RolloutTask {
                     Ok(Some(PreparationStep::CatchUp(version, users)))
                 } else {
                     let approval = self.check_upgrade(&identity, &version, &digests);
-                    let step = PreparationStep::Validate(version, self.incumbent(&identity), users);
+                    let active = self.store.get(&identity).and_then(|entry| entry.active.clone());
+                    let files =
+                        Box::new(VersionFiles { store: self.store.clone(), active, candidate: digests });
+                    let step = PreparationStep::Validate(version, self.incumbent(&identity), users, files);
                     approval.map(|()| Some(step)).map_err(|refused| refused.to_string())
                 }
             }
-            Ok(StepOutput::Validated(has_trial, comparison)) => {
+            Ok(StepOutput::Validated(has_trial, comparison, targets)) => {
+                candidate.targets = targets;
                 candidate.rollout.validated(now, has_trial);
                 candidate.set_comparison(&comparison);
                 self.record(&identity, HistoryEvent::Validated(comparison.cases));
                 Ok(None)
             }
-            Ok(StepOutput::Recompared(_)) if candidate.decisions.accepts_differences() => Ok(None),
-            Ok(StepOutput::Recompared(result)) => result
-                .map(|comparison| candidate.set_comparison(&comparison))
-                .map(|()| self.recompare(&identity)),
+            Ok(StepOutput::PassedElsewhere(false)) => return self.watch_members(&identity),
+            Ok(StepOutput::PassedElsewhere(true)) => {
+                candidate.decisions.passed_elsewhere = true;
+                Ok(None)
+            }
         };
         match next {
             Ok(Some(step)) => return self.queue_step(identity, step),
@@ -138,18 +156,6 @@ impl RolloutTask {
             Err(message) => self.fail(&identity, RollbackReason::Rejected(message)).await,
         }
         self.reconcile(&identity).await;
-    }
-
-    /// Returns the step that compares a filter or lookup on probation with the previous version. A health
-    /// check is compared on its probes instead.
-    pub(super) fn recompare(&self, identity: &PluginIdentity) -> Option<PreparationStep> {
-        let plugin = self.plugins.get(identity).filter(|_| identity.0 != PluginKind::HealthCheck)?;
-        let candidate = plugin.candidate.as_ref().filter(|item| !item.decisions.accepts_differences())?;
-        Some(PreparationStep::Recompare(
-            candidate.version.clone()?,
-            plugin.previous.clone()?,
-            self.users(identity),
-        ))
     }
 
     /// Checks that a version requests no more than the active one, unless an operator approved it.
@@ -169,17 +175,18 @@ impl RolloutTask {
 
     fn users(&self, identity: &PluginIdentity) -> PluginUsers {
         let cluster_filters = self.context.registry.cluster_filters();
-        let filters: Vec<_> = self.filters.iter().cloned().chain(cluster_filters).collect();
+        let settings = self.context.settings.load();
+        let filters: Vec<_> = settings.filters.iter().cloned().chain(cluster_filters).collect();
         let mut users = PluginUsers::collect(
             identity.0,
             &identity.1,
             &*self.context.registry,
             &filters,
             &self.lookup,
-            &self.hooks,
+            &settings.hooks,
         );
         if identity.0 == PluginKind::HealthCheck {
-            users.samples = self.shared.0.trials.samples(&identity.1).all();
+            users.samples = self.shared.0.trials.collect_samples(&identity.1).all();
         }
         users
     }

@@ -4,9 +4,8 @@ use super::RolloutTask;
 use super::announce::Milestone;
 use super::cluster::RolloutProposal;
 use crate::candidate::RolloutScope;
-use crate::comparison::VersionTrial;
 use crate::plugins::PluginIdentity;
-use muster_core::plugin::PluginKind;
+use crate::trial::VersionTrial;
 use muster_core::rollout::{PluginOp, RolloutStage, RolloutStep, merge_differences};
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
@@ -27,14 +26,13 @@ impl RolloutTask {
         let now = self.context.clock.now();
         while let Some(candidate) = self.candidate(identity) {
             let (from, stats) = (candidate.rollout.stage(), candidate.stats());
+            let decisions = candidate.effective_decisions();
             if let Some(trial) = &candidate.trial {
                 trial.collect_differences(&mut candidate.differences);
-            }
-            let mut decisions = candidate.decisions;
-            match candidate.scope {
-                RolloutScope::Local => decisions.activated = candidate.rollout.ready() == Some(true),
-                RolloutScope::Cluster(_) => {}
-                RolloutScope::CatchUp(_) => (decisions.accepted, decisions.activated) = (true, true),
+                trial.update(
+                    decisions.accepts_differences(),
+                    candidate.rollout.missing_runs(now, &stats, decisions),
+                );
             }
             match candidate.rollout.advance(now, &stats, decisions) {
                 None => break,
@@ -50,10 +48,10 @@ impl RolloutTask {
 
     async fn enter(&mut self, identity: &PluginIdentity, from: RolloutStage, stage: RolloutStage) {
         let Some(candidate) = self.candidate(identity) else { return };
-        let (version, has_trial) = (candidate.version.clone(), candidate.rollout.has_trial());
+        let has_trial = candidate.rollout.has_trial();
         match stage {
             RolloutStage::Shadow | RolloutStage::Canary => {
-                self.start_trial(identity, stage, version.as_ref());
+                self.start_trial(identity, stage, self.incumbent(identity));
                 tracing::info!(
                     plugin = identity.1,
                     stage = stage.as_str(),
@@ -65,7 +63,7 @@ impl RolloutTask {
                 let differences = &candidate.differences.clone();
                 // Shadow calls continue, to find the remaining differences and any malfunction.
                 if has_trial && from != RolloutStage::Shadow {
-                    self.start_trial(identity, stage, version.as_ref());
+                    self.start_trial(identity, stage, self.incumbent(identity));
                 }
                 self.announce(
                     identity,
@@ -75,10 +73,8 @@ impl RolloutTask {
             }
             RolloutStage::Probation => self.activate(identity).await,
             RolloutStage::Active => {
-                self.end_trial(identity);
-                self.plugins.entry(identity.clone()).or_default().candidate = None;
                 tracing::info!(plugin = identity.1, "new version passed probation");
-                self.save().await;
+                self.end_probation(identity).await;
             }
             // Readiness is proposed at the next evaluation.
             _ => {}
@@ -98,27 +94,38 @@ impl RolloutTask {
         }
     }
 
-    /// Makes probes also call the inactive version, with fresh statistics. `other` is the candidate, or the
-    /// previous version during probation.
-    fn start_trial(&mut self, identity: &PluginIdentity, stage: RolloutStage, other: Option<&PluginVersion>) {
-        let Some(check) = other.and_then(PluginVersion::health_check) else { return };
-        let trial = Arc::new(VersionTrial::new(check, stage, self.limits.clone()));
-        if let Some(candidate) = self.candidate(identity) {
-            candidate.trial = Some(trial.clone());
-            self.shared.0.trials.set(&identity.1, Some(trial));
-        }
+    /// Makes the calls of the plugin compare the candidate with `baseline`, the version that it replaces.
+    pub(super) fn start_trial(
+        &mut self,
+        identity: &PluginIdentity,
+        stage: RolloutStage,
+        baseline: Option<PluginVersion>,
+    ) {
+        let trials = self.shared.0.trials.clone();
+        let Some(candidate) = self.candidate(identity) else { return };
+        candidate.trial = baseline.zip(candidate.version.clone()).map(|(baseline, version)| {
+            let targets = candidate.targets.as_ref().map_or(&[][..], |targets| &targets.ids);
+            let trial = VersionTrial::new(
+                [baseline, version],
+                stage,
+                candidate.rollout.limits(),
+                candidate.trial.as_deref(),
+                targets,
+            );
+            trial.update(candidate.effective_decisions().accepts_differences(), 0);
+            Arc::new(trial)
+        });
+        trials.set(identity, candidate.trial.clone());
     }
 
     async fn activate(&mut self, identity: &PluginIdentity) {
+        let incumbent = self.incumbent(identity);
         let Some(candidate) = self.candidate(identity) else { return };
         let Some(version) = candidate.version.clone() else { return };
         let (digests, origin) = (candidate.digests.clone(), candidate.origin);
-        candidate.trial = None;
-        candidate.baseline = version.info().counters;
-        self.end_trial(identity);
-        let incumbent = self.incumbent(identity);
-        let previous = self.switch(identity, &version).await;
-        self.start_trial(identity, RolloutStage::Probation, incumbent.as_ref());
+        let is_accepted = candidate.effective_decisions().accepts_differences();
+        candidate.decisions.passed_elsewhere = false;
+        let previous = self.switch(identity, &version, incumbent.clone()).await;
         let entry = self.store.entry(identity, origin);
         entry.origin = origin;
         // A file that was refused earlier must not replace this version after a restart.
@@ -126,18 +133,21 @@ impl RolloutTask {
         entry.has_previous = previous.is_some();
         entry.previous = entry.active.replace(digests);
         entry.clear_candidate();
+        entry.probation_accepted = Some(is_accepted);
         self.plugins.entry(identity.clone()).or_default().previous = previous;
         self.shared.0.counts.activated.fetch_add(1, Ordering::Relaxed);
         self.save().await;
         let info = version.info();
         let (version, sha256) = (Some(&*info.version), &*info.inspection.sha256);
         self.announce(identity, Milestone::Activated { version, sha256 });
-        if let Some(step) = incumbent.and_then(|_| self.recompare(identity)) {
-            self.queue_step(identity.clone(), step);
+        match incumbent {
+            Some(_) => self.watch_members(identity),
+            // No version could take over from a first one.
+            None => self.end_probation(identity).await,
         }
     }
 
-    /// Activates `version` and returns the previous one.
+    /// Activates `version`, in probation if there is a `baseline`. Returns the previous version.
     ///
     /// An operator's quarantine carries over: the replicated row decides it for all versions, and would
     /// otherwise reapply it at the next sync.
@@ -145,10 +155,15 @@ impl RolloutTask {
         &mut self,
         identity: &PluginIdentity,
         version: &PluginVersion,
+        baseline: Option<PluginVersion>,
     ) -> Option<PluginVersion> {
         let is_disabled = self.store.get(identity).is_some_and(|entry| entry.disabled);
         version.set_disabled(is_disabled);
+        self.end_trial(identity);
         let previous = self.context.plugins.activate(version);
+        if baseline.is_some() {
+            self.start_trial(identity, RolloutStage::Probation, baseline);
+        }
         self.context.registry.clear_filter_cache();
         self.context.registry.rebind_filters().await;
         self.context.registry.push_filtered_lists(identity).await;
@@ -164,10 +179,7 @@ impl RolloutTask {
         previous
     }
 
-    /// Ends the trial. Probes in flight finish with the candidate they started with.
     pub(crate) fn end_trial(&self, identity: &PluginIdentity) {
-        if identity.0 == PluginKind::HealthCheck {
-            self.shared.0.trials.set(&identity.1, None);
-        }
+        self.shared.0.trials.set(identity, None);
     }
 }

@@ -93,7 +93,7 @@ impl RolloutTask {
             RolloutStage::Paused => HistoryEvent::Paused,
             RolloutStage::Ready if self.context.links.is_some() => HistoryEvent::Ready,
             RolloutStage::Probation => HistoryEvent::Activated(self.record_replacement(identity)),
-            RolloutStage::Active => HistoryEvent::ProbationPassed,
+            RolloutStage::Active => HistoryEvent::ProbationPassed(stats.responses),
             _ => return,
         };
         self.record(identity, event);

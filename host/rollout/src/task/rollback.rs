@@ -74,7 +74,6 @@ impl RolloutTask {
 
     /// Drops the candidate on this node, restoring the previous version if it was on probation.
     pub(crate) async fn abort_candidate(&mut self, identity: &PluginIdentity, reason: RollbackReason) {
-        self.end_trial(identity);
         let Some(candidate) = self.plugins.get_mut(identity).and_then(|plugin| plugin.candidate.take())
         else {
             return;
@@ -89,11 +88,14 @@ impl RolloutTask {
         let is_active = failure.stage == RolloutStage::Probation;
         self.record_rollback(identity, failure);
         if is_active {
+            // The trial supervises the version until the previous one is back.
             if let Err(error) = self.restore_previous(identity).await {
+                self.end_trial(identity);
                 tracing::error!(plugin = identity.1, %error, "failed to roll back; the version stays active");
             }
             return;
         }
+        self.end_trial(identity);
         if let Some(version) = &candidate.version {
             version.retire();
         }
@@ -117,7 +119,7 @@ impl RolloutTask {
             Some(version) => version,
             None => self.load(identity, previous_digests.as_ref()).await?,
         };
-        drop(self.switch(identity, &version).await);
+        drop(self.switch(identity, &version, None).await);
         self.record_deactivation(identity, replaced, version_name);
         let date = self.context.clock.date();
         if let (Some(previous_digests), Some(plugin)) = (&previous_digests, self.plugins.get_mut(identity)) {
@@ -129,7 +131,7 @@ impl RolloutTask {
         if entry.active.is_some() && entry.active == entry.directory_file {
             entry.origin = VersionOrigin::Directory;
         }
-        entry.has_previous = false;
+        (entry.has_previous, entry.probation_accepted) = (false, None);
         self.save().await;
         Ok(())
     }
@@ -155,14 +157,14 @@ impl RolloutTask {
         let (version, sha256, reason) =
             (record.version.as_deref(), &*record.digests.component, &record.reason);
         if let Some(example) = &record.example {
-            tracing::warn!(plugin = identity.1, sha256, example, "first offending call of the version");
+            tracing::warn!(plugin = identity.1, sha256, example, "offending call of the version");
         }
         self.announce(identity, Milestone::RolledBack { version, sha256, reason });
         self.plugins.entry(identity.clone()).or_default().record_rollback(self.context.clock.date(), record);
     }
 
     /// Compiles a version that this process has not loaded yet.
-    async fn load(
+    pub(super) async fn load(
         &self,
         identity: &PluginIdentity,
         digests: Option<&PluginDigests>,
@@ -189,7 +191,10 @@ impl RolloutTask {
 fn failure_record(candidate: &LocalCandidate, reason: RollbackReason, at: Millis) -> RollbackRecord {
     let example = match reason {
         RollbackReason::Mismatch => candidate.differences.first().map(ToString::to_string),
-        _ => candidate.trial.as_ref().and_then(|trial| trial.example().map(str::to_owned)),
+        RollbackReason::Traps { .. } | RollbackReason::Timeouts { .. } | RollbackReason::Faults { .. } => {
+            candidate.trial.as_ref().and_then(|trial| trial.last_failure())
+        }
+        _ => None,
     };
     let (digests, version) = (candidate.digests.clone(), candidate.version_name());
     RollbackRecord { digests, version, stage: candidate.rollout.stage(), reason, example, at }

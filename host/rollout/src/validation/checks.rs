@@ -3,7 +3,7 @@
 use crate::samples::ProbeSample;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{Outcome, Settings, Target, Verdict};
-use muster_core::rollout::{Comparison, Difference, VerdictEffect, verdicts_agree};
+use muster_core::rollout::{CallEffect, Comparison, Difference, VerdictSummary};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::{CheckCall, HealthCheck, PluginError, RecordedProbe, TargetFault};
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -33,6 +33,8 @@ enum Origin {
 struct Case {
     origin: Origin,
     probe: RecordedProbe,
+    /// The facts that are published for the target.
+    facts: Arc<[String]>,
     active: CheckCall,
     candidate: CheckCall,
 }
@@ -77,7 +79,12 @@ pub(super) async fn compare_checks(
         }
     }
     let mut comparison = Comparison::default();
-    pending.into_iter().for_each(|(_, _, difference)| comparison.record(difference));
+    for (case, expected, difference) in pending {
+        // One thorough confirmation is enough to pause the rollout.
+        let rounds = if comparison.differences.is_empty() { MAX_ROUNDS } else { MIN_ROUNDS };
+        let is_confirmed = difference.is_some() && case.is_steady(active, &expected, rounds).await;
+        comparison.record(difference.filter(|_| is_confirmed));
+    }
     Ok(comparison)
 }
 
@@ -93,7 +100,13 @@ fn cases(
             Some(replay_call(sample.target.clone(), sample.address, settings))
         };
         let (origin, probe) = (Origin::Recorded(sample.outcome), sample.probe.clone());
-        Some(Case { origin, probe, active: call(active)?, candidate: call(candidate)? })
+        Some(Case {
+            origin,
+            probe,
+            facts: sample.facts.clone(),
+            active: call(active)?,
+            candidate: call(candidate)?,
+        })
     });
     let mut cases: Vec<Case> = recorded.collect();
     let healthy = cases.first().filter(|case| case.origin == Origin::Recorded(Outcome::Passed)).cloned();
@@ -105,6 +118,7 @@ fn cases(
         cases.push(Case {
             origin,
             probe,
+            facts: Arc::default(),
             active: simulated_call(active),
             candidate: simulated_call(candidate),
         });
@@ -124,28 +138,40 @@ impl Case {
     /// Returns the verdict to compare with, or `None` if the active version does not reproduce the recording.
     fn baseline(&self, result: Result<Verdict, PluginError>) -> Option<Verdict> {
         match self.origin {
-            Origin::Recorded(outcome) => {
-                result.ok().filter(|verdict| verdicts_agree(verdict.outcome, outcome))
-            }
+            Origin::Recorded(outcome) => result.ok().filter(|verdict| verdict.outcome == outcome),
             Origin::Ipv6 => result.ok(),
             Origin::Simulated(_) => Some(result.unwrap_or_else(|error| inconclusive(&error))),
         }
     }
 
-    fn difference(&self, active: &Verdict, candidate: &Verdict) -> Option<Difference> {
-        let is_down = |verdict: &Verdict| VerdictEffect::from(verdict.outcome).is_down();
-        let (fault, description) = match self.origin {
-            _ if verdicts_agree(active.outcome, candidate.outcome) => return None,
-            Origin::Recorded(_) => {
-                return Some(Difference::health(&self.active.target, true, active, candidate));
+    /// Returns whether the active version gives `expected` in all `rounds`.
+    async fn is_steady(&self, active: &HealthCheck, expected: &Verdict, rounds: u32) -> bool {
+        let effect = |verdict: &Verdict| CallEffect::of_verdict(verdict, &self.facts);
+        for round in 0..rounds {
+            match replay(active, &self.active, &self.probe, round).await {
+                Some(Ok(verdict)) if effect(&verdict) != effect(expected) => return false,
+                Some(Ok(_)) | None => {}
+                // Each further round might take its whole timeout.
+                Some(Err(_)) => break,
             }
+        }
+        true
+    }
+
+    fn difference(&self, active: &Verdict, candidate: &Verdict) -> Option<Difference> {
+        let is_down = |verdict: &Verdict| matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow);
+        let effect = |verdict| CallEffect::of_verdict(verdict, &self.facts);
+        let summaries = || VerdictSummary::pair([active, candidate], &self.facts);
+        let (fault, description) = match self.origin {
+            _ if effect(active) == effect(candidate) => return None,
+            Origin::Recorded(_) => return Some(Difference::health(&self.active.target, true, summaries())),
             // Detecting a simulated failure that the active version misses needs no decision.
             Origin::Simulated(_) if is_down(candidate) && !is_down(active) => return None,
             Origin::Simulated(fault) => (fault_code(fault), fault.description()),
             Origin::Ipv6 => ("ipv6", "has an IPv6 address"),
         };
-        let (fault, description) = (fault.to_owned(), description.to_owned());
-        Some(Difference::Simulated { fault, description, active: active.into(), candidate: candidate.into() })
+        let ([active, candidate], description) = (summaries(), description.to_owned());
+        Some(Difference::Simulated { fault: fault.to_owned(), description, active, candidate })
     }
 
     fn subject(&self) -> String {
@@ -194,7 +220,7 @@ const fn is_crash(error: &PluginError) -> bool {
 }
 
 /// Returns the verdict that a failed call amounts to.
-pub(crate) fn inconclusive(error: &PluginError) -> Verdict {
+fn inconclusive(error: &PluginError) -> Verdict {
     Verdict::from_host(
         Outcome::Inconclusive,
         error.code(),

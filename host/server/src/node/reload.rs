@@ -66,7 +66,7 @@ impl std::fmt::Debug for SettingsReloader {
 impl SettingsReloader {
     /// Reloads the settings and certificates, and reports the result in the log and the node's status. Returns
     /// the settings that are in use afterwards.
-    pub async fn reload(&mut self) -> Arc<Settings> {
+    pub async fn reload(&self) -> Arc<Settings> {
         let mut failure = None;
         if let Err(error) = async { self.apply(self.prepare().await?).await }.await {
             tracing::error!(%error, "failed to reload settings; keeping the previous values");

@@ -31,8 +31,6 @@ use wasmtime::Store;
 /// Maximum length in bytes of a verdict's code, and of its message and each fact's key and value.
 const MAX_CODE_LEN: usize = 64;
 const MAX_MESSAGE_LEN: usize = 256;
-/// Tenant of instances that serve recorded or replayed calls. Not a valid namespace name.
-const TAPE_TENANT: &str = "on a tape";
 /// Maximum number of facts per verdict.
 const MAX_FACTS: usize = 16;
 
@@ -192,8 +190,7 @@ async fn invoke(
     reuse: bool,
 ) -> CallReport<Verdict> {
     let request = CallRequest {
-        // An instance that has replayed a tape must not serve live calls.
-        tenant: if reuse { Some(TAPE_TENANT.into()) } else { plugin.tenant(&call.target.namespace) },
+        tenant: plugin.tenant(&call.target.namespace),
         caller: PluginCaller::for_service(&call.target.namespace, &call.target.group, &call.target.service),
         scope: CallScope::Target(call.address, extra_endpoints(plugin, &call.settings)),
         deadline: call.deadline,

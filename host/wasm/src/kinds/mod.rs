@@ -4,3 +4,4 @@ pub(crate) mod event_hook;
 pub(crate) mod health_check;
 pub(crate) mod member_lookup;
 pub(crate) mod push_filter;
+pub(crate) mod simulated_receiver;

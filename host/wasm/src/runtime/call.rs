@@ -26,6 +26,9 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
+/// Tenant of instances that serve recorded or replayed calls. Not a valid namespace name.
+const TAPE_TENANT: &str = "on a tape";
+
 /// Executes a call and records its outcome. Must run on the guest runtime.
 pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
     plugin: &LoadedPlugin<W>,
@@ -159,9 +162,11 @@ async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
         target_was_slow = started.elapsed() > deadline / 2;
     }
     let _running = plugin.shared.ticker.running();
-    let mut guest = if may_share { plugin.take_idle(request.tenant.as_deref()) } else { None };
+    // An instance that has replayed a tape must not serve live calls.
+    let tenant = if reuse { Some(TAPE_TENANT.into()) } else { request.tenant };
+    let mut guest = if may_share { plugin.take_idle(tenant.as_deref()) } else { None };
     // Boxed because the future is large and would be copied once per enclosing function.
-    let running = Box::pin(run(plugin, &mut guest, call, request.tenant, export));
+    let running = Box::pin(run(plugin, &mut guest, call, tenant, export));
     let mut busy = BusyTime::default();
     let call_result = if tape.is_some() || plugin.manifest.grants.wasi_sockets {
         timeout_at(expires_at, measure_busy_time(running, &mut busy)).await

@@ -85,22 +85,12 @@ struct ComponentInterfaces {
     has_code: bool,
 }
 
-/// Parses only the top-level sections, which takes microseconds. The compiler validates the rest.
 fn parse_interfaces(wasm: &[u8]) -> Result<ComponentInterfaces, String> {
     let text = |error: BinaryReaderError| error.to_string();
-    let (mut parser, mut rest, mut found) = (Parser::new(0), wasm, ComponentInterfaces::default());
-    loop {
-        // The input is complete, so the parser cannot need more data.
-        let Chunk::Parsed { consumed, payload } = parser.parse(rest, true).map_err(text)? else {
-            return Ok(found);
-        };
-        rest = &rest[consumed..];
+    let mut found = ComponentInterfaces::default();
+    for_each_section(wasm, |payload| {
         match payload {
-            Payload::ModuleSection { unchecked_range: range, .. }
-            | Payload::ComponentSection { unchecked_range: range, .. } => {
-                found.has_code = true;
-                rest = rest.get(range.len()..).ok_or("it is truncated")?;
-            }
+            Payload::ModuleSection { .. } | Payload::ComponentSection { .. } => found.has_code = true,
             Payload::ComponentImportSection(imports) => {
                 for import in imports {
                     found.imports.push(import.map_err(text)?.name.name.to_owned());
@@ -111,10 +101,35 @@ fn parse_interfaces(wasm: &[u8]) -> Result<ComponentInterfaces, String> {
                     found.exports.push(export.map_err(text)?.name.name.to_owned());
                 }
             }
-            Payload::End(_) => return Ok(found),
             _ => {}
         }
+        Ok(())
+    })?;
+    Ok(found)
+}
+
+/// Visits only the top-level sections, which takes microseconds. The compiler validates the rest.
+pub(super) fn for_each_section(
+    wasm: &[u8],
+    mut visit: impl FnMut(Payload<'_>) -> Result<(), String>,
+) -> Result<(), String> {
+    let (mut parser, mut rest) = (Parser::new(0), wasm);
+    // The input is complete, so the parser cannot need more data.
+    while let Chunk::Parsed { consumed, payload } =
+        parser.parse(rest, true).map_err(|error| error.to_string())?
+    {
+        rest = &rest[consumed..];
+        match &payload {
+            Payload::ModuleSection { unchecked_range: range, .. }
+            | Payload::ComponentSection { unchecked_range: range, .. } => {
+                rest = rest.get(range.len()..).ok_or("it is truncated")?;
+            }
+            Payload::End(_) => break,
+            _ => {}
+        }
+        visit(payload)?;
     }
+    Ok(())
 }
 
 /// Describes the file if its header shows that it is not a component.

@@ -4,6 +4,7 @@
 //! remaining time. Given the same results, a call therefore behaves identically; otherwise the replay names
 //! the diverging step. `sdk/docs/testing.md` documents the format.
 
+mod effect;
 mod fault_injection;
 mod format;
 pub(crate) mod json;
@@ -16,5 +17,7 @@ pub use format::{
     TRACE_VERSION, TraceEnd, TraceError, TraceHeader, TraceInput, TraceStep,
 };
 pub use record_replay::ReplayDivergence;
-pub(crate) use record_replay::{HostCallSource, InputEncoder, PendingTraceStep, RecordedTimeout, TraceTape};
+pub(crate) use record_replay::{
+    HostCallSource, InputEncoder, PendingTraceStep, RecordedTimeout, TraceTape, redact,
+};
 pub(crate) use wasi::install_taped_sources;

@@ -13,6 +13,8 @@ use std::{
 
 /// Maximum number of host calls per trace.
 const MAX_STEPS: usize = 20_000;
+/// Maximum number of requests to a simulated receiver. A further one times out.
+const MAX_SIMULATED_REQUESTS: usize = 64;
 
 /// Value of a clock that is not in the trace. Non-zero because Go treats 0 as a broken clock.
 const FROZEN_CLOCK_NANOS: u64 = 1_000_000_000;
@@ -44,7 +46,7 @@ struct TapeState {
     synthesized: u64,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 enum TapeMode {
     /// The host executes the calls.
     Record,
@@ -54,6 +56,8 @@ enum TapeMode {
     Script,
     /// Results come from the trace where possible, whatever is called.
     Lenient,
+    /// Every HTTP request is recorded, and gets this result. Clocks and random bytes are as in `Script`.
+    Simulate(Value),
 }
 
 /// The first difference between a replay and its trace.
@@ -125,6 +129,10 @@ impl TraceTape {
         Self::new(TapeMode::Lenient, steps, SecretRedactor::withheld(withheld), seed)
     }
 
+    pub(crate) fn simulate(response: Value) -> Self {
+        Self::new(TapeMode::Simulate(response), Vec::new(), SecretRedactor::withheld(false), 0)
+    }
+
     fn new(mode: TapeMode, steps: Vec<TraceStep>, secrets: SecretRedactor, seed: u128) -> Self {
         Self(Arc::new(Mutex::new(TapeState {
             mode,
@@ -153,13 +161,23 @@ impl TraceTape {
         let mut state = self.lock();
         state.has_read |= matches!(call, "dial.read" | "udp.receive" | "fetch.send");
         let input = input(&InputEncoder { secrets: &state.secrets, connections: &state.connections });
-        let replayed = match state.mode {
+        let replayed = match state.mode.clone() {
             TapeMode::Record => return Ok(HostCallSource::Live(state.begin(call, input))),
-            TapeMode::Script if call.starts_with("wasi.") => {
+            TapeMode::Script | TapeMode::Simulate(_) if call.starts_with("wasi.") => {
                 scripted_wasi_result(call).ok_or(RecordedTimeout)?
             }
             TapeMode::Replay | TapeMode::Script => state.next(call, &input)?,
-            TapeMode::Lenient => state.next_lenient(call, &input).ok_or(RecordedTimeout)?,
+            TapeMode::Simulate(response) if call == "fetch.send" => {
+                if state.steps.len() >= MAX_SIMULATED_REQUESTS {
+                    return Err(RecordedTimeout.into());
+                }
+                state.begin(call, input);
+                response
+            }
+            TapeMode::Simulate(_) if call == "host.remaining-ms" => json!({"ok": 1_000}),
+            TapeMode::Lenient | TapeMode::Simulate(_) => {
+                state.next_lenient(call, &input).ok_or(RecordedTimeout)?
+            }
         };
         match T::read(&replayed) {
             Some(result) => Ok(HostCallSource::Replayed(result)),
@@ -349,7 +367,7 @@ fn format_step(call: &str, input: &Value) -> String {
 }
 
 /// Redacts secrets from a result.
-fn redact(secrets: &SecretRedactor, value: Value) -> Value {
+pub(crate) fn redact(secrets: &SecretRedactor, value: Value) -> Value {
     match value {
         Value::String(text) => secrets.redact_text(&text).into(),
         Value::Array(items) => items.into_iter().map(|item| redact(secrets, item)).collect(),

@@ -114,7 +114,7 @@ pub async fn selection_size_is_known_before_activation(fixture: &HostFixture) {
     let manifest = || manifest_for("guest", PluginKind::PushFilter);
     for (guest, expected) in [("chooses_nobody", Selection::Only(vec![])), ("zone_filter", Selection::All)] {
         let version = fixture.host.prepare(component(guest).await, manifest()).await.unwrap();
-        let selected = version.select(filter_call(None, 5, "")).unwrap();
+        let selected = version.select(filter_call(None, 5, ""));
         assert_eq!(selected.await.unwrap().0, expected, "{guest}");
     }
 }
@@ -123,7 +123,7 @@ pub async fn inactive_version_selects_instances(fixture: &HostFixture) {
     let manifest = manifest_for("guest", PluginKind::PushFilter);
     let version = fixture.host.prepare(component("prefers_zone:no-fallback").await, manifest).await.unwrap();
     for (zone, expected) in [(None, Selection::All), (Some("nowhere"), Selection::Only(vec![]))] {
-        let (selection, reads) = version.select(filter_call(zone, 5, "")).unwrap().await.unwrap();
+        let (selection, reads) = version.select(filter_call(zone, 5, "")).await.unwrap();
         assert_eq!((selection, reads.labels["zone"].as_deref()), (expected, zone));
     }
 }

@@ -58,7 +58,7 @@ pub async fn names_members(fixture: &HostFixture) {
     let other = prepared("names_members:others").await;
     lookup.find(lookup_call("")).await.unwrap();
     for (version, expected) in [(other, &["127.0.0.77"][..]), (prepared("names_members:nobody").await, &[])] {
-        let result = version.find_members(lookup_call("")).unwrap().await.unwrap();
+        let result = version.find_members(lookup_call("")).await.unwrap();
         let LookupResponse::Changed { members, .. } = result else { panic!("nothing changed") };
         assert_eq!(members.iter().map(|member| member.address.as_str()).collect::<Vec<_>>(), expected);
     }
@@ -150,6 +150,6 @@ pub async fn inactive_version_needs_the_same_grants(fixture: &HostFixture) {
     manifest.grants.fetch = vec!["url".into()];
     let version = fixture.host.prepare(component("fetches_members").await, manifest).await.unwrap();
     // The call has no URL.
-    let error = version.find_members(lookup_call("")).unwrap().await.unwrap_err();
+    let error = version.find_members(lookup_call("")).await.unwrap_err();
     assert!(error.to_string().contains("the source is down"), "{error}");
 }

@@ -105,7 +105,7 @@ pub async fn services(call: &Call<'_>) -> Result<Aggregated<Vec<ServiceSummary>>
                 })
             });
             summaries.extend(services.map(|service| {
-                ServiceSummary::new(&service.snapshot, protection, published.check_rules(), &counts)
+                ServiceSummary::new(&service.snapshot, protection, &published.check_rules(), &counts)
             }));
         }
         summaries

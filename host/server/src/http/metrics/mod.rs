@@ -200,6 +200,7 @@ fn write_node(scrape: &mut Scrape, status: &NodeStatus, durable: &RaftOverview) 
     scrape.add_single(&all::DATA_CURRENT, u8::from(status.data_current.failure().is_none()));
     scrape.add_single(&all::WRITES_POSSIBLE, u8::from(durable.writable));
     scrape.metric(&all::BUILD_INFO).add(&[env!("CARGO_PKG_VERSION"), std::env::consts::ARCH], 1);
+    scrape.add_single(&all::RELOAD_SUCCESSFUL, u8::from(status.reload.failure().is_none()));
     scrape.add_single(&all::LOG_HELD, log_dedup::suppressed());
 }
 
@@ -437,16 +438,17 @@ fn write_plugins(scrape: &mut Scrape, plugins: &[PluginSeries]) {
 fn write_events(scrape: &mut Scrape, api: &EventsApi) {
     scrape.add_single(&all::EVENTS, api.events.count());
     scrape.add_single(&all::EVENT_STREAMS, api.streams.open());
+    let hooks = api.events.hook_stats();
     let mut per_hook = |metric, value: fn(&HookStats) -> u64| {
         let mut samples = scrape.metric(metric);
-        api.events.hook_stats().for_each(|(hook, stats)| samples.add(&[hook], value(&stats)));
+        hooks.iter().for_each(|(hook, stats)| samples.add(&[hook], value(stats)));
     };
     per_hook(&all::HOOK_ACTIVE, |stats| stats.is_active.into());
     per_hook(&all::HOOK_QUEUED, |stats| stats.queued as u64);
     per_hook(&all::HOOK_DELIVERED, |stats| stats.delivered);
     per_hook(&all::HOOK_FAILURES, |stats| stats.failures);
     let mut dropped = scrape.metric(&all::HOOK_DROPPED);
-    for (hook, stats) in api.events.hook_stats() {
+    for (hook, stats) in &hooks {
         dropped.add(&[hook, "overflow"], stats.overflowed);
         dropped.add(&[hook, "rejected"], stats.rejected);
     }

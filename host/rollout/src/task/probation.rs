@@ -1,0 +1,84 @@
+//! Starts, resumes and ends the probation of an active version.
+
+use super::RolloutTask;
+use crate::candidate::{LocalCandidate, RolloutScope};
+use crate::plugins::PluginIdentity;
+use crate::preparation::PreparationStep;
+use crate::report::{PLUGIN_VERSIONS, VersionsRequest};
+use futures_util::future::{FutureExt as _, join_all};
+use muster_cluster::MemberLinks;
+use muster_core::cluster::NodeId;
+use muster_core::rollout::{PluginDigests, Rollout, RolloutStage};
+use serde_json::Value;
+use std::time::Duration;
+
+/// Interval and timeout of the requests for the other members' progress.
+const ASK_INTERVAL: Duration = Duration::from_secs(2);
+
+impl RolloutTask {
+    /// Continues a probation that the previous process did not finish.
+    pub(super) async fn resume_probation(&mut self, identity: &PluginIdentity) {
+        let Some(entry) = self.store.get(identity).cloned() else { return };
+        let (Some(accepted), Some(digests), None) = (entry.probation_accepted, entry.active, entry.candidate)
+        else {
+            return;
+        };
+        let scope = match self.context.desired.get(identity) {
+            _ if self.is_local(identity) => RolloutScope::Local,
+            Some(row) if row.active.as_ref() == Some(&digests) => RolloutScope::Cluster(row.active_serial),
+            _ => return,
+        };
+        let previous = match self.load(identity, entry.previous.as_ref()).await {
+            Ok(previous) => previous,
+            Err(error) => return tracing::error!(plugin = identity.1, %error, "failed to resume probation"),
+        };
+        let rollout = Rollout::in_probation(self.context.clock.now(), self.limits.clone());
+        let mut candidate =
+            LocalCandidate { rollout, ..self.new_candidate(identity, digests, entry.origin, scope) };
+        (candidate.version, candidate.decisions.accepted) = (self.active(identity), accepted);
+        let plugin = self.plugins.entry(identity.clone()).or_default();
+        (plugin.candidate, plugin.previous) = (Some(candidate), Some(previous.clone()));
+        self.start_trial(identity, RolloutStage::Probation, Some(previous));
+        self.watch_members(identity);
+    }
+
+    /// Asks the other members whether the version has passed its probation there. This node may have no call for it.
+    pub(super) fn watch_members(&mut self, identity: &PluginIdentity) {
+        let digests = self.candidate(identity).map(|candidate| candidate.digests.clone());
+        if let Some((links, digests)) = self.context.links.clone().zip(digests) {
+            let plugin = identity.clone();
+            let ask = move || async move { has_passed_elsewhere(&links, &plugin, &digests).await }.boxed();
+            self.queue_step(identity.clone(), PreparationStep::AskMembers(Box::new(ask)));
+        }
+    }
+
+    /// Forgets the candidate, which stays the active version.
+    pub(super) async fn end_probation(&mut self, identity: &PluginIdentity) {
+        self.end_trial(identity);
+        if let Some(candidate) = self.plugins.get_mut(identity).and_then(|plugin| plugin.candidate.take()) {
+            self.store.entry(identity, candidate.origin).probation_accepted = None;
+        }
+        self.save().await;
+    }
+}
+
+async fn has_passed_elsewhere(
+    links: &MemberLinks,
+    (kind, name): &PluginIdentity,
+    digests: &PluginDigests,
+) -> bool {
+    tokio::time::sleep(ASK_INTERVAL).await;
+    let request = VersionsRequest { name: Some(name.clone()) };
+    let ask = |id| links.request::<Vec<Value>>(NodeId(id), PLUGIN_VERSIONS, &request, ASK_INTERVAL);
+    let responses = join_all(links.connected().into_iter().map(ask).collect::<Vec<_>>()).await;
+    responses.into_iter().flatten().flatten().any(|plugin| {
+        let active = &plugin["versions"][0];
+        // Older releases end probation by time, and count no calls.
+        let is_proof =
+            |entry: &Value| entry["code"] == "probation-passed" && entry["values"]["calls"].is_u64();
+        plugin["kind"] == kind.world()
+            && active["sha256"] == *digests.component
+            && active["manifestSha256"] == *digests.manifest
+            && active["story"].as_array().is_some_and(|history| history.iter().any(is_proof))
+    })
+}
