@@ -2,7 +2,7 @@
 //! manifest to `dist/`.
 
 use super::project::{MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
-use super::{Failure, failed, first_manifest, load_component};
+use super::{Failure, carried_traces, failed, first_manifest, load_component};
 use crate::{exit, print_line, runtime};
 use muster_wasm::ComponentInfo;
 use serde_json::Value;
@@ -41,10 +41,25 @@ pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
         print_line(&format!("wrote {}; review its grants:\n\n{text}", manifest_path.display()));
     }
     let (manifest, component) = (manifest(root)?, component_path(root)?);
-    let inspection = write_dist(root, &built, &component).map_err(failed)?;
+    let wasm = fs::read(&built).map_err(|error| failed(format!("{}: {error}", built.display())))?;
+    let mut traces = carried_traces::read(root)?;
+    let write =
+        |traces: &[_]| write_dist(root, &carried_traces::append(&wasm, traces), &component).map_err(failed);
+    let mut inspection = write(&traces)?;
     // Load it as a node would, to catch a wrong name or a missing grant.
     let path = component.to_string_lossy();
-    runtime()?.block_on(load_component(&path))?;
+    let has_left_out = runtime()?.block_on(async {
+        let (host, ..) = load_component(&path).await?;
+        let version = host.active(manifest.plugin.kind, &manifest.plugin.name);
+        let version = version.ok_or_else(|| failed("the component was not loaded"))?;
+        Ok::<_, Failure>(carried_traces::retain_matching(&version, &mut traces).await)
+    })?;
+    if has_left_out {
+        inspection = write(&traces)?;
+    }
+    if !traces.is_empty() {
+        print_line(&format!("traces that later versions must match: {}", traces.len()));
+    }
     print_line(&format!(
         "{}  {}  {} bytes\nsha256 {}\nnext: muster plugin check {}",
         component.display(),
@@ -108,21 +123,21 @@ fn cargo(root: &Path, command: &[&str]) -> Result<Option<PathBuf>, Failure> {
 }
 
 /// Writes the component and its manifest, with the component's digest, to `dist/`.
-fn write_dist(root: &Path, built: &Path, component: &Path) -> Result<ComponentInfo, String> {
+fn write_dist(root: &Path, wasm: &[u8], component: &Path) -> Result<ComponentInfo, String> {
     let text = |error: io::Error| format!("{}: {error}", component.display());
-    let wasm = fs::read(built).map_err(|error| format!("{}: {error}", built.display()))?;
-    let inspection = muster_wasm::inspect(&wasm).map_err(|error| format!("{}: {error}", built.display()))?;
+    let inspection =
+        muster_wasm::inspect(wasm).map_err(|error| format!("the result of the build: {error}"))?;
     let manifest = fs::read_to_string(root.join(MANIFEST)).map_err(text)?;
     component.parent().map_or(Ok(()), fs::create_dir_all).map_err(text)?;
     let (manifest_path, manifest) =
         (component.with_extension("toml"), with_digest(&manifest, &inspection.sha256));
     let holds = |path: &Path, bytes: &[u8]| fs::read(path).is_ok_and(|old| old == bytes);
     let signature = component.with_extension("sig");
-    if signature.exists() && !(holds(component, &wasm) && holds(&manifest_path, manifest.as_bytes())) {
+    if signature.exists() && !(holds(component, wasm) && holds(&manifest_path, manifest.as_bytes())) {
         fs::remove_file(&signature).map_err(|error| format!("{}: {error}", signature.display()))?;
         print_line(&format!("removed {}, which signed the previous build; sign again", signature.display()));
     }
-    fs::write(component, &wasm).map_err(text)?;
+    fs::write(component, wasm).map_err(text)?;
     fs::write(manifest_path, manifest).map_err(text)?;
     Ok(inspection)
 }

@@ -3,6 +3,7 @@
 mod bench;
 mod build;
 mod call;
+mod carried_traces;
 mod check;
 mod diff;
 mod embedded;

@@ -36,9 +36,14 @@ pub(super) fn history_lines(version: &Value) -> Vec<String> {
 
 /// Describes what a rollout is waiting for. The text does not change with the progress.
 pub(super) fn waiting_for(rollout: &Value) -> String {
-    let Some(text) = rollout["waitsFor"].as_str() else { return String::new() };
+    awaited(rollout).map(|(text, _)| format!("    waiting for {text}")).unwrap_or_default()
+}
+
+/// Returns what a rollout is waiting for, and how many of them it has if they are counted.
+fn awaited(rollout: &Value) -> Option<(&str, Option<&str>)> {
+    let text = rollout["waitsFor"].as_str()?;
     let counted = text.split_once(" of ").filter(|(count, _)| count.bytes().all(|c| c.is_ascii_digit()));
-    format!("    waiting for {}", counted.map_or(text, |(_, rest)| rest))
+    Some(counted.map_or((text, None), |(count, rest)| (rest, Some(count))))
 }
 
 /// Lists the differences of a paused candidate, and the commands that decide. `arguments` select the plugin.
@@ -81,13 +86,15 @@ fn rollout_lines(plugin: &Value) -> Vec<String> {
         "compiled" | "validated" => "validating the new version",
         stage => stage,
     };
-    let waiting = rollout["waitsFor"].as_str().map(|text| format!(": waiting for {text}"));
+    let waiting = awaited(rollout).map(|(text, count)| {
+        format!(": waiting for {text}{}", count.map(|count| format!(" ({count} so far)")).unwrap_or_default())
+    });
     let mut lines = vec![format!("{summary}{}", waiting.unwrap_or_default())];
     let count = |key: &str| rollout[key].as_u64().unwrap_or_default();
     let (compared, disagreed) = (count("agreed") + count("disagreed"), count("disagreed"));
     if compared > 0 {
         let accepted = if rollout["accepted"] == true { "; differences are accepted" } else { "" };
-        lines.push(format!("{disagreed} of {compared} compared verdicts differ{accepted}"));
+        lines.push(format!("{disagreed} of {compared} compared results differ{accepted}"));
     }
     if let Some(millis) = rollout["remainingMillis"].as_u64().filter(|_| rollout["quiet"] != true) {
         let end = if rollout["stage"] == "probation" { "probation ends" } else { "active" };
@@ -210,8 +217,8 @@ mod tests {
             shadow       012301230123  1.2.0, 7 calls, 2 faults, median 0.09 ms, p99 0.90 ms, CPU 3 ms, memory 2.0 MiB\n  \
             rolled back  987698769876  rolled back in canary: trapped in 1 of 3 calls (PING: trapped: oh)\n  \
             previous     bundled\n  \
-            rollout      shadow: waiting for 3 of 50 comparisons\n      \
-            0 of 3 compared verdicts differ\n      \
+            rollout      shadow: waiting for 50 comparisons (3 so far)\n      \
+            0 of 3 compared results differ\n      \
             active in about 85 s";
         assert_eq!(as_text(&data), expected);
     }

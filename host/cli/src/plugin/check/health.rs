@@ -7,7 +7,7 @@ use crate::plugin::call::{LoadedPlugin, synthetic_target};
 use crate::plugin::{Failure, failed, load_one};
 use muster_core::plugin::Settings;
 use muster_wasm::{CheckCall, LiveCall, TestCallReport, TraceEnd, TraceStep};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,9 +36,8 @@ pub(super) async fn check(
     let mut harness =
         HealthCheckHarness { loaded, settings: Arc::new(plugin_settings.clone()), leaks: Vec::new() };
     harness.remove_rejected_secrets().await?;
-    let uses_sockets = !loaded.is_replayable() && harness.connects().await?;
     let connected = |result: &TestCallReport| {
-        skip_unless(uses_sockets || result.cost.connections > 0, "it did not connect to the target")
+        skip_unless(result.cost.connections > 0, "it did not connect to the target")
     };
     let closed = targets::closed().await.map_err(failed)?;
     let closed_result = harness.call("a closed port", closed, false).await?;
@@ -88,14 +87,6 @@ impl HealthCheckHarness<'_> {
             self.leaks.push(label);
         }
         Ok(result)
-    }
-
-    /// Returns whether the plugin connects to its target. The cost of a call does not show that for WASI sockets.
-    async fn connects(&mut self) -> Result<bool, Failure> {
-        let listener = TcpListener::bind("127.0.0.1:0").map_err(failed)?;
-        listener.set_nonblocking(true).map_err(failed)?;
-        self.call("a silent target", listener.local_addr().map_err(failed)?, false).await?;
-        Ok(listener.accept().is_ok())
     }
 
     /// Removes generated secrets that the plugin rejects, such as one that must be a certificate.
