@@ -13,7 +13,11 @@ type Difference = Schemas['RolloutDifference'];
 
 function Subject({ difference }: { difference: Difference }): JSX.Element {
   if (difference.kind === 'lookup') return <div class="name">{t.memberList}</div>;
-  if (difference.kind === 'simulated') return <div class="name">{t.simulated[difference.fault]}</div>;
+  if (difference.kind === 'simulated') {
+    const { fault, description } = difference;
+    const targets: Record<string, string | undefined> = t.simulated;
+    return <div class="name">{targets[fault] ?? description}</div>;
+  }
   const { namespace, group, service } = difference;
   return (
     <div>

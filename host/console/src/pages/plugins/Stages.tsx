@@ -78,6 +78,7 @@ export function Stages({
       <div class="card-foot row nowrap stages-foot">
         <ShieldCheck />
         {limits && t.safety(versionName(candidateVersion(plugin) ?? activeVersion(plugin)), limits.slowdown)}{' '}
+        {rollout.waiting === 'calls' && t.notCalled}
         {!isPaused && !!remainingMillis && t.remaining(duration(remainingMillis))}
       </div>
     </div>

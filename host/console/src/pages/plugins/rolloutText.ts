@@ -32,6 +32,10 @@ export const t = {
     (length: string) => `At least ${length} more.`,
     (length) => `至少还需 ${length}。`,
   ),
+  notCalled: tr(
+    'It is active, and stays in probation until it has been used.',
+    '已生效；在被实际调用之前将一直处于观察期。',
+  ),
   comparison: tr('Candidate against active', '候选版本与当前版本对比'),
   statistics: tr('Since the members started', '节点启动以来'),
   allMembers: tr('All members', '所有节点'),
