@@ -1,5 +1,5 @@
 //! Selects the instances in the subscriber's zone if one of them is healthy, and otherwise all. The test may
-//! select a defect by patching the component.
+//! select a defect by patching the component. The variant `mutant` takes it from the metadata `mutate` of an instance.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/filter.rs"]
@@ -26,6 +26,19 @@ impl Behaviour for Guest {
         let mut selected: Vec<u32> = (0..states.len() as u32).filter(is_selected).collect();
         if way == "only-one" {
             selected.truncate(1);
+        }
+        let mutations = if way == "mutant" { among.metadata("mutate").values } else { Vec::new() };
+        match mutations.first().map_or("", String::as_str) {
+            "one-less" => drop(selected.pop()),
+            "other" => {
+                selected = (0..states.len() as u32).filter(|index| !selected.contains(index)).collect()
+            }
+            "all" => return Ok(Selection::All),
+            "none" => return Ok(Selection::Only(Vec::new())),
+            "invalid" => return Ok(Selection::Only(vec![u32::MAX])),
+            "trap" => panic!("told to"),
+            "fault" => return Err(Fault::Internal("told to".into())),
+            _ => {}
         }
         let is_usable =
             selected.iter().any(|index| states[*index as usize] & 1 == 1 || way == "counts-unhealthy");

@@ -1,4 +1,5 @@
 //! Fetches a list of `HOST:PORT` lines from `url`. The test may select a defect by patching the component.
+//! The variant `mutant` takes it from a last line `mutate NAME`, in calls that have a cookie.
 
 #![cfg(target_family = "wasm")]
 #[path = "../base/lookup.rs"]
@@ -23,12 +24,15 @@ impl Behaviour for Guest {
         };
         let response = fetch::send(Some("url"), &request).ok().filter(|response| response.status == 200);
         let body = response.ok_or_else(|| Fault::Internal("the source is down".into()))?.body;
-        if cookie.as_ref() == Some(&body) {
+        let text = String::from_utf8_lossy(&body).into_owned();
+        let mutation =
+            text.split_once("mutate ").filter(|_| way == "mutant" && cookie.is_some()).map(|(_, name)| name);
+        let is_mutated = mutation.is_some_and(|name| name != "nothing");
+        if mutation == Some("frozen") || (cookie.as_ref() == Some(&body) && !is_mutated) {
             return Ok(Answer::Unchanged(1000));
         }
         let mut members = Vec::new();
-        for (address, port) in String::from_utf8_lossy(&body).lines().filter_map(|line| line.split_once(':'))
-        {
+        for (address, port) in text.lines().filter_map(|line| line.split_once(':')) {
             let port: u16 = port.parse().expect("a port");
             let ports = match way.as_str() {
                 "grpc-port" => vec![port + 1000],
@@ -43,6 +47,19 @@ impl Behaviour for Guest {
         }
         if way == "first-three" {
             members.truncate(3);
+        }
+        if let Some(Member { address, port, metadata }) = members.last_mut() {
+            match mutation.unwrap_or_default() {
+                "address" => *address = "127.0.0.77".into(),
+                "port" => *port = None,
+                "metadata" => metadata.push(("site".into(), "other".into())),
+                "one-less" => drop(members.pop()),
+                "one-more" => members.push(member("127.0.0.77", vec![])),
+                "empty" => members.clear(),
+                "trap" => panic!("told to"),
+                "fault" => return Err(Fault::Internal("told to".into())),
+                _ => {}
+            }
         }
         Ok(Answer::Changed(Members { members, cookie: body, next_ms: 1000 }))
     }

@@ -75,6 +75,7 @@ fn each_rule_detects_a_violating_plugin() {
     assert_violates("panics", health, "{}", &[("target-hangs-up", "plugin.trap")]);
     assert_violates("panics", health, r#"{"what":"trap"}"#, &[("accepts-settings", "trapped")]);
     assert_violates("well_behaved", health, "{}", &[("own-errors", "denied")]);
+    assert_violates("dials_elsewhere", health, "{}", &[("own-errors", "denied")]);
     assert_violates("tells_secrets", health, "{}", &[("keeps-secrets", "closed port")]);
     assert_violates("tells_secrets", health, r#"{"what":"log"}"#, &[("keeps-secrets", "closed port")]);
     assert_violates("huge_output", health, "{}", &[("closed-port", "warning"), ("accepts-settings", "")]);

@@ -25,6 +25,7 @@ mod loading;
 mod lookup;
 mod members;
 mod monitoring;
+mod mutations;
 mod operators;
 mod overview;
 mod plugin_restarts;

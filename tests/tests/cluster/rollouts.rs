@@ -8,6 +8,7 @@ use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Node, Request, encode, eventually};
 use serde_json::Value;
+use std::cell::Cell;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
@@ -96,11 +97,18 @@ struct Plugin<'a> {
     letter: char,
     name: String,
     nodes: Vec<&'a Node>,
+    /// Whether all its targets are gone.
+    is_unused: Cell<bool>,
 }
 
 impl<'a> Plugin<'a> {
     fn new(letter: char, nodes: impl IntoIterator<Item = &'a Node>) -> Self {
-        Self { letter, name: format!("redis-{letter}"), nodes: nodes.into_iter().collect() }
+        Self {
+            letter,
+            name: format!("redis-{letter}"),
+            nodes: nodes.into_iter().collect(),
+            is_unused: Cell::new(false),
+        }
     }
 
     fn manifest(&self) -> String {
@@ -143,14 +151,15 @@ impl<'a> Plugin<'a> {
         })
     }
 
-    /// Waits until all nodes agree that the version is `paused`, `failed` or, after probation, `active`.
+    /// Waits until all nodes agree that the version is `paused`, `failed` or `active`, after probation or unused.
     #[track_caller]
     fn outcome(&self, sha256: &Value) -> (String, Value) {
         let state = |status: &Value| {
             let version =
                 status["versions"].as_array()?.iter().find(|version| version["sha256"] == *sha256)?;
             let state = version["state"].as_str()?;
-            (state == "paused" || status["rollout"].is_null()).then(|| state.to_owned())
+            let is_unused = self.is_unused.get() && status["rollout"]["waiting"] == "calls";
+            (state == "paused" || status["rollout"].is_null() || is_unused).then(|| state.to_owned())
         };
         let status = self.wait(|status| state(status).is_some());
         let outcome = state(&status).unwrap_or_default();
@@ -327,6 +336,7 @@ fn run_lane(plugin: &Plugin<'_>, defect: &str, wrong: WrongVersions) {
         }
         'b' => {
             plugin.deregister(&servers);
+            plugin.is_unused.set(true);
             plugin.roll_out("no-target");
         }
         'c' => {

@@ -103,6 +103,20 @@ guests! {
             assert_eq!(verdict_message(run(&chaos, output(b'h').await, "").await.result), "hoards");
         }
     }
+    mutant {
+        async fn carries_a_trace_that_another_version_does_not_match(stage) {
+            let mut probe = call(stage.silent, "");
+            std::sync::Arc::make_mut(&mut probe.target).metadata = vec![("mutate".into(), "other-fact".into())];
+            stage.load("mutant", manifest()).await.unwrap();
+            let trace = stage.host.record("guest", muster_wasm::LiveCall::Check(probe), false).await.unwrap().trace;
+            let mut wasm = component("mutant:mutant").await.to_vec();
+            muster_wasm::append_trace(&mut wasm, "primary", &trace);
+            assert_eq!(muster_wasm::carried_traces(&wasm).unwrap(), [("primary".to_owned(), trace.clone())]);
+            let version = stage.host.prepare(wasm.into(), manifest()).await.unwrap();
+            assert!(trace.has_same_effect(&trace.end));
+            assert!(!trace.has_same_effect(&version.replay(&trace).await.unwrap()));
+        }
+    }
     redis_like {
         async fn recorded_probe_is_replayed_to_other_versions(stage) {
             let version = async |variant: &str| {

@@ -1,0 +1,354 @@
+//! Generated wrong versions of each kind of plugin: none goes live unasked, and right ones do.
+//!
+//! The variant `mutant` of each guest reads its mutation from its input, which the other variants ignore. So one
+//! component serves for all mutations, and a test decides when and for which target they begin.
+
+use crate::lookup::{member_config, unused_address, wait_members};
+use muster_test_guests::component;
+use muster_tests::node::binary;
+use muster_tests::observe::{listed_members, ports};
+use muster_tests::target::HttpTarget;
+use muster_tests::wait::{ensure, never};
+use muster_tests::webhook::Receiver;
+use muster_tests::{Config, Node, Request, encode, eventually};
+use serde_json::{Value, json};
+use std::cell::Cell;
+use std::process::Command;
+use std::time::Duration;
+use tempfile::TempDir;
+
+const PLUGINS: &str = "/nacos/v3/admin/muster/plugins";
+const TIMEOUT: Duration = Duration::from_secs(120);
+const CHECK: &str = "kind = \"health-check\"\n[grants]\ndial = true\n[limits]\ncpu = \"1s\"";
+const FILTER: &str = "kind = \"push-filter\"\n[limits]\ncpu = \"1s\"";
+const LOOKUP: &str = "kind = \"member-lookup\"\n[grants]\nfetch = [\"url\"]";
+const HOOK: &str = "kind = \"event-hook\"\n[grants]\nfetch = [\"url\"]";
+
+/// A node that starts with one version of the plugin `guest`.
+struct Site {
+    node: Node,
+    config: Config,
+    manifest: String,
+    installs: Cell<u32>,
+    _directory: TempDir,
+}
+
+impl Site {
+    fn start(config: Config, manifest: &str, first: &[u8], probation: &str) -> Self {
+        let (directory, manifest) =
+            (TempDir::new().expect("a directory"), format!("[plugin]\nname = \"guest\"\n{manifest}\n"));
+        std::fs::write(directory.path().join("guest.toml"), &manifest).expect("written");
+        std::fs::write(directory.path().join("guest.wasm"), first).expect("written");
+        let config = config
+            .text("plugins", "directory", &directory.path().to_string_lossy())
+            .text("plugins", "unsigned", "warn")
+            .text("plugins.rollout", "shadow-time", "200ms")
+            .text("plugins.rollout", "canary-time", "200ms")
+            .text("plugins.rollout", "probation", probation);
+        Self {
+            node: Node::with(config.clone()),
+            config,
+            manifest,
+            installs: Cell::new(0),
+            _directory: directory,
+        }
+    }
+
+    /// Installs a version. A comment in its manifest makes it a new one that needs no compilation.
+    fn install(&self, wasm: Vec<u8>) -> Value {
+        let manifest = format!("{}# {}\n", self.manifest, self.installs.replace(self.installs.get() + 1));
+        let path = format!("{PLUGINS}/install?manifest={}", encode(&manifest));
+        self.node.send(&Request::new("POST", path).wasm(wasm)).data()["manifestSha256"].clone()
+    }
+
+    fn status(&self) -> Value {
+        self.node.get(format!("{PLUGINS}/versions?name=guest")).data()[0].clone()
+    }
+
+    /// Waits until `version` is in one of these states, and returns that with the status. `active` includes probation.
+    #[track_caller]
+    fn wait(&self, version: &Value, states: &[&str]) -> (String, Value) {
+        eventually(TIMEOUT, || {
+            let status = self.status();
+            let found = status["versions"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .find(|item| item["manifestSha256"] == *version);
+            let state = found.and_then(|item| item["state"].as_str()).filter(|state| states.contains(state));
+            state
+                .map(|state| (state.to_owned(), status.clone()))
+                .ok_or_else(|| format!("not {states:?}: {status:#}"))
+        })
+    }
+
+    fn command(&self, name: &str) {
+        self.node.post(format!("{PLUGINS}/{name}?name=guest")).data();
+    }
+
+    /// Asserts that `guest` is stopped, when `mutate` is called before its installation or during its probation.
+    #[track_caller]
+    fn assert_stopped(&self, guest: &str, mutation: &str, is_late: bool, mutate: impl FnOnce()) -> Value {
+        let mut mutate = Some(mutate);
+        mutate.take_if(|_| !is_late).into_iter().for_each(|mutate| mutate());
+        let version = self.install(component(guest));
+        let (state, status) = self.wait(&version, &["active", "paused", "failed"]);
+        assert_eq!(state == "active", is_late, "{mutation}: {status:#}");
+        mutate.into_iter().for_each(|mutate| mutate());
+        let is_malfunction =
+            ["trap", "fault", "invalid", "empty"].iter().any(|name| mutation.starts_with(name));
+        // A version that is taken off probation shows as failed until it is the candidate again.
+        let (_, status) = self.wait(&version, &[if is_malfunction { "failed" } else { "paused" }]);
+        if !is_malfunction {
+            self.command("rollback");
+        }
+        status
+    }
+}
+
+fn register(node: &Node, instance: &str, mut metadata: Value) {
+    metadata["preserved.ip.delete.timeout"] = "900000".into();
+    metadata["preserved.heart.beat.timeout"] = "900000".into();
+    node.post(format!(
+        "/nacos/v1/ns/instance?{instance}&ip=127.0.0.1&metadata={}",
+        encode(&metadata.to_string())
+    ))
+    .ok();
+}
+
+/// Starts a node whose plugin checks `targets` instances, and publishes their facts.
+fn check_site(first: &[u8], targets: u16, probation: &str) -> Site {
+    let timers =
+        [("first-delay", "100ms"), ("first-spread", "100ms"), ("min-interval", "1s"), ("max-interval", "1s")];
+    let config = timers.iter().fold(Config::new(), |config, (key, value)| config.text("health", key, value));
+    let site = Site::start(config, CHECK, first, probation);
+    site.node
+        .post(format!(
+            "/nacos/v1/ns/service?serviceName=db&metadata={}",
+            encode(r#"{"muster.facts":"role,link"}"#)
+        ))
+        .ok();
+    let cluster = "serviceName=db&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
+    site.node
+        .put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={}", encode(r#"{"type":"guest"}"#)))
+        .ok();
+    (1..=targets).for_each(|port| register(&site.node, &target(port), json!({})));
+    site
+}
+
+fn target(port: u16) -> String {
+    format!("serviceName=db&ephemeral=false&port={port}")
+}
+
+#[test]
+fn check_that_is_wrong_for_one_target_in_a_hundred_is_stopped() {
+    let site = check_site(&component("mutant"), 100, "1h");
+    let mutate = |mutation: &str| register(&site.node, &target(73), json!({"mutate": mutation}));
+    let mutations = [
+        "warning",
+        "failed",
+        "failed-now",
+        "inconclusive",
+        "other-fact",
+        "no-fact",
+        "extra-fact",
+        "trap",
+        "fault",
+    ];
+    // The simulation in `muster-core` covers every mutation at every stage.
+    for (mutation, is_late) in
+        mutations.map(|name| (name, false)).into_iter().chain([("other-fact", true), ("trap", true)])
+    {
+        let status = site.assert_stopped("mutant:mutant", mutation, is_late, || mutate(mutation));
+        let named: Vec<_> = status["rollout"]["differences"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|one| &one["address"])
+            .collect();
+        assert!(status["rollout"].is_null() || named == ["127.0.0.1:73"], "{mutation}: {status:#}");
+        mutate("words");
+    }
+    site.wait(&site.install(component("mutant:mutant")), &["active"]);
+}
+
+/// `ROLLOUTS=20` runs more.
+#[test]
+fn unchanged_check_goes_live_with_a_flapping_target() {
+    let site = check_site(&component("mutant"), 5, "1s");
+    register(&site.node, &target(1), json!({"flaps": "true"}));
+    #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
+    let rollouts = std::env::var("ROLLOUTS").map_or(2, |count| count.parse().expect("a number"));
+    for _ in 0..rollouts {
+        let version = site.install(component("mutant:rebuilt"));
+        let (state, status) = site.wait(&version, &["active", "paused", "failed"]);
+        assert_eq!(state, "active", "{status:#}");
+        eventually(TIMEOUT, || ensure(site.status()["rollout"].is_null(), || site.status().to_string()));
+        assert_eq!(site.status()["versions"][0]["manifestSha256"], version);
+    }
+}
+
+#[test]
+fn later_versions_must_match_the_traces_of_the_active_one() {
+    let target = json!({"address": "127.0.0.1", "port": 1, "namespace": "", "group": "", "service": "", "cluster": "",
+        "metadata": [["mutate", "failed"]]});
+    let header = json!({"muster-trace": 1, "scripted": true, "plugin": "guest", "version": "", "sha256": "",
+        "deadline-ms": 5000, "seed": "0", "question": {"check": target}});
+    let end = json!({"end": {"answer": {"outcome": "passed", "code": "", "message": "", "facts": [["role", "primary"]]}}});
+    let content = format!("\x11muster-trace:rare{header}\n{end}\n");
+    let [low, high, ..] = content.len().to_le_bytes();
+    let with_trace =
+        |guest| [&component(guest), &[0, low | 0x80, high << 1 | low >> 7][..], content.as_bytes()].concat();
+    let site = check_site(&with_trace("mutant"), 0, "1h");
+    for (wasm, change) in [
+        (with_trace("mutant:mutant"), "have another result"),
+        (component("mutant:mutant"), "have another result"),
+        (component("mutant"), "no longer be carried"),
+    ] {
+        let (_, status) = site.wait(&site.install(wasm), &["paused"]);
+        assert_eq!(
+            status["rollout"]["differences"][0]["description"],
+            format!("the trace rare would {change}")
+        );
+    }
+    site.wait(&site.install(with_trace("mutant")), &["active"]);
+}
+
+#[test]
+fn filter_that_is_wrong_for_one_service_in_a_hundred_is_stopped_before_a_client_sees_it() {
+    let binding = "[[filter]]\nplugin = \"guest\"\ntimeout = \"5s\"\n[[subscriber]]\ncidr = \"127.0.0.0/8\"\nlabels = { zone = \"a\" }\n";
+    let site = Site::start(Config::new().append(binding), FILTER, &component("prefers_zone"), "1h");
+    let instance = |service: u16, port: u16| format!("serviceName=s{service}&port={port}");
+    (1..=100).for_each(|service| register(&site.node, &instance(service, 1), json!({"zone": "a"})));
+    let mutate = |mutation: &str| {
+        // Clients without heartbeats expire.
+        [1, 2].into_iter().for_each(|port| register(&site.node, &instance(73, port), json!({"zone": "a"})));
+        register(&site.node, &instance(73, 3), json!({"zone": "b", "mutate": mutation}));
+        assert_eq!(ports(&site.node, "s73"), [1, 2], "{mutation}");
+    };
+    for mutation in ["one-less", "other", "all", "none", "trap", "fault", "invalid"] {
+        for is_late in [false, true] {
+            site.assert_stopped("prefers_zone:mutant", mutation, is_late, || mutate(mutation));
+            mutate("");
+        }
+    }
+    let status = site.assert_stopped("prefers_zone:no-fallback", "no-fallback", false, || {});
+    assert!(status["rollout"]["differences"].to_string().contains("(if its instances left)"), "{status:#}");
+}
+
+#[test]
+fn wrong_lookup_is_stopped_before_it_changes_the_members() {
+    let (source, (config, own)) = (HttpTarget::open(200), member_config());
+    source.set_body(&own);
+    let config = config
+        .set("cluster", "bootstrap-expect", "1")
+        .text("lookup", "type", "guest")
+        .text("lookup", "max-interval", "1s")
+        .text("lookup.settings", "url", &format!("http://127.0.0.1:{}/", source.port));
+    let site = Site::start(config, LOOKUP, &component("fetches_members"), "1h");
+    eventually(TIMEOUT, || {
+        let status = site.node.get("/nacos/v3/admin/muster/status").data();
+        ensure(status["writesPossible"]["ok"] == true, || status.to_string())
+    });
+    let (others, changes) = ([unused_address(), unused_address()], Cell::new(0));
+    // The list changes too, which a frozen version misses.
+    let mutate = |mutation: &str| {
+        let other = &others[changes.replace(changes.get() + 1) % 2];
+        source.set_body(&format!("{own}\n{other}\nmutate {mutation}"));
+        eventually(TIMEOUT, || {
+            let members = listed_members(&site.node);
+            assert!(members.len() == 2 || changes.get() == 1, "{mutation}: {members:?}");
+            ensure(members.contains(other), || format!("{mutation}: {members:?}"))
+        });
+    };
+    for mutation in
+        ["address", "port", "metadata", "one-less", "one-more", "frozen", "empty", "trap", "fault"]
+    {
+        // The first onset is the first call that has a cookie.
+        for is_late in [false, true] {
+            site.assert_stopped("fetches_members:mutant", mutation, is_late, || mutate(mutation));
+            mutate("nothing");
+        }
+    }
+    wait_members(&site.node, &[&own, &others[1]], TIMEOUT);
+}
+
+fn hook_settings(url: &str) -> String {
+    format!(
+        "[[hook]]\nname = \"ops\"\nplugin = \"guest\"\nevents = [\"config.published\"]\nbatch-delay = \"10ms\"\nsettings = {{ url = \"{url}\" }}\n"
+    )
+}
+
+/// Publishes a configuration, and waits until the receiver has its event exactly as the first version sends it.
+#[track_caller]
+fn assert_delivered(site: &Site, receiver: &Receiver, data_id: &str) {
+    let before = receiver.requests().len();
+    site.node.post(format!("/nacos/v1/cs/configs?dataId={data_id}&group=G&content={before}")).is(200, "true");
+    let requests = eventually(TIMEOUT, || {
+        Some(receiver.requests().split_off(before)).filter(|new| !new.is_empty()).ok_or(data_id.to_owned())
+    });
+    let is_right = |request: &muster_tests::webhook::Posted| {
+        request.target.ends_with("sign=1")
+            && request.body.ends_with(" None;")
+            && request.header("x-mutated").is_empty()
+    };
+    assert!(matches!(&requests[..], [request] if is_right(request)), "{data_id}: {requests:?}");
+}
+
+#[test]
+fn wrong_hook_is_stopped_before_a_receiver_sees_it() {
+    let receiver = Receiver::start();
+    let mut site =
+        Site::start(Config::new().append(&hook_settings(&receiver.url())), HOOK, &component("posts"), "1h");
+    let mutations =
+        ["body", "path", "method", "header", "swallow", "twice", "rejects", "retries", "trap", "fault"];
+    for mutation in mutations {
+        site.assert_stopped("posts:mutant", mutation, true, || {
+            assert_delivered(&site, &receiver, &format!("mutate-{mutation}."))
+        });
+    }
+    for mutation in mutations {
+        // From the first call, for one kind of event.
+        let url = format!("{}/mutate-{mutation}.", receiver.url());
+        let settings = site.config.clone().append(&hook_settings(&url).replace("ops", "other"));
+        site.node.stop();
+        site.node.start_again_with(settings);
+        site.assert_stopped("posts:mutant", mutation, false, || {});
+    }
+}
+
+#[test]
+fn hook_stays_in_probation_until_it_has_delivered_and_loses_no_event() {
+    let receiver = Receiver::start();
+    let mut site = Site::start(
+        Config::new().append(&hook_settings(&receiver.url())),
+        HOOK,
+        &component("posts"),
+        "100ms",
+    );
+    let is_waiting =
+        |site: &Site| ensure(site.status()["rollout"]["waiting"] == "calls", || site.status().to_string());
+    let version = site.install(component("posts:mutant"));
+    site.wait(&version, &["active"]);
+    site.command("accept");
+    site.node.stop();
+    site.node.start_again();
+    eventually(TIMEOUT, || is_waiting(&site));
+    never(Duration::from_secs(1), || is_waiting(&site));
+    let status =
+        Command::new(binary()).args(["status", "--server", &format!("http://{}", site.node.addr)]).output();
+    assert!(status.as_ref().is_ok_and(|output| output.status.success()), "{status:?}");
+
+    // Its differences are accepted, so only the real delivery can show the defect.
+    assert_delivered(&site, &receiver, "mutate-rejects.");
+    let (_, status) = site.wait(&version, &["failed"]);
+    assert!(status["failed"]["example"].to_string().contains("the previous version delivered"), "{status:#}");
+
+    site.wait(&site.install(component("posts:mutant")), &["active"]);
+    assert_delivered(&site, &receiver, "plain");
+    eventually(TIMEOUT, || {
+        ensure(site.status().to_string().contains("passed probation after 1 call"), || {
+            site.status().to_string()
+        })
+    });
+}
