@@ -155,21 +155,17 @@ fn check_that_is_wrong_for_one_target_in_a_hundred_is_stopped() {
         "trap",
         "fault",
     ];
-    // The simulation in `muster-core` covers every mutation at every stage.
-    for (mutation, is_late) in
-        mutations.map(|name| (name, false)).into_iter().chain([("other-fact", true), ("trap", true)])
-    {
+    let assert_stopped = |mutation, is_late| {
         let status = site.assert_stopped("mutant:mutant", mutation, is_late, || mutate(mutation));
-        let named: Vec<_> = status["rollout"]["differences"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(|one| &one["address"])
-            .collect();
+        let differences = status["rollout"]["differences"].as_array().into_iter().flatten();
+        let named: Vec<_> = differences.map(|one| &one["address"]).collect();
         assert!(status["rollout"].is_null() || named == ["127.0.0.1:73"], "{mutation}: {status:#}");
         mutate("words");
-    }
-    site.wait(&site.install(component("mutant:mutant")), &["active"]);
+    };
+    mutations.into_iter().for_each(|mutation| assert_stopped(mutation, false));
+    // It goes live with other words. The simulation in `muster-core` covers every mutation at every stage.
+    assert_stopped("trap", true);
+    assert_stopped("other-fact", true);
 }
 
 /// `ROLLOUTS=20` runs more.

@@ -4,11 +4,11 @@
 //! repeats on one target while the baseline is steady there, or if it is much more frequent than the baseline's own
 //! changes, which measure that noise.
 
+use super::call::{CallEffect, CallFailure, ObservedCall};
 use super::difference::{Difference, merge_differences};
 use super::limits::RolloutLimits;
 use super::stats::{Certainty, RolloutStats};
 use std::collections::{BTreeMap, BTreeSet};
-use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// Consecutive anomalies that confirm each other. Twice as many are needed once the baseline has changed on the target.
 const CONFIRMATIONS: u32 = 5;
@@ -22,67 +22,6 @@ const SUSPICIOUS_EXCESS: u64 = 2;
 const PROVEN_EXCESS: u64 = 10;
 /// Maximum number of targets that are remembered. When it is reached, all are forgotten.
 const MAX_TARGETS: usize = 200_000;
-
-/// Returns a hash for comparisons within this process.
-pub fn fingerprint(value: &impl Hash) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    value.hash(&mut hasher);
-    hasher.finish()
-}
-
-/// The part of a call's result that has an effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum CallEffect {
-    /// The call returned a result.
-    Result {
-        /// Fingerprint of the result.
-        main: u64,
-        /// Fingerprint of details that may keep changing while the result is steady.
-        details: u64,
-    },
-    /// The call failed.
-    Failure(CallFailure),
-}
-
-/// The cause of a failed call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum CallFailure {
-    /// The plugin trapped.
-    Trap,
-    /// Its output was invalid or refused.
-    Invalid,
-    /// It reported a fault, which its target may have caused.
-    Fault,
-    /// It exceeded its time or CPU limit, which a busy node may have caused.
-    Timeout,
-    /// It was not called because of earlier failures.
-    Suspended,
-}
-
-impl CallEffect {
-    /// Returns the effect of a result without details.
-    pub fn of(result: &impl Hash) -> Self {
-        Self::Result { main: fingerprint(result), details: 0 }
-    }
-
-    const fn main(self) -> Option<u64> {
-        match self {
-            Self::Result { main, .. } => Some(main),
-            Self::Failure(_) => None,
-        }
-    }
-}
-
-/// One call of one version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ObservedCall {
-    /// Its effect.
-    pub effect: CallEffect,
-    /// Its start, in microseconds since any fixed time.
-    pub start_us: u64,
-    /// Its duration in microseconds.
-    pub elapsed_us: u64,
-}
 
 /// The conclusion from one pair of calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

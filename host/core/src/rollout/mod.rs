@@ -5,6 +5,7 @@
 //! active. One that malfunctions is rolled back. One that merely differs from the active version may be a fix,
 //! so it is paused until an operator decides.
 
+mod call;
 mod desired;
 mod difference;
 mod evidence;
@@ -13,6 +14,7 @@ mod reason;
 mod stats;
 mod verdict;
 
+pub use call::{CallEffect, CallFailure, ObservedCall, fingerprint};
 pub use desired::{
     CandidateVersion, ClusterGrants, DesiredPlugin, FilterBinding, MAX_BINDINGS, MAX_GRANTS, PluginDigests,
     PluginOp, Promotion, RolledBackVersion, apply_op, may_activate,
@@ -20,7 +22,7 @@ pub use desired::{
 pub use difference::{
     AddressList, Comparison, Difference, MAX_DIFFERENCES, Review, VerdictSummary, merge_differences,
 };
-pub use evidence::{CallEffect, CallFailure, Evidence, Finding, MAX_REPETITIONS, ObservedCall, fingerprint};
+pub use evidence::{Evidence, Finding, MAX_REPETITIONS};
 pub use limits::RolloutLimits;
 pub use reason::RollbackReason;
 pub use stats::{Certainty, RolloutStats};

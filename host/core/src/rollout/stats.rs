@@ -1,6 +1,6 @@
 //! Counts of a candidate's calls, and the conclusions from them.
 
-use super::evidence::CallFailure;
+use super::call::CallFailure;
 use crate::time::Millis;
 
 /// The strength of the evidence for a defect.

@@ -1,6 +1,6 @@
 //! Compares verdicts, and decides which targets the candidate gets.
 
-use super::evidence::{CallEffect, fingerprint};
+use super::call::{CallEffect, fingerprint};
 use crate::plugin::{Outcome, Target, Verdict};
 use crate::{facts, roles};
 
