@@ -219,7 +219,7 @@ impl PluginGrants {
 }
 
 /// Returns the secrets referenced by the node's settings: those of the cluster, of access control, and of
-/// lookups and filters. API callers must not be able to send these to their own services.
+/// lookups, filters and hooks. API callers must not be able to send these to their own services.
 fn reserved_secrets(settings: &settings::Settings) -> BTreeSet<String> {
     let own = [
         &settings.cluster.secret,
@@ -228,8 +228,10 @@ fn reserved_secrets(settings: &settings::Settings) -> BTreeSet<String> {
         &settings.access.bootstrap_password,
     ];
     let filters = settings.filters.iter().flat_map(|filter| filter.settings.values());
-    let values = settings.lookup.settings.values().chain(filters).cloned();
+    let hooks = settings.hooks.iter().flat_map(|hook| hook.settings.values());
+    let values = settings.lookup.settings.values().chain(filters).chain(hooks).cloned();
     own.into_iter()
+        .chain(settings.hooks.iter().map(|hook| &hook.proxy))
         .flatten()
         .map(|secret| secret.reveal().to_owned())
         .chain(values)
