@@ -56,15 +56,17 @@ pub use muster_core::plugin::{
     Descriptor, FoundMember, LookupResponse, Outcome, PluginKind, PluginLimitCaps, Selection, SettingError,
     Settings, Target, Verdict,
 };
+pub use net::proxy::{HttpProxy, InvalidProxy};
 pub use net::resolver::{ResolveError, resolve};
 pub use net::tls::verifier::any as accept_any_certificate;
-pub use net::proxy::{HttpProxy, InvalidProxy};
 pub use policy::manifest::{
     FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,
     PluginManifest, PluginSection,
 };
 pub use runtime::call::CallCost;
-pub use runtime::carried_traces::{MAX_CARRIED_TRACE_BYTES, MAX_CARRIED_TRACES, append_trace, carried_traces};
+pub use runtime::carried_traces::{
+    MAX_CARRIED_TRACE_BYTES, MAX_CARRIED_TRACES, append_trace, carried_traces,
+};
 pub use runtime::engine::MAX_POOL;
 pub use runtime::inspect::{ComponentInfo, MAX_COMPONENT_BYTES, inspect};
 pub use runtime::metrics::{PluginCounters, PluginMeter};

@@ -27,10 +27,11 @@ impl EventHook for Guest {
             return Ok(Delivery::Delivered);
         }
         let line = |event: &Event| format!("{} {} {:?};", event.id, event.time_ms, event.field("service"));
-        let mutation = events.iter().filter(|_| std::hint::black_box(&VARIANT)[6] == b'm').find_map(|event| {
-            let text = if event.kind == "service.down" { settings.text("url") } else { &event.summary };
-            Some(text.split_once("mutate-")?.1.split_once('.')?.0)
-        });
+        let mutation =
+            events.iter().filter(|_| std::hint::black_box(&VARIANT)[6] == b'm').find_map(|event| {
+                let text = if event.kind == "service.down" { settings.text("url") } else { &event.summary };
+                Some(text.split_once("mutate-")?.1.split_once('.')?.0)
+            });
         let mut request = Request::post("?sign=1", events.iter().map(line).collect::<String>());
         match mutation.unwrap_or_default() {
             "body" => request.body.push(b'!'),
