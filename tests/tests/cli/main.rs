@@ -168,7 +168,7 @@ fn a_probe_runs_from_the_shell() {
 #[test]
 fn bundled_plugins_can_be_inspected() {
     let output = run(Command::new(binary()).args(["plugin", "inspect", "MYSQL"]), DEADLINE);
-    for word in ["muster:plugin", "0.1.0", "user", "pwd", "cmd"] {
+    for word in ["muster:plugin", "health-probe", "user", "pwd", "cmd"] {
         assert!(output.contains(word), "{word}: {output}");
     }
 }
