@@ -24,10 +24,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
+type TrialList = Vec<(PluginIdentity, Arc<VersionTrial>)>;
+
 /// The running trials, and the samples of the health checks that can be upgraded. Only the rollout task writes.
 #[derive(Clone, Debug, Default)]
 pub struct ActiveTrials {
-    trials: Arc<ArcSwap<Vec<(PluginIdentity, Arc<VersionTrial>)>>>,
+    trials: Arc<ArcSwap<TrialList>>,
     samples: Arc<ArcSwap<BTreeMap<String, Arc<ProbeSamples>>>>,
 }
 
