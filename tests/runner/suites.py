@@ -163,7 +163,10 @@ EXTENDED = [
         "servers",
         "bundled plugins against real third-party servers",
         Lane.COMPUTING,
-        tools=("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
+        tools=(
+            *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy"),
+            *("dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
+        ),
         tests=("servers::*",),
     ),
     Suite(
