@@ -1,13 +1,15 @@
 //! Judges a candidate by pairs of calls: one of the candidate and one of the *baseline*, the version that it replaces.
 //!
 //! A target can change between the two calls, and a busy node can delay either. So an anomaly is proven only if it
-//! repeats on one target while the baseline is steady there, or if it is much more frequent than the baseline's own
-//! changes, which measure that noise.
+//! repeats on one target while the baseline is steady there, if it is a result that the baseline never gives there, or
+//! if it is much more frequent than the baseline's own changes, which measure that noise.
 
 use super::call::{CallEffect, CallFailure, ObservedCall};
 use super::difference::{Difference, merge_differences};
 use super::limits::RolloutLimits;
+use super::novelty::Novelty;
 use super::stats::{Certainty, RolloutStats};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Consecutive anomalies that confirm each other. Twice as many are needed once the baseline has changed on the target.
@@ -56,6 +58,7 @@ struct TargetRecord {
     has_baseline_failed: bool,
     /// The latest anomaly, and how often it has occurred in a row with a steady baseline.
     streak: Option<(Anomaly, u32)>,
+    novelty: Novelty,
 }
 
 impl TargetRecord {
@@ -64,7 +67,15 @@ impl TargetRecord {
     }
 
     fn pending(&self) -> Option<Anomaly> {
-        self.streak.filter(|(_, count)| *count < self.confirmations()).map(|(anomaly, _)| anomaly)
+        match self.streak {
+            Some((anomaly, count)) if count < self.confirmations() => Some(anomaly),
+            _ => self.has_pending_novelty().then_some(Anomaly::Difference),
+        }
+    }
+
+    /// While the baseline is steady, a streak confirms a difference sooner.
+    const fn has_pending_novelty(&self) -> bool {
+        self.has_changed && self.novelty.is_pending()
     }
 
     /// Records the baseline's effect, and returns whether the part on which the versions differ has changed.
@@ -148,12 +159,27 @@ impl Evidence {
             has_changed: false,
             has_baseline_failed: false,
             streak: None,
+            novelty: Novelty::default(),
         };
         let mut record = self.targets.get(&target).copied().unwrap_or(new);
         if let Some(anomaly) = record.pending() {
             self.tallies[anomaly as usize].pending -= 1;
         }
-        let finding = self.judge(&mut record, candidate, baseline, describe);
+        let difference = LazyCell::new(describe);
+        let finding = self.judge(&mut record, candidate, baseline, || Option::clone(&difference));
+        match record.novelty.record(candidate.effect, baseline.effect) {
+            Certainty::Proven => {
+                self.tallies[Anomaly::Difference as usize].confirmed += 1;
+                merge_differences(&mut self.confirmed, difference.as_slice());
+            }
+            // It replaces the target's earlier difference, which may show only the flapping.
+            Certainty::Suspected => {
+                let earlier = std::mem::replace(&mut self.unconfirmed, difference.as_slice().to_vec());
+                merge_differences(&mut self.unconfirmed, &earlier);
+            }
+            Certainty::No => {}
+        }
+        let finding = if record.has_pending_novelty() { Finding::Unconfirmed } else { finding };
         if let Some(anomaly) = record.pending() {
             self.tallies[anomaly as usize].pending += 1;
         }

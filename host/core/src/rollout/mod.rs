@@ -10,6 +10,7 @@ mod desired;
 mod difference;
 mod evidence;
 mod limits;
+mod novelty;
 mod reason;
 mod stats;
 mod verdict;

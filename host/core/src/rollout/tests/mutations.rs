@@ -191,6 +191,25 @@ fn version_that_is_wrong_now_and_then_is_stopped() {
 }
 
 #[test]
+fn version_that_is_wrong_only_for_a_flapping_target_is_stopped() {
+    for mutation in [Mutation::Fact("role", Some("replica")), Mutation::Outcome(Outcome::Warning)] {
+        let mut shows_flapping = 0;
+        for (seed, percent) in (0..20).flat_map(|seed| [(seed, 20), (seed, 50)]) {
+            let mut fails = dice(seed, percent);
+            let (end, differences) = roll_out(40, |_, nth, is_candidate| match nth {
+                0 if fails() => Mutation::Outcome(Outcome::Failed).apply(honest()),
+                0 if is_candidate => mutation.apply(honest()),
+                _ => (Ok(honest()), FAST_US),
+            });
+            assert_eq!(end, RolloutStep::Enter(Paused), "{mutation:?}, seed {seed}, {percent} %");
+            shows_flapping += usize::from(differences[0].headline().ends_with("would be unhealthy"));
+        }
+        // Until the baseline has met a failure too, the candidate's looks like its defect.
+        assert!(shows_flapping <= 10, "{mutation:?}: {shows_flapping} of 40");
+    }
+}
+
+#[test]
 fn unchanged_version_goes_live_with_a_flapping_target_on_a_busy_node() {
     let stopped =
         (0..200).flat_map(|seed| [5, 10, 50].map(|percent| (seed, percent))).filter(|(seed, percent)| {
