@@ -277,7 +277,7 @@ fn a_recorded_probe_is_replayed_without_its_target() {
 fn fuzzing_finds_no_fault_in_a_bundled_plugin() {
     let dir = TempDir::with_prefix("muster-fuzz-").expect("a temporary directory");
     let port = spawn_http_stub(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nup");
-    let trace = dir.path().join("http.trace");
+    let trace = dir.path().join("traces/http.trace");
     let file = trace.to_str().expect("a path");
     let target = format!("127.0.0.1:{port}");
     run(

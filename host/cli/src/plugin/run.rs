@@ -58,7 +58,9 @@ pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
         return Err(failed(format!("{}, or `muster plugin run`", TestCallError::Sockets { plugin })));
     }
     let out = &record.out;
-    std::fs::write(out, report.trace.to_text())
+    out.parent()
+        .map_or(Ok(()), std::fs::create_dir_all)
+        .and_then(|()| std::fs::write(out, report.trace.to_text()))
         .map_err(|error| failed(format!("{}: {error}", out.display())))?;
     print_line(&as_text(&report));
     print_line(&format!("{:<9} {}", "trace", out.display()));
