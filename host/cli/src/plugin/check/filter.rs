@@ -56,7 +56,8 @@ pub(super) async fn check(
     let outcome = if second.trace.end == result.trace.end {
         skip_unless(matches!(result.trace.end, TraceEnd::Answer(_)), "it returned no selection")
     } else {
-        Err("two calls with the same list and subscriber returned different results".to_owned().into())
+        let difference = "two calls with the same list and subscriber returned different results";
+        check_returned(&result).and(check_returned(&second)).and(Err(difference.to_owned().into()))
     };
     report.add("repeats", "results can be cached for equivalent subscribers", outcome);
     settings::check_secrets(loaded, plugin_settings, &leaks, report);
