@@ -298,6 +298,9 @@ fn rollout_history_includes_the_source_line_of_a_trap() {
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let (original, lines) = ("    if (without) return without;\n", "    if (without) return without;\n");
     build_patched_project(dir.path(), "javascript", "probe.js", original, lines);
+    // A carried trace would pause the next version before it meets the target.
+    let (success, output) = run_as_author(dir.path(), "cd own; rm -r traces; muster plugin build");
+    assert!(success, "{output}");
     let plugins = dir.path().join("plugins");
     std::fs::create_dir(&plugins).expect("made");
     for file in ["own.wasm", "own.toml"] {
