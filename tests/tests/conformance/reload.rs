@@ -77,7 +77,7 @@ fn assert_in_use(version: u8, node: &Node, target: &HttpTarget, receiver: &Recei
     let data_id = muster_tests::name("published");
     node.post(format!("/nacos/v1/cs/configs?dataId={data_id}&group=G&content=x")).is(200, "true");
     receiver.wait_until(|event| event["fields"]["dataId"] == data_id.as_str());
-    assert_eq!(receiver.requests().last().unwrap().target, format!("/hook/{version}"));
+    assert_eq!(receiver.requests().last().expect("a request").target, format!("/hook/{version}"));
     assert_eq!(listed(node), usize::from(version));
 }
 

@@ -137,7 +137,7 @@ impl Observers {
         action();
         let stopwatch = Stopwatch::start();
         self.wait_for_primaries();
-        println!("primaries {before:?} to {primaries:?}: seen by the SDK within {:?}", stopwatch.elapsed());
+        eprintln!("primaries {before:?} to {primaries:?}: seen by the SDK within {:?}", stopwatch.elapsed());
 
         let (kind, warning) = match primaries.len() {
             0 => ("service.no-primary", Some("db has no confirmed primary")),
@@ -149,7 +149,7 @@ impl Observers {
         self.wait_for_event(seen, |event| event["kind"] == kind && event["fields"]["serviceName"] == "db");
         for port in primaries.iter().filter(|port| !before.contains(port)) {
             self.wait_for_event(seen, |event| {
-                event["fields"]["port"] == port.to_string()
+                event["fields"]["port"] == port.to_string().as_str()
                     && event["fields"]["after.muster.fact.role"] == "primary"
             });
             let sample = format!(r#"address="127.0.0.1:{port}",fact="role",value="primary"}} 1"#);

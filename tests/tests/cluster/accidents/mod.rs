@@ -35,7 +35,7 @@ impl Random {
 fn run(seed: u64) {
     let mut site = Site::start();
     let faults = Fault::generate(seed, site.leader());
-    println!("seed {seed}: {faults:?}");
+    eprintln!("seed {seed}: {faults:?}");
     let load = Load::new(&site.cluster, seed);
     load.write_while(|| pause(WRITES_BEFORE));
     load.write_while(|| {
