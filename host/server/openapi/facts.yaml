@@ -9,6 +9,7 @@ paths:
         - {$ref: '#/components/parameters/ServiceGroup'}
         - {$ref: '#/components/parameters/ServiceName'}
         - {name: registered, in: query, description: "Add each persistent instance as it was registered", schema: {type: boolean}}
+        - {name: overrides, in: query, description: "Add the overrides of each instance, and its registration if it has any", schema: {type: boolean}}
         - {name: consistency, in: query, schema: {type: string, enum: [local, strong]}}
       responses:
         '200':
@@ -60,8 +61,31 @@ paths:
         '200':
           description: Success
           content: {application/json: {schema: {$ref: '#/components/schemas/OkResponse'}}}
+  /v3/admin/muster/overrides:
+    delete:
+      tags: [Services]
+      summary: Remove the overrides of an instance, so that the values of its client apply
+      parameters:
+        - {$ref: '#/components/parameters/ServiceNamespace'}
+        - {$ref: '#/components/parameters/ServiceGroup'}
+        - {$ref: '#/components/parameters/ServiceName'}
+        - {$ref: '#/components/parameters/InstanceIp'}
+        - {$ref: '#/components/parameters/InstancePort'}
+        - {name: clusterName, in: query, schema: {type: string, default: DEFAULT}}
+        - {name: fields, in: query, description: 'Any of enabled, weight and metadata, separated by commas (default: all)', schema: {type: string}}
+      responses:
+        '200':
+          description: Success
+          content: {application/json: {schema: {$ref: '#/components/schemas/OkResponse'}}}
 components:
   schemas:
+    InstanceOverrides:
+      type: object
+      description: The values that operators set, which take precedence over the registered ones
+      properties:
+        weight: {type: number}
+        enabled: {type: boolean}
+        metadata: {type: object, additionalProperties: {type: string}}
     CheckSource:
       type: object
       required: [kind]
@@ -115,3 +139,4 @@ components:
               enabled: {type: boolean}
               metadata: {type: object, additionalProperties: {type: string}}
               registered: {$ref: '#/components/schemas/InstanceValues'}
+              overrides: {$ref: '#/components/schemas/InstanceOverrides'}

@@ -767,6 +767,8 @@ components:
         checkSource: {oneOf: [{$ref: '#/components/schemas/CheckSource'}, {type: 'null'}]}
         publishedFacts: {type: object, additionalProperties: {type: string}}
         factsStale: {type: boolean}
+        overrides: {$ref: '#/components/schemas/InstanceOverrides'}
+        registered: {$ref: '#/components/schemas/InstanceValues'}
         profile: {$ref: '#/components/schemas/CheckProfile'}
         silentMillis: {type: [integer, 'null'], description: Since the last heartbeat or registration}
         probe:

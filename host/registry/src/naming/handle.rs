@@ -7,8 +7,8 @@ use arc_swap::ArcSwap;
 use arcstr::ArcStr;
 use muster_base::histogram::DurationHistogram;
 use muster_core::naming::{
-    DeleteServiceError, Heartbeat, HeartbeatReply, Naming, ProbeReport, QuotaExceeded, RegisterError,
-    Subscription, TargetId,
+    DeleteServiceError, Heartbeat, HeartbeatReply, Naming, OverrideField, ProbeReport, QuotaExceeded,
+    RegisterError, Subscription, TargetId,
 };
 use muster_core::persist::outcome::{CommandOutcome, CreateOutcome, DeleteOutcome};
 use muster_core::persist::{Command, HealthTransition, MetadataEdit};
@@ -410,6 +410,28 @@ impl NamingHandle {
         metadata: Option<Metadata>,
     ) -> Result<(), WriteError> {
         self.propose(Command::PatchOverlay { service, metadata_id, enabled, weight, metadata }).await
+    }
+
+    /// Removes operators' overrides of an instance, and keeps the results of its health check.
+    ///
+    /// No command clears a single field, so this replaces the overlay that it has read. An update of the same
+    /// instance between the read and the write is overwritten, as by [`Self::set_overlay`].
+    ///
+    /// # Errors
+    /// [`WriteError`].
+    pub async fn remove_overrides(
+        &self,
+        service: ServiceKey,
+        metadata_id: String,
+        fields: Vec<OverrideField>,
+    ) -> Result<(), WriteError> {
+        let _lock = self.edit_locks.lock(&service).await;
+        self.store.read_barrier().await?;
+        let (key, id) = (service.clone(), metadata_id.clone());
+        match self.step(move |naming, _| naming.overlay_without(&key, &id, &fields)).await? {
+            Some(overlay) => self.set_overlay(service, metadata_id, overlay).await,
+            None => Ok(()),
+        }
     }
 
     /// Edits the overlay maps of many instances. None may grow beyond `limit` UTF-16 units.

@@ -7,6 +7,7 @@ pub(super) mod explain;
 mod filters;
 mod grants;
 mod labels;
+mod overrides;
 mod plugins;
 pub(super) mod seeds;
 mod service_state;
@@ -25,6 +26,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     client::routes(table);
     admin::routes(table);
     explain::routes(table);
+    overrides::routes(table);
     seeds::routes(table);
     service_state::routes(table);
     services::routes(table);

@@ -1,6 +1,6 @@
 //! The routes behind `muster service`, `muster instance` and `muster apply`.
 
-use super::V3;
+use super::{V3, overrides};
 use crate::http::call::Call;
 use crate::http::ops::{checker, instance, service};
 use crate::http::router::{DELETE, GET, HttpResult, POST, Table};
@@ -8,11 +8,11 @@ use crate::http::views::SelectorView;
 use crate::http::{forms, long_reply, reply};
 use muster_core::access::Action;
 use muster_core::instance::{Instance, Metadata};
-use muster_core::naming::ServiceSnapshot;
+use muster_core::naming::{OverriddenInstance, ServiceSnapshot};
 use muster_protocols::async_handler;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 pub(super) fn routes(table: &mut Table<'_>) {
@@ -40,19 +40,23 @@ struct Instances {
     snapshot: Arc<ServiceSnapshot>,
     /// Persistent instances without their overlays, by `ip:port`.
     registered: HashMap<String, Arc<Instance>>,
+    /// The instances with overrides, by `ip:port:cluster`, if they were requested.
+    overridden: Option<BTreeMap<String, OverriddenInstance>>,
 }
 
 impl Serialize for Instances {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let values = |instance: &Instance| json!({ "weight": instance.weight, "enabled": instance.enabled, "metadata": instance.metadata });
         serializer.collect_seq(self.snapshot.instances.iter().map(|instance| {
-            let mut view = values(instance);
+            let mut view = overrides::values_view(instance);
             view["ip"] = instance.ip.as_str().into();
             view["port"] = instance.port.into();
             view["clusterName"] = instance.cluster.as_str().into();
             view["healthy"] = instance.healthy.into();
             if let Some(registered) = self.registered.get(&instance.address()) {
-                view["registered"] = values(registered);
+                view["registered"] = overrides::values_view(registered);
+            }
+            if let Some(overridden) = &self.overridden {
+                overrides::add_to_view(&mut view, overridden.get(&instance.metadata_id()));
             }
             view
         }))
@@ -70,6 +74,11 @@ async fn state(call: &Call<'_>) -> HttpResult {
         let persistent = publishers.into_iter().map(|one| one.instance).filter(|one| !one.ephemeral);
         registered = persistent.map(|instance| (instance.address(), instance)).collect();
     }
+    let mut overridden = None;
+    if call.params.flag("overrides", call.bool_syntax())?.unwrap_or(false) {
+        let key = key.clone();
+        overridden = Some(call.app.naming.step(move |naming, _| naming.overridden_instances(&key)).await?);
+    }
     let Some(published) = call.app.published().get(&key) else { return reply::data(&Value::Null) };
     let snapshot = published.snapshot.clone();
     let stored = snapshot.metadata.clone().unwrap_or_default();
@@ -82,7 +91,7 @@ async fn state(call: &Call<'_>) -> HttpResult {
         metadata: stored.metadata.clone(),
         selector: SelectorView::from(&stored.selector),
         checks: checks(call, &snapshot),
-        instances: Instances { snapshot, registered },
+        instances: Instances { snapshot, registered, overridden },
     };
     long_reply::json(call, state.instances.snapshot.instances.len(), reply::enveloped(state)).await
 }

@@ -6,7 +6,7 @@
 
 mod views;
 
-use super::V3;
+use super::{V3, overrides};
 use crate::filters::SubscriberInfo;
 use crate::http::NamingApi;
 use crate::http::call::Call;
@@ -84,6 +84,10 @@ async fn instance(call: &Call<'_>) -> HttpResult {
             }
         }
     }
+    // Every member has the overrides, whereas a responsible member of an older release omits them.
+    let overridden =
+        call.app.naming.step(move |naming, _| naming.overridden_instances(&query.service)).await?;
+    overrides::add_to_view(&mut view.value, overridden.get(&found.instance.metadata_id()));
     view.value["judgedHere"] = found.is_responsible.into();
     view.value["judgedBy"] = member_address(peers, responsible).into();
     reply::data(&view)

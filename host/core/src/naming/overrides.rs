@@ -1,0 +1,99 @@
+//! Operators' overrides: the part of an overlay that health checks did not write.
+
+use super::Naming;
+use crate::ids::ServiceKey;
+use crate::instance::{Instance, KEY_CHECKED, KEY_WARNING, Metadata, Overlay};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// An instance as its client registered it, and the values that operators set instead.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OverriddenInstance {
+    /// The instance without its overlay.
+    pub registered: Arc<Instance>,
+    /// The overlay without the results of health checks.
+    pub overrides: Overlay,
+}
+
+/// A value of an instance that operators can override.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OverrideField {
+    /// The enabled flag.
+    Enabled,
+    /// The weight.
+    Weight,
+    /// All metadata keys.
+    Metadata,
+}
+
+impl OverrideField {
+    /// Every field.
+    pub const ALL: [Self; 3] = [Self::Enabled, Self::Weight, Self::Metadata];
+
+    /// Returns its name in the admin API.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Enabled => "enabled",
+            Self::Weight => "weight",
+            Self::Metadata => "metadata",
+        }
+    }
+
+    /// Returns the field with this name.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|field| field.as_str() == name)
+    }
+}
+
+fn is_check_result((key, _): &(&str, &str)) -> bool {
+    matches!(*key, KEY_CHECKED | KEY_WARNING)
+}
+
+/// Returns the operators' part of `overlay`, if there is one.
+fn operator_part(overlay: &Overlay) -> Option<Overlay> {
+    let metadata = overlay.metadata.iter().filter(|pair| !is_check_result(pair)).collect();
+    Some(Overlay { metadata, facts: Metadata::new(), ..*overlay }).filter(|part| *part != Overlay::default())
+}
+
+impl Naming {
+    /// Returns the instances of a service that have overrides, by [`Instance::metadata_id`].
+    pub fn overridden_instances(&self, service: &ServiceKey) -> BTreeMap<String, OverriddenInstance> {
+        let overlays = self.registry.overlays.get(service).into_iter().flatten();
+        let mut overrides: BTreeMap<_, _> =
+            overlays.filter_map(|(id, overlay)| Some((id, operator_part(overlay)?))).collect();
+        if overrides.is_empty() {
+            return BTreeMap::new();
+        }
+        // As in a snapshot, the first of several registrations of an instance counts.
+        let publications =
+            self.registry.services.get(service).into_iter().flat_map(|entry| entry.newest_first());
+        let published = publications.flat_map(|(_, publication)| publication.instances.iter());
+        let with_overrides = |instance: &Arc<Instance>| {
+            let id = instance.metadata_id();
+            let overrides = overrides.remove(&id)?;
+            Some((id, OverriddenInstance { registered: instance.clone(), overrides }))
+        };
+        published.chain(self.registry.last_known.instances(service)).filter_map(with_overrides).collect()
+    }
+
+    /// Returns an instance's overlay without the overrides of `fields`, or `None` if it has none of them.
+    pub fn overlay_without(
+        &self,
+        service: &ServiceKey,
+        metadata_id: &str,
+        fields: &[OverrideField],
+    ) -> Option<Overlay> {
+        let stored = self.registry.overlays.get(service)?.get(metadata_id)?;
+        let mut overlay = stored.clone();
+        for field in fields {
+            match field {
+                OverrideField::Enabled => overlay.enabled = None,
+                OverrideField::Weight => overlay.weight = None,
+                OverrideField::Metadata => {
+                    overlay.metadata = stored.metadata.iter().filter(is_check_result).collect()
+                }
+            }
+        }
+        (overlay != *stored).then_some(overlay)
+    }
+}
