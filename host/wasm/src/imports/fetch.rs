@@ -184,11 +184,14 @@ impl CallState {
         let limit = request.timeout_ms.map(|ms| Duration::from_millis(ms.into()));
         // A timeout beyond the call's deadline has no effect.
         let deadline = limit.filter(|limit| *limit < self.remaining()).map(|limit| Instant::now() + limit);
-        let request = prepare(&destination, request).inspect_err(|error| {
+        let mut request = prepare(&destination, request).inspect_err(|error| {
             if matches!(error, FetchError::Denied) {
                 self.forbid("CONNECT and framing headers such as Content-Length cannot be granted".into());
             }
         })?;
+        if matches!(self.scope, CallScope::Target(..)) {
+            request::identify_as_check(&mut request);
+        }
         Ok(PreparedRequest { destination, request, deadline })
     }
 

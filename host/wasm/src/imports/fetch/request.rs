@@ -36,6 +36,14 @@ pub(super) fn prepare(
     Ok(outgoing)
 }
 
+/// Sets the `User-Agent` by which a target's access log tells health checks apart, unless the plugin set one.
+pub(super) fn identify_as_check(request: &mut OutgoingRequest) {
+    request
+        .headers_mut()
+        .entry(header::USER_AGENT)
+        .or_insert(HeaderValue::from_static("Muster-Health-Check"));
+}
+
 /// Builds the request headers. Framing headers are reserved for the host.
 fn headers(destination: &FetchDestination, provided: &[(String, String)]) -> Result<HeaderMap, FetchError> {
     let other = |text: String| FetchError::Other(one_line(&text, 256));
