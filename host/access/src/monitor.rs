@@ -154,6 +154,7 @@ impl AccessControl {
             "lockedOut": entries.iter().take(MAX_LISTED_CLIENTS).map(|entry| entry_json(entry, now)).collect::<Vec<_>>(),
             "lockedOutCount": entries.len(),
             "incomplete": is_incomplete,
+            "hasAdministrator": self.0.accounts.has_administrator(),
         })
     }
 

@@ -15,6 +15,7 @@ mod init;
 mod local_node;
 mod log;
 mod lookup;
+mod namespace;
 mod naming;
 mod node_api;
 mod output;
@@ -55,7 +56,7 @@ pub mod exit {
 
 const EXIT_CODES: &str = "Exit codes:\n  0    success; probe run: passed or warning\n  1    runtime error; status, health, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    probe run: failed or failed-now\n  4    probe run: inconclusive\n  130  forced exit after a second stop signal\n\
  \n\
- Environment:\n  MUSTER_CONFIG           settings file (default: /etc/muster/muster.toml, if it exists)\n  MUSTER_NAMESPACE        namespace for service, instance and config\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848";
+ Environment:\n  MUSTER_CONFIG           settings file (default: /etc/muster/muster.toml, if it exists)\n  MUSTER_NAMESPACE        namespace ID or name for service, instance and config\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848";
 
 /// A Nacos-compatible service registry with WebAssembly health checks.
 #[derive(Debug, Parser)]
@@ -135,6 +136,11 @@ enum Command {
     Config {
         #[command(subcommand)]
         command: config::Command,
+    },
+    /// List, create, rename and delete namespaces
+    Namespace {
+        #[command(subcommand)]
+        command: namespace::Command,
     },
     /// Log in to a node and store the token for later commands
     ///
@@ -269,6 +275,7 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::Instance { command } => naming::instance::run(&command),
         Command::Apply(apply) => naming::apply::run(&apply),
         Command::Config { command } => config::run(command),
+        Command::Namespace { command } => namespace::run(&command),
         Command::Login(login) => access::log_in(&login),
         Command::Logout(logout) => access::log_out(&logout),
         Command::Access { command } => access::run(command),
@@ -345,7 +352,7 @@ mod tests {
     fn commands_that_print_data_have_an_output_format() {
         /// Commands that print only progress, a confirmation, or the content of a file.
         const ACTIONS: &str = "serve init completion man login logout backup restore create update delete \
-            service/check register deregister enable disable set rollback export bootstrap add remove password \
+            service/check register deregister enable disable reset set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
             accept rollout quarantine bind unbind label unlabel rebuild recover";
         fn visit(command: &clap::Command, parent: &str) {

@@ -206,7 +206,8 @@ impl NodeClient {
 
     /// Prints `text` after the node's URL, so that a forgotten `--server` is noticed.
     pub(super) fn print(&self, text: &str) {
-        print_line(&format!("server: {}\n{text}", self.url));
+        crate::output::announce_server(&self.url);
+        print_line(text);
     }
 }
 

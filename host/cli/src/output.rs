@@ -1,12 +1,14 @@
 //! Output formats: table, JSON and YAML.
 
 use crate::columns::table;
-use crate::print_line;
+use crate::{eprint_line, print_line};
+use http::Uri;
 use muster_base::date::format_utc;
 use muster_core::Millis;
 use saphyr::{LoadableYamlNode, Yaml, YamlEmitter};
 use serde_json::Value;
 use std::io::{self, IsTerminal, Write};
+use std::sync::Once;
 
 /// Output format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -76,6 +78,14 @@ fn yaml(value: &Value) -> Result<String, String> {
 pub(crate) fn rows<const N: usize>(header: [&str; N], rows: impl Iterator<Item = Vec<String>>) {
     let header = header.map(str::to_owned).to_vec();
     print_line(&table(&std::iter::once(header).chain(rows).collect::<Vec<_>>()));
+}
+
+/// Names the node on standard error, once, so that a person notices a forgotten `--server`. Scripts get nothing.
+pub(crate) fn announce_server(url: &Uri) {
+    static ANNOUNCED: Once = Once::new();
+    if io::stderr().is_terminal() {
+        ANNOUNCED.call_once(|| eprint_line(&format!("server: {url}")));
+    }
 }
 
 /// Writes `text` byte for byte to a file or pipe, and with control characters escaped to a terminal.

@@ -33,6 +33,9 @@ const HEADERS: [&str; 12] = [
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ClusterStatusArgs {
+    /// List the clients that requiring logins would lock out, even if the cluster has no administrator yet
+    #[arg(long)]
+    lockouts: bool,
     #[command(flatten)]
     server: NodeClient,
     #[command(flatten)]
@@ -49,12 +52,12 @@ pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
     print_line(&if status.output.is_structured() {
         status.output.format(&json!(health))
     } else {
-        as_text(&health)
+        as_text(&health, status.lockouts)
     });
     Ok(if health.well { exit::OK } else { exit::FAILED })
 }
 
-fn as_text(health: &ClusterHealth) -> String {
+fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
     let ClusterHealth { members, findings, warnings, .. } = health;
     let leader = members.iter().map(|member| &member.status["raft"]).find(|raft| role(raft) == "leader");
     let mut rows = vec![HEADERS.map(str::to_owned).to_vec()];
@@ -71,7 +74,9 @@ fn as_text(health: &ClusterHealth) -> String {
     let access =
         |member: &MemberReport| AccessStatus::deserialize(crate::escaped(&member.status["access"])).ok();
     let access: Vec<_> = members.iter().map(access).collect();
-    lines.extend(lockouts::lines(&access.iter().map(Option::as_ref).collect::<Vec<_>>()));
+    if wants_lockouts || access.iter().flatten().any(AccessStatus::is_in_use) {
+        lines.extend(lockouts::lines(&access.iter().map(Option::as_ref).collect::<Vec<_>>()));
+    }
     lines.join("\n")
 }
 
@@ -156,7 +161,7 @@ mod tests {
             "members": [member(1), member(2), member(3)],
         });
         change(&mut health);
-        as_text(&ClusterHealth::from_response(health).unwrap())
+        as_text(&ClusterHealth::from_response(health).unwrap(), false)
     }
 
     #[test]

@@ -70,6 +70,38 @@ fn rollback_restores_content_and_metadata() {
 }
 
 #[test]
+fn history_shows_each_change_with_the_md5_before_and_after() {
+    const A: &str = "0cc175b9c0f1b6a831c399e269772661";
+    const B: &str = "92eb5ffee6ae2fec3ad71c777531578f";
+    const C: &str = "4a8a08f09d37b73795649038408b5f33";
+    let node = Node::start();
+    let publish = |rest: &str| {
+        node.post(format!("/nacos/v1/cs/configs?dataId=app.yaml&group=DEFAULT_GROUP&content={rest}"))
+            .is(200, "true");
+    };
+    ["a", "b"].into_iter().for_each(publish);
+    config_ok(&node, &["delete", "app.yaml"]);
+    ["c", "b&tag=x", "a"].into_iter().for_each(publish);
+
+    let output = config_ok(&node, &["history", "app.yaml"]);
+    let cells = |line: &str| {
+        let cells: Vec<_> = line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect();
+        [cells[1], cells[cells.len() - 2], cells[cells.len() - 1]].map(str::to_owned)
+    };
+    let expected = [
+        ["ACTION", "MD5 BEFORE", "MD5 AFTER"],
+        ["updated", C, A],
+        ["created beta", "-", B],
+        ["created", "-", C],
+        ["deleted", B, "-"],
+        ["updated", A, B],
+        ["created", "-", A],
+    ];
+    assert_eq!(output.lines().map(cells).collect::<Vec<_>>(), expected, "{output}");
+    assert!(output.starts_with("ID "), "{output}");
+}
+
+#[test]
 fn rollback_of_a_creation_deletes_only_what_has_not_changed_since() {
     let node = Node::start();
     let publish = |text: &str| {
@@ -102,10 +134,6 @@ fn set_reads_utf16_keeps_description_and_reports_target_clients() {
     assert!(config_ok(&node, &["set", "app.yaml", path]).contains("for all clients"));
     let found = config_detail(&node);
     assert_eq!([&found["content"], &found["desc"]], ["a: \u{5f20}", "orders"]);
-
-    node.post("/nacos/v1/console/namespaces?customNamespaceId=id-7&namespaceName=test").is(200, "true");
-    let (succeeded, output) = config(&node, &["set", "app.yaml", path, "-n", "test"]);
-    assert!(!succeeded && output.contains("--namespace \"id-7\""), "{output}");
 }
 
 #[test]

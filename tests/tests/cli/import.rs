@@ -95,6 +95,25 @@ fn history(node: &Node, data_id: &str) -> Vec<String> {
 }
 
 #[test]
+fn namespaces_are_selected_by_name_and_skipped_history_is_counted() {
+    let node = Node::start();
+    let dump = [
+        "INSERT INTO tenant_info (kp, tenant_id, tenant_name, tenant_desc) VALUES ('1', 'dev', 'Development', ''), \
+         ('1', 'id-2', 'undeclared', '');\n",
+        &config_row(1, "a.yml", "dev", "a: 1", "2021-06-01 00:00:00"),
+        &config_row(2, "b.yml", "undeclared", "b: 1", "2021-06-01 00:00:00"),
+        &config_row(3, "c.yml", "id-2", "c: 1", "2021-06-01 00:00:00"),
+        &(history_row(1, "d.yml", "d: 1", 'I') + &history_row(2, "d.yml", "d: 1", 'D'))
+            .replace(&*YESTERDAY, "2021-06-01"),
+    ];
+    write_dump(&node, &dump.concat());
+    let output = import(&node, 0, "dump.sql -n Development -n undeclared -n public --history 18000 --apply");
+    assert!(output.contains("history older than config.history is left out: 2 records"), "{output}");
+    let imported = ["a.yml&tenant=dev", "b.yml&tenant=undeclared", "c.yml&tenant=id-2"];
+    assert_eq!(imported.map(|query| content(&node, query).is_some()), [true, true, false]);
+}
+
+#[test]
 fn a_dump_is_planned_applied_and_repeated() {
     let node = Node::start();
     let large = "x".repeat(300_000);

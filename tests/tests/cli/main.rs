@@ -7,6 +7,7 @@ mod escaping;
 mod host_limits;
 mod import;
 mod import_sources;
+mod namespaces;
 mod naming;
 mod output;
 mod packaging;

@@ -18,20 +18,20 @@ fn start(node: &Node, line: &str) -> Process {
 
 /// Runs a command, asserts its exit code, and returns its output with single spaces.
 #[track_caller]
-fn exits(node: &Node, code: i32, line: &str) -> String {
+pub(super) fn exits(node: &Node, code: i32, line: &str) -> String {
     let (status, output) = start(node, line).finish(DEADLINE);
     assert_eq!(status.code(), Some(code), "{line}: {output}");
     output.split(' ').filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
 #[track_caller]
-fn prints(node: &Node, code: i32, line: &str, expected: &str) {
+pub(super) fn prints(node: &Node, code: i32, line: &str, expected: &str) {
     let output = exits(node, code, line);
     assert!(output.contains(expected), "{line}: no {expected:?} in\n{output}");
 }
 
 #[track_caller]
-fn json(node: &Node, line: &str) -> Value {
+pub(super) fn json(node: &Node, line: &str) -> Value {
     serde_json::from_str(&exits(node, 0, &format!("{line} -o json"))).expect("JSON")
 }
 
@@ -45,7 +45,7 @@ fn write(node: &Node, text: &str) {
 }
 
 /// Starts a node whose checks never run during a test.
-fn unchecked(config: Config) -> Node {
+pub(super) fn unchecked(config: Config) -> Node {
     Node::with(config.text("health", "first-delay", "1h"))
 }
 
@@ -97,6 +97,70 @@ fn services_and_instances_are_managed_and_watched() {
     wait_for_change("removed  127.0.0.5:80");
     exits(&node, 0, "service delete web");
     assert_eq!(json(&node, "service list"), json!([]));
+}
+
+#[test]
+fn overrides_are_shown_and_reset_and_enable_leaves_none() {
+    let node = Node::start();
+    let instance = "serviceName=web&ip=127.0.0.5&port=80";
+    let register = |enabled: bool| {
+        let metadata =
+            r#"{"zone":"a","preserved.heart.beat.timeout":"900000","preserved.ip.delete.timeout":"900000"}"#;
+        node.post(format!(
+            "/nacos/v1/ns/instance?{instance}&enabled={enabled}&metadata={}",
+            encode(metadata)
+        ))
+        .ok();
+    };
+    let overrides = || json(&node, "instance show web 127.0.0.5:80")["overrides"].clone();
+    register(true);
+    node.put(format!("/nacos/v1/ns/instance?{instance}&weight=5&metadata={}", encode("zone=b,rack=1"))).ok();
+    exits(&node, 0, "instance disable web 127.0.0.5:80");
+    let expected = "overrides enabled no (the client registered yes)\n weight 5 (the client registered 1)\n \
+                    metadata rack=1 (the client registered no rack)\n metadata zone=b (the client registered zone=a)";
+    prints(&node, 0, "instance show web 127.0.0.5:80", expected);
+    prints(&node, 0, "explain instance web 127.0.0.5:80", expected);
+
+    assert_eq!(exits(&node, 0, "instance enable web 127.0.0.5:80").trim(), "enabled 127.0.0.5:80 in web");
+    assert_eq!(overrides(), json!({"weight": 5.0, "metadata": {"rack": "1", "zone": "b"}}));
+    assert_eq!(hosts(&node, "web")[0]["weight"], 5.0);
+    register(false);
+    assert_eq!(hosts(&node, "web"), json!([]), "the client takes itself out");
+    prints(&node, 0, "instance enable web 127.0.0.5:80", "registered as disabled");
+    assert_eq!(hosts(&node, "web")[0]["enabled"], true);
+
+    for fields in ["", "wieght"] {
+        node.delete(format!("/nacos/v3/admin/muster/overrides?{instance}&fields={fields}"))
+            .has(400, "'fields'");
+    }
+    exits(&node, 0, "instance reset web 127.0.0.5:80 --only weight --only metadata");
+    assert_eq!(overrides(), json!({"enabled": true}));
+    assert_eq!(hosts(&node, "web")[0]["metadata"]["zone"], "a");
+    exits(&node, 0, "instance reset web 127.0.0.5:80");
+    assert_eq!((overrides(), hosts(&node, "web")), (json!({}), json!([])));
+}
+
+#[test]
+fn failed_check_is_explained_and_survives_a_reset() {
+    let (node, target) = (Node::with(Config::new().append(NAMED_CHECK)), HttpTarget::open(404));
+    let instance = format!("web-1 127.0.0.1:{}", target.port);
+    let timeouts = "-m preserved.heart.beat.timeout=900000 -m preserved.ip.delete.timeout=900000";
+    exits(&node, 0, &format!("instance register {instance} --ephemeral {timeouts}"));
+    let show = || json(&node, &format!("instance show {instance}"));
+    eventually(DEADLINE, || ensure(show()["healthy"] == false, || node.log()));
+    let agent = ("user-agent".to_owned(), "Muster-Health-Check".to_owned());
+    eventually(DEADLINE, || {
+        ensure(target.requests().iter().any(|one| one.headers.contains(&agent)), || {
+            format!("{:?}", target.requests())
+        })
+    });
+
+    exits(&node, 0, &format!("instance disable {instance}"));
+    assert_eq!(show()["overrides"], json!({"enabled": false}), "check results are no overrides");
+    prints(&node, 0, &format!("explain instance {instance}"), "health unhealthy\nlists not shown: disabled");
+    exits(&node, 0, &format!("instance reset {instance}"));
+    let plain = "health unhealthy; clients still get it, because no instance is healthy (protection threshold)\nprotection";
+    prints(&node, 0, &format!("explain instance {instance}"), plain);
 }
 
 const SERVICES: &str = r#"

@@ -56,3 +56,23 @@ fn commands_print_json() {
     assert_eq!(run(&node, "plugin filters --json"), run(&node, "plugin filters -o json"));
     assert!(run(&node, "status -o yaml").1.contains("well: true"));
 }
+
+#[test]
+fn status_lists_lockouts_only_on_request_until_there_is_an_administrator() {
+    let node = Node::start();
+    for agent in ["app", "muster/0.4.0"] {
+        node.send(&Request::new("GET", "/nacos/v1/ns/instance/list?serviceName=a").agent(agent)).json();
+    }
+    let (code, text) = run(&node, "status");
+    assert_eq!(
+        (code, text.lines().skip(2).collect()),
+        (Some(0), vec!["", "The cluster is healthy."]),
+        "{text}"
+    );
+    let listed = run(&node, "status --lockouts").1;
+    assert!(
+        listed.contains("- 127.0.0.1 (app) sends no credentials") && !listed.contains("(muster/"),
+        "{listed}"
+    );
+    assert!(json(&node, 0, "status").to_string().contains(r#""agent":"app""#));
+}

@@ -3,7 +3,7 @@
 use super::DEADLINE;
 use muster_tests::dns::DnsServer;
 use muster_tests::node::binary;
-use muster_tests::process::Process;
+use muster_tests::process::{Process, run};
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, eventually};
@@ -121,18 +121,23 @@ fn file_lookup_run_parses_members_like_a_node() {
 }
 
 #[test]
-fn muster_server_selects_the_node_and_output_names_it() {
+fn muster_server_selects_the_node_and_only_a_terminal_shows_it() {
     let node = Node::start();
     let url = format!("http://127.0.0.1:{}/nacos", node.port());
     for arguments in [&["plugin", "status", "TCP"][..], &["plugin", "filters"], &["raft", "status"]] {
-        let mut command = Command::new(binary());
-        let (status, output) =
-            Process::start(command.args(arguments).env("MUSTER_SERVER", &url), None).finish(DEADLINE);
-        assert!(
-            status.success() && output.starts_with(&format!("server: {url}\n")),
-            "{arguments:?}: {output}"
-        );
+        let output = run(Command::new(binary()).args(arguments).env("MUSTER_SERVER", &url), DEADLINE);
+        assert!(!output.contains("server: "), "{arguments:?}: {output}");
     }
+    // Only standard error is a terminal.
+    let script = "import os, subprocess, sys\n\
+                  reader, terminal = os.openpty()\n\
+                  subprocess.run(sys.argv[1:], stdout=subprocess.DEVNULL, stderr=terminal, check=True)\n\
+                  os.write(terminal, b'end')\n\
+                  print(os.read(reader, 4096).decode())";
+    let mut command = Command::new("python3");
+    command.args(["-c", script]).arg(binary()).args(["plugin", "filters"]).env("MUSTER_SERVER", &url);
+    let output = run(&mut command, DEADLINE);
+    assert!(output.starts_with(&format!("server: {url}")), "{output}");
     let (_, help) = muster(&["plugin", "status", "--help"]);
     assert!(help.contains("MUSTER_SERVER"), "{help}");
 }

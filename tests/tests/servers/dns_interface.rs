@@ -74,6 +74,7 @@ fn dig_resolves_healthy_instances() {
         register(&node, "Orders", ip, rest);
     }
     register(&node, "com.shop.cart", "127.0.0.6", "port=80&groupName=shop&namespaceId=dev");
+    register(&node, "gw", "127.0.0.8", "port=80&groupName=com.acme");
     register(&node, "named", "localhost", "port=5432");
     register(&node, "down", "127.0.0.7", "port=80&healthy=false");
 
@@ -94,6 +95,8 @@ fn dig_resolves_healthy_instances() {
     dns.expect("orders.nacos SRV", &["ADDITIONAL: 3", "7f000001.addr.nacos. 5 IN A 127.0.0.1"]);
     assert_eq!(dns.answers(&format!("{v6} AAAA")), ["::1"]);
     assert_eq!(dns.answers("com.shop.cart.shop.dev.nacos"), ["127.0.0.6"]);
+    dns.expect("gw.com.acme.public.nacos", &["status: NXDOMAIN"]);
+    assert_eq!(dns.answers(r"gw.com\.acme.nacos"), ["127.0.0.8"]);
     dns.expect("named.nacos", &["named.nacos. 5 IN CNAME localhost."]);
     assert_eq!(dns.answers("named.nacos SRV"), ["1 100 5432 localhost."]);
 

@@ -2,6 +2,7 @@
 
 use serde::Deserialize;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 /// Maximum number of clients printed.
 const MAX_PRINTED: usize = 20;
@@ -18,6 +19,15 @@ pub(crate) struct AccessStatus {
     locked_out: Vec<LockedOutClient>,
     locked_out_count: usize,
     incomplete: bool,
+    /// Older releases do not report it.
+    has_administrator: Option<bool>,
+}
+
+impl AccessStatus {
+    /// Returns whether access control may have been set up. Until then, every client would be locked out.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.clients != "open" || self.has_administrator != Some(false)
+    }
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -32,6 +42,13 @@ struct LockedOutClient {
 }
 
 impl LockedOutClient {
+    /// Returns whether this is the CLI on the node's machine, which falls back to the node's key file.
+    fn is_local_cli(&self) -> bool {
+        self.reason == "no-credentials"
+            && self.agent.starts_with("muster/")
+            && self.address.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+    }
+
     fn line(&self) -> String {
         let Self { address, agent, user, action, resource, .. } = self;
         let reason = match self.reason.as_str() {
@@ -50,8 +67,11 @@ impl LockedOutClient {
 pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
     let reports = || members.iter().flatten();
     let is_open = reports().any(|report| report.clients == "open");
-    let clients: BTreeSet<String> =
-        reports().flat_map(|report| &report.locked_out).map(LockedOutClient::line).collect();
+    let clients: BTreeSet<String> = reports()
+        .flat_map(|report| &report.locked_out)
+        .filter(|client| !client.is_local_cli())
+        .map(LockedOutClient::line)
+        .collect();
     let unlisted: usize =
         reports().map(|report| report.locked_out_count.saturating_sub(report.locked_out.len())).sum();
     let more = unlisted + clients.len().saturating_sub(MAX_PRINTED);

@@ -1,8 +1,8 @@
 //! Export and import of configuration archives.
 
-use super::{ConfigScopeArgs, PATH, encode_query, namespace, read_bytes};
+use super::{ConfigScopeArgs, PATH, encode_query, read_bytes};
 use crate::output::OutputArgs;
-use crate::{eprint_line, print_line};
+use crate::{eprint_line, namespace, print_line};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_config::archive;
 use muster_config::transfer::ConflictPolicy;
@@ -14,7 +14,7 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigExportArgs {
     #[command(flatten)]
-    scope: ConfigScopeArgs,
+    pub(super) scope: ConfigScopeArgs,
     /// Zip archive to write
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -27,7 +27,7 @@ pub(crate) struct ConfigExportArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigImportArgs {
     #[command(flatten)]
-    scope: ConfigScopeArgs,
+    pub(super) scope: ConfigScopeArgs,
     /// Zip archive to read; - is standard input
     #[arg(value_name = "FILE|-")]
     file: PathBuf,
@@ -60,9 +60,10 @@ pub(super) async fn export(
         .map_err(|error| format!("the archive is truncated ({error}): see the node's log"))?;
     if count == 0 {
         let id = &scope.namespace;
-        return Err(match namespace::check(&scope).await? {
-            Some(false) => format!("namespace {id} does not exist. Nothing was exported"),
-            _ => format!("no configuration in namespace {id} matches. Nothing was exported"),
+        return Err(if namespace::is_missing(&scope.server, id).await {
+            format!("namespace {id} does not exist. Nothing was exported")
+        } else {
+            format!("no configuration in namespace {id} matches. Nothing was exported")
         });
     }
     let bytes = output.as_file().metadata().map_err(failed)?.len();
@@ -79,7 +80,6 @@ pub(super) async fn import(
         return Err("import takes the groups from the archive's directories: omit --group".into());
     }
     let archive = read_bytes(Some(&file))?;
-    namespace::check(&scope).await?;
     let create = create_namespace.to_string();
     let (policy, dry) = (policy.to_string(), dry_run.to_string());
     let fields = [

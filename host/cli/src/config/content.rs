@@ -1,11 +1,11 @@
 //! Reads, publishes, deletes and rolls back a single configuration.
 
-use super::{ConfigKeyArgs, PATH, encode_query, list, namespace, read_text};
+use super::{ConfigKeyArgs, PATH, encode_query, list, read_text};
 use crate::node_api::{Headers, read_envelope};
 use crate::output::{OutputArgs, print_raw};
-use crate::print_line;
+use crate::{namespace, print_line};
 use http::Method;
-use muster_core::config::{ConfigType, GrayRule, check_rule, split_list};
+use muster_core::config::{ConfigType, GrayRule, canonical_namespace, check_rule, split_list};
 use serde_json::Value;
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigSetArgs {
     #[command(flatten)]
-    config: ConfigKeyArgs,
+    pub(super) config: ConfigKeyArgs,
     /// File with the content; - is standard input (the default)
     #[arg(value_name = "FILE|-")]
     text: Option<PathBuf>,
@@ -74,7 +74,13 @@ fn md5(text: &str) -> Result<String, &'static str> {
 }
 
 pub(super) async fn get(config: &ConfigKeyArgs, output: OutputArgs) -> Result<(), String> {
-    let response = config.request(Method::GET, "/config", Vec::new()).await?;
+    let response = match config.request(Method::GET, "/config", Vec::new()).await {
+        // A configuration that exists is never empty.
+        Err(_) if config.content().await.is_ok_and(|text| text.is_empty()) => {
+            Err(describe_missing(config).await)
+        }
+        result => result,
+    }?;
     if output.print(&response)? {
         Ok(())
     } else {
@@ -82,9 +88,23 @@ pub(super) async fn get(config: &ConfigKeyArgs, output: OutputArgs) -> Result<()
     }
 }
 
+/// Describes a configuration that does not exist, with the likely mistake.
+async fn describe_missing(config: &ConfigKeyArgs) -> String {
+    let (name, group, id) = (&config.name, config.group(), canonical_namespace(&config.scope.namespace));
+    let namesakes = list::in_all_groups(config).await.unwrap_or_default();
+    let mut groups = namesakes.iter().filter_map(|item| item["groupName"].as_str());
+    let advice = match groups.find(|other| *other != group) {
+        Some(other) => format!("group {other} has one: pass --group {other}"),
+        None if namespace::is_missing(&config.scope.server, id).await => {
+            "that namespace does not exist: see `muster namespace list`".to_owned()
+        }
+        None => "see `muster config list`".to_owned(),
+    };
+    format!("there is no configuration {name} in group {group} of namespace {id}; {advice}")
+}
+
 pub(super) async fn set(set: ConfigSetArgs) -> Result<(), String> {
     let text = read_text(set.text.as_ref())?;
-    namespace::check(&set.config.scope).await?;
     let audience = [
         ("clients at", &set.for_ips),
         ("clients with the tag", &set.for_tag),
@@ -131,7 +151,6 @@ async fn publish(
 }
 
 pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result<(), String> {
-    namespace::check(&config.scope).await?;
     let fields = [("mustExist", "true")].into_iter().chain(gray.map(|name| ("grayName", name)));
     let is_deleted = match config.request(Method::DELETE, "/config", fields.collect()).await {
         Ok(_) => true,

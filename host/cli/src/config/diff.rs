@@ -11,12 +11,12 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigDiffArgs {
     #[command(flatten)]
-    config: ConfigKeyArgs,
+    pub(super) config: ConfigKeyArgs,
     /// History record to compare from [default: the newest]
-    #[arg(value_name = "NUMBER", conflicts_with = "file")]
+    #[arg(value_name = "ID", conflicts_with = "file")]
     one: Option<u64>,
     /// History record to compare to [default: the current content]
-    #[arg(value_name = "NUMBER", conflicts_with = "file")]
+    #[arg(value_name = "ID", conflicts_with = "file")]
     other: Option<u64>,
     /// Compare the current content with this file; - is standard input
     #[arg(long, value_name = "FILE|-")]

@@ -1,4 +1,4 @@
-//! `muster config list`, `search` and `history`.
+//! `muster config list` and `search`, and the lists that other commands need.
 
 use super::{ConfigKeyArgs, ConfigScopeArgs, PATH, encode_query};
 use crate::node_api::NodeClient;
@@ -30,7 +30,7 @@ async fn fetch_all(server: &NodeClient, path: &str, fields: &[(&str, &str)]) -> 
     Ok(results)
 }
 
-fn text(item: &Value, name: &str) -> String {
+pub(super) fn text(item: &Value, name: &str) -> String {
     item[name].as_str().unwrap_or("-").to_owned()
 }
 
@@ -93,21 +93,9 @@ pub(super) async fn history_records(config: &ConfigKeyArgs) -> Result<Vec<Value>
     fetch_all(&config.scope.server, "/history/list", &config.fields()).await
 }
 
-pub(super) async fn history(config: &ConfigKeyArgs, output: OutputArgs) -> Result<(), String> {
-    let items = history_records(config).await?;
-    let to_row = |item: &Value| {
-        let text = |name| text(item, name);
-        vec![
-            text("id"),
-            text("opType"),
-            date(&item["modifyTime"]),
-            text("srcUser"),
-            text("srcIp"),
-            text("md5"),
-        ]
-    };
-    if !output.print(&json!(items))? {
-        rows(["NUMBER", "ACTION", "TIME", "USER", "SOURCE", "MD5"], items.iter().map(to_row));
-    }
-    Ok(())
+/// Lists the configurations with the data ID of `config` in all groups of its namespace.
+pub(super) async fn in_all_groups(config: &ConfigKeyArgs) -> Result<Vec<Value>, String> {
+    let fields =
+        [("dataId", config.name.as_str()), ("namespaceId", &config.scope.namespace), ("search", "accurate")];
+    fetch_all(&config.scope.server, "/config/list", &fields).await
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListenArgs {
     #[command(flatten)]
-    config: ConfigKeyArgs,
+    pub(super) config: ConfigKeyArgs,
     /// Write each new version to this file, atomically. An existing file keeps its owner and mode, and
     /// symbolic links are followed; a new file is readable only by you
     #[arg(long, value_name = "FILE")]

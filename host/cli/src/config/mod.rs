@@ -3,13 +3,13 @@
 mod archive;
 mod content;
 mod diff;
+mod history;
 mod list;
 mod listen;
-mod namespace;
 mod quota;
 
 use super::node_api::NodeClient;
-use super::{Failure, exit, runtime};
+use super::{Failure, exit, namespace, runtime};
 use crate::output::OutputArgs;
 use form_urlencoded::Serializer;
 use http::Method;
@@ -69,8 +69,8 @@ pub(super) enum Command {
     History {
         #[command(flatten)]
         config: ConfigKeyArgs,
-        /// Print the content of this record instead: the new content for I, the previous content for U and D
-        #[arg(value_name = "NUMBER")]
+        /// Print the content of this record instead: what was created, or what an update or deletion replaced
+        #[arg(value_name = "ID")]
         number: Option<u64>,
         #[command(flatten)]
         output: OutputArgs,
@@ -88,8 +88,8 @@ pub(super) enum Command {
     Rollback {
         #[command(flatten)]
         config: ConfigKeyArgs,
-        /// Record number, as shown by `muster config history`
-        #[arg(value_name = "NUMBER")]
+        /// ID of the record, as shown by `muster config history`
+        #[arg(value_name = "ID")]
         number: u64,
     },
     /// Export configurations to a Nacos-compatible zip archive
@@ -105,13 +105,32 @@ pub(super) enum Command {
     Listen(listen::ListenArgs),
 }
 
+impl Command {
+    fn scope_mut(&mut self) -> &mut ConfigScopeArgs {
+        match self {
+            Self::Get { config, .. }
+            | Self::Delete { config, .. }
+            | Self::History { config, .. }
+            | Self::Rollback { config, .. }
+            | Self::Set(content::ConfigSetArgs { config, .. })
+            | Self::Diff(diff::ConfigDiffArgs { config, .. })
+            | Self::Listen(listen::ListenArgs { config, .. }) => &mut config.scope,
+            Self::List { scope, .. }
+            | Self::Search { scope, .. }
+            | Self::Export(archive::ConfigExportArgs { scope, .. })
+            | Self::Import(archive::ConfigImportArgs { scope, .. })
+            | Self::Quota(quota::QuotaArgs { scope, .. }) => scope,
+        }
+    }
+}
+
 /// Selects a node, namespace and group.
 #[derive(Debug, clap::Args)]
 pub(super) struct ConfigScopeArgs {
     #[command(flatten)]
     server: NodeClient,
-    /// Namespace ID
-    #[arg(long, short, value_name = "ID", env = "MUSTER_NAMESPACE", default_value = "public")]
+    /// Namespace ID or name
+    #[arg(long, short, value_name = "NAMESPACE", env = "MUSTER_NAMESPACE", default_value = "public")]
     namespace: String,
     /// Group name
     #[arg(long, short, value_name = "GROUP")]
@@ -175,8 +194,10 @@ fn encode_query<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Str
     Serializer::new(String::new()).extend_pairs(fields).finish()
 }
 
-pub(super) fn run(command: Command) -> Result<u8, Failure> {
+pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
     let result = runtime()?.block_on(async {
+        let scope = command.scope_mut();
+        scope.namespace = namespace::resolve(&scope.server, &scope.namespace).await?;
         match command {
             Command::Get { config, output } => content::get(&config, output).await,
             Command::Set(set) => content::set(set).await,
@@ -188,7 +209,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
             Command::History { config, number: Some(number), output } => {
                 content::record(&config, number, output).await
             }
-            Command::History { config, number: None, output } => list::history(&config, output).await,
+            Command::History { config, number: None, output } => history::print(&config, output).await,
             Command::Diff(diff) => return diff::run(diff).await,
             Command::Rollback { config, number } => content::roll_back(&config, number).await,
             Command::Export(export) => archive::export(export).await,

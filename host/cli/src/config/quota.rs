@@ -9,7 +9,7 @@ use muster_core::ids::PUBLIC;
 #[derive(Debug, clap::Args)]
 pub(crate) struct QuotaArgs {
     #[command(flatten)]
-    scope: ConfigScopeArgs,
+    pub(super) scope: ConfigScopeArgs,
     /// Maximum number of configurations; 0 means unlimited
     #[arg(long = "max-count", alias = "most", value_name = "COUNT")]
     most: Option<u64>,

@@ -1,6 +1,6 @@
 //! `muster explain config` and `muster explain listener`.
 
-use super::{display_value, exit_code, format_duration, table};
+use super::{display_value, exit_code, format_duration, namespace_id, table};
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::{Failure, exit, print_line, runtime};
@@ -15,11 +15,11 @@ use serde_json::Value;
 pub(crate) struct ExplainConfigArgs {
     /// Data ID of the configuration
     name: String,
-    /// Namespace ID
-    #[arg(long, value_name = "ID", default_value = PUBLIC)]
+    /// Namespace ID or name
+    #[arg(long, short, value_name = "NAMESPACE", default_value = PUBLIC)]
     namespace: String,
     /// Group name
-    #[arg(long, default_value = DEFAULT_GROUP)]
+    #[arg(long, short, default_value = DEFAULT_GROUP)]
     group: String,
     /// IP address of the client
     #[arg(long)]
@@ -47,8 +47,9 @@ pub(crate) struct ExplainListenerArgs {
 }
 
 pub(super) fn run(config: &ExplainConfigArgs) -> Result<u8, Failure> {
+    let namespace = namespace_id(&config.server, &config.namespace)?;
     let mut query = Serializer::new(String::new());
-    let named = [("namespaceId", &config.namespace), ("groupName", &config.group), ("dataId", &config.name)];
+    let named = [("namespaceId", &namespace), ("groupName", &config.group), ("dataId", &config.name)];
     query.extend_pairs(named);
     let client = [("ip", &config.ip), ("tag", &config.tag), ("labels", &config.labels)];
     query.extend_pairs(client.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))));

@@ -1,6 +1,9 @@
 //! Text output of `muster explain instance`.
 
 use super::{check_source, display_value, format_duration, table};
+use crate::naming::client::{InstanceOverrides, InstanceValues};
+use crate::naming::overrides;
+use serde::Deserialize;
 use serde_json::Value;
 
 pub(super) fn as_text(data: &Value) -> String {
@@ -15,10 +18,15 @@ pub(super) fn as_text(data: &Value) -> String {
             ),
         ),
         row("health", health(data)),
-        row("lists", lists(data)),
-        row("protection", protection(&data["protection"])),
-        row("checked", checked(data)),
     ];
+    if !is_protected(data) {
+        rows.push(row("lists", lists(data)));
+    }
+    rows.extend(overrides::rows(
+        InstanceOverrides::deserialize(&data["overrides"]).ok().as_ref(),
+        InstanceValues::deserialize(&data["registered"]).ok().as_ref(),
+    ));
+    rows.extend([row("protection", protection(&data["protection"])), row("checked", checked(data))]);
     if data["checkSource"].is_object() && !data["checker"].is_null() {
         rows.push(row("source", check_source(&data["checkSource"])));
     }
@@ -56,16 +64,20 @@ fn published_facts(data: &Value) -> Option<String> {
     Some(format!("{}{stale}", facts.join(" ")))
 }
 
-fn health_label(healthy: &Value) -> &'static str {
-    if healthy == true { "healthy" } else { "unhealthy" }
+/// Returns whether clients get the instance as healthy only because of the protection threshold.
+fn is_protected(data: &Value) -> bool {
+    data["healthy"] == false && data["effectiveHealthy"] == true && data["list"]["shown"] == true
 }
 
 fn health(data: &Value) -> String {
-    let (reported, effective) = (&data["healthy"], &data["effectiveHealthy"]);
-    if effective.is_boolean() && reported != effective {
-        return format!("{}, shown as {}", health_label(reported), health_label(effective));
+    if !is_protected(data) {
+        return if data["healthy"] == true { "healthy" } else { "unhealthy" }.to_owned();
     }
-    health_label(reported).to_owned()
+    let cause = match number(&data["protection"]["healthy"]) {
+        0 => "no instance is healthy",
+        _ => "too few instances are healthy",
+    };
+    format!("unhealthy; clients still get it, because {cause} (protection threshold)")
 }
 
 fn lists(data: &Value) -> String {
@@ -203,8 +215,8 @@ mod tests {
         let text = as_text(&data);
         for line in [
             "instance    10.0.0.5:3306 of cluster DEFAULT",
-            "health      unhealthy, shown as healthy",
-            "lists       shown",
+            "health      unhealthy; clients still get it, because too few instances are healthy (protection threshold)",
+            "overrides   unknown: the node runs an older release",
             "protection  reached, all are shown as healthy: 1 of 3 are healthy, threshold 0.50 (nacos)",
             "checked     by TCP, every 1.0 s",
             "verdicts    passed tcp.connected once, 1.0 s ago",

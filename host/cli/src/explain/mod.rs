@@ -5,7 +5,7 @@ mod instance;
 mod subscriber;
 
 use super::node_api::NodeClient;
-use super::{Failure, exit, print_line, runtime};
+use super::{Failure, exit, namespace, print_line, runtime};
 use crate::arguments::parse_host_port;
 pub(super) use crate::columns::table;
 use crate::output::OutputArgs;
@@ -19,7 +19,7 @@ pub(super) enum Command {
     /// Explain why an instance is healthy or unhealthy
     ///
     /// Shows recent verdicts, the pass and failure counters, each parameter with its source, flap damping,
-    /// the protection threshold, and how the instance appears in lists. Example: muster explain instance
+    /// the protection threshold, operators' overrides, and how the instance appears in lists. Example: muster explain instance
     /// orders 10.0.0.5:8080
     Instance(ExplainInstanceArgs),
     /// Explain the instance list that a subscriber receives
@@ -43,11 +43,11 @@ pub(super) enum Command {
 struct ExplainServiceArgs {
     /// Name of the service
     service: String,
-    /// Namespace of the service
-    #[arg(long, value_name = "ID", default_value = PUBLIC)]
+    /// Namespace ID or name
+    #[arg(long, short, value_name = "NAMESPACE", default_value = PUBLIC)]
     namespace: String,
     /// Group of the service
-    #[arg(long, default_value = DEFAULT_GROUP)]
+    #[arg(long, short, default_value = DEFAULT_GROUP)]
     group: String,
     #[command(flatten)]
     server: NodeClient,
@@ -55,17 +55,24 @@ struct ExplainServiceArgs {
     output: OutputArgs,
 }
 
+fn namespace_id(server: &NodeClient, argument: &str) -> Result<String, Failure> {
+    runtime()?
+        .block_on(namespace::resolve(server, argument))
+        .map_err(|reason| Failure::new(exit::FAILED, reason))
+}
+
 impl ExplainServiceArgs {
     /// Requests `path` for this service with additional `params`.
     fn request(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
+        let namespace = namespace_id(&self.server, &self.namespace)?;
         let mut query = form_urlencoded::Serializer::new(String::new());
         let service_params =
-            [("namespaceId", &self.namespace), ("groupName", &self.group), ("serviceName", &self.service)];
+            [("namespaceId", &namespace), ("groupName", &self.group), ("serviceName", &self.service)];
         query.extend_pairs(service_params).extend_pairs(params);
         let target = format!("{path}?{}", query.finish());
         let request = self.server.request(Method::GET, &target, Bytes::new());
         runtime()?.block_on(request).map_err(|reason| {
-            let Self { service, group, namespace, .. } = self;
+            let Self { service, group, .. } = self;
             Failure::new(exit::FAILED, format!("{service} (group {group}, namespace {namespace}): {reason}"))
         })
     }

@@ -45,9 +45,9 @@ pub(crate) struct ImportArgs {
     /// Exit with 0 even if the plan lists items that the node refuses
     #[arg(long)]
     pub(super) allow_partial: bool,
-    /// Import only this namespace; may be repeated [default: all]
-    #[arg(long, short, value_name = "ID")]
-    namespace: Vec<String>,
+    /// Import only the namespace with this ID or name in the source; may be repeated [default: all]
+    #[arg(long, short, value_name = "NAMESPACE")]
+    pub(super) namespace: Vec<String>,
     /// Also import the history of this many days
     #[arg(long, value_name = "DAYS", value_parser = clap::value_parser!(u32).range(1..))]
     history: Option<u32>,
@@ -130,12 +130,12 @@ impl ImportArgs {
         self.apply || self.follow
     }
 
-    pub(super) fn selection(&self) -> Selection {
+    pub(super) fn selection(&self, namespaces: Vec<String>) -> Selection {
         Selection {
             access: !self.skip_users,
             history_since: self.history.map(|days| Clock::system().date() - Millis(u64::from(days) * DAY_MS)),
             skip_dubbo_metadata: self.skip_dubbo_metadata,
-            namespaces: self.namespace.clone(),
+            namespaces,
             ..Selection::default()
         }
     }

@@ -3,6 +3,7 @@
 mod arguments;
 mod entry;
 mod follow;
+mod namespaces;
 mod plan;
 mod progress;
 mod report;
@@ -20,7 +21,7 @@ use arguments::ConflictPolicy;
 use follow::Follower;
 use muster_base::escape;
 use muster_core::import::ImportStatus;
-use muster_import::{Server, Source};
+use muster_import::{Selection, Server, Source};
 use plan::{Baseline, Plan};
 use serde_json::json;
 use target::{LoopGuard, Mode};
@@ -57,7 +58,9 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
         ConflictPolicy::Abort | ConflictPolicy::Skip => Mode::Write,
     };
     let will_apply = arguments.will_apply();
-    let records = source.read(arguments.selection());
+    let selection =
+        arguments.selection(namespaces::resolve(&source, &arguments.namespace).await.map_err(unwritten)?);
+    let records = source.read(selection.clone());
     let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;
     ensure_distinct().await?;
     if arguments.output.is_table() {
@@ -76,7 +79,7 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
     print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref())).map_err(failed)?;
     outcome.map_err(failed)?;
     if let (Source::Server(server), Some(guard), true) = (&source, &guard, arguments.follow) {
-        follow(arguments, server, guard, plan.baseline).await?;
+        follow(arguments, server, guard, selection, plan.baseline).await?;
     }
     partial.map_or(Ok(()), |reason| Err(failed(reason)))
 }
@@ -133,6 +136,7 @@ async fn follow(
     arguments: &ImportArgs,
     source: &Server,
     guard: &LoopGuard,
+    selection: Selection,
     baseline: Baseline,
 ) -> Result<(), Failure> {
     let mut signals = Signals::new().map_err(|error| failed(format!("cannot handle signals: {error}")))?;
@@ -140,7 +144,7 @@ async fn follow(
         server: &arguments.server,
         source,
         guard,
-        selection: arguments.selection(),
+        selection,
         interval: arguments.interval,
         is_text: arguments.output.is_table(),
         status: Default::default(),

@@ -122,12 +122,17 @@ impl Report {
 
     fn all_notes(&self) -> Vec<String> {
         let notes = self.reasons.iter().map(|(code, (count, names))| {
+            let reason = reason(&ImportStatus::Skipped.because(code)).to_owned();
+            // History records have only numbers for names.
+            if matches!(code.as_str(), "expired" | "own-history") {
+                return format!("{reason}: {count} record{}", if *count == 1 { "" } else { "s" });
+            }
             let more = if *count > names.len() {
                 format!(" and {} more", count - names.len())
             } else {
                 String::new()
             };
-            format!("{}: {}{more}", reason(&ImportStatus::Skipped.because(code)), names.join(", "))
+            format!("{reason}: {}{more}", names.join(", "))
         });
         self.notes.iter().cloned().chain(notes).collect()
     }

@@ -73,6 +73,7 @@ pub(super) fn instance_state(instance: &Instance) -> InstanceState {
         healthy: true,
         values: InstanceValues { weight, enabled, metadata: own_metadata(&instance.metadata) },
         registered: None,
+        overrides: None,
     }
 }
 

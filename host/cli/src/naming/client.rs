@@ -3,6 +3,7 @@
 use crate::node_api::NodeClient;
 use http::Method;
 use muster_core::ids::ServiceKey;
+use muster_core::naming::OverrideField;
 use muster_core::service::{CheckerSettings, ClusterSettings};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -66,9 +67,24 @@ pub(crate) struct InstanceState {
     /// As reported to consumers.
     #[serde(flatten)]
     pub values: InstanceValues,
-    /// A persistent instance without operators' changes, if requested.
+    /// The instance without operators' changes, if requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registered: Option<InstanceValues>,
+    /// Operators' changes, if requested. Older nodes do not report them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overrides: Option<InstanceOverrides>,
+}
+
+/// The values that operators set for an instance.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct InstanceOverrides {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub enabled: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<f64>,
+    #[serde(skip_serializing_if = "Pairs::is_empty")]
+    pub metadata: Pairs,
 }
 
 /// The values of an instance that operators can override.
@@ -201,6 +217,12 @@ impl Request {
         fields.extend(metadata.map(|metadata| ("metadata", json!(metadata).to_string())));
         Self { method: Method::PUT, path: "/v3/admin/ns/instance/partial", fields }
     }
+
+    pub(crate) fn remove_overrides(instance: &InstanceState, removed: &[OverrideField]) -> Self {
+        let mut fields = instance.fields();
+        fields.push(("fields", removed.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(",")));
+        Self { method: Method::DELETE, path: "/v3/admin/muster/overrides", fields }
+    }
 }
 
 fn checker_fields(cluster: &str, checker: &CheckerSettings) -> Fields {
@@ -249,6 +271,16 @@ impl ServiceClient<'_> {
     /// Returns a state to base a write on: it includes every acknowledged write.
     pub(crate) async fn current_state(&self) -> Result<Option<ServiceState>, String> {
         self.fetch(vec![("consistency", "strong".into()), ("registered", "true".into())]).await
+    }
+
+    /// Like [`Self::state`], with the overrides of each instance.
+    pub(crate) async fn state_with_overrides(&self) -> Result<Option<ServiceState>, String> {
+        self.fetch(vec![("overrides", "true".into())]).await
+    }
+
+    /// Like [`Self::state_with_overrides`], but includes every acknowledged write.
+    pub(crate) async fn current_state_with_overrides(&self) -> Result<Option<ServiceState>, String> {
+        self.fetch(vec![("consistency", "strong".into()), ("overrides", "true".into())]).await
     }
 
     /// Turns a missing service into an error.

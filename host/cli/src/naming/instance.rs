@@ -3,12 +3,15 @@
 use super::client::{
     InstanceState, InstanceValues, Request, ServiceClient, ServiceState, format_address, format_pairs,
 };
+use super::overrides::{self, yes_or_no};
 use super::scope::{ServiceArgs, pair};
 use crate::explain::table;
 use crate::output::{OutputArgs, rows};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use muster_core::facts;
 use muster_core::ids::DEFAULT_CLUSTER;
+use muster_core::naming::OverrideField;
 use muster_settings::declaration::parse_address;
 use serde_json::json;
 
@@ -24,7 +27,7 @@ pub(crate) enum Command {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Show an instance; `muster explain instance` shows the reasons for its health
+    /// Show an instance with its overrides; `muster explain instance` shows the reasons for its health
     Show {
         #[command(flatten)]
         instance: InstanceArgs,
@@ -39,9 +42,23 @@ pub(crate) enum Command {
     /// Remove an instance
     Deregister(InstanceArgs),
     /// Show an instance to consumers again
+    ///
+    /// Removes the override that `disable` set, so that the client can disable itself again. Only an instance that
+    /// was registered as disabled gets an override.
     Enable(InstanceArgs),
     /// Hide an instance from consumers; it stays registered and checked
     Disable(InstanceArgs),
+    /// Remove the overrides of an instance, so that the values of its client apply
+    ///
+    /// Overrides are what operators set with `disable`, the console or an update through the API. `muster instance
+    /// show` lists them.
+    Reset {
+        #[command(flatten)]
+        instance: InstanceArgs,
+        /// Remove only this override; may be repeated
+        #[arg(long, value_name = "FIELD", value_parser = override_field())]
+        only: Vec<OverrideField>,
+    },
 }
 
 /// Selects an instance.
@@ -79,6 +96,11 @@ fn address(text: &str) -> Result<(String, u16), &'static str> {
     parse_address(text).ok_or("expected HOST:PORT or [IPV6]:PORT")
 }
 
+fn override_field() -> impl TypedValueParser<Value = OverrideField> {
+    PossibleValuesParser::new(OverrideField::ALL.map(OverrideField::as_str))
+        .try_map(|name| OverrideField::from_name(&name).ok_or("unknown field"))
+}
+
 pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
     let result = runtime()?.block_on(async {
         match command {
@@ -86,8 +108,9 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::Show { instance, output } => show(instance, *output).await,
             Command::Register(arguments) => register(arguments).await,
             Command::Deregister(instance) => deregister(instance).await,
-            Command::Enable(instance) => set_enabled(instance, true).await,
-            Command::Disable(instance) => set_enabled(instance, false).await,
+            Command::Enable(instance) => enable(instance).await,
+            Command::Disable(instance) => disable(instance).await,
+            Command::Reset { instance, only } => reset(instance, only).await,
         }
     });
     result.map(|()| exit::OK).map_err(|reason| Failure::new(exit::FAILED, reason))
@@ -121,7 +144,7 @@ impl InstanceArgs {
 }
 
 async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) -> Result<(), String> {
-    let client = service.client();
+    let client = service.client().await?;
     let mut instances = client.existing(client.state().await?)?.instances;
     instances.retain(|instance| cluster.is_none_or(|cluster| cluster == instance.cluster_name));
     if !output.print(&json!(instances))? {
@@ -138,7 +161,7 @@ fn cells(instance: &InstanceState) -> Vec<String> {
         instance.address(),
         instance.cluster_name.clone(),
         instance.health().into(),
-        if *enabled { "yes" } else { "no" }.into(),
+        yes_or_no(*enabled).into(),
         weight.to_string(),
         format_pairs(metadata),
     ]
@@ -149,12 +172,14 @@ pub(super) fn print_table(instances: &[InstanceState]) {
 }
 
 async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), String> {
-    let client = arguments.service.client();
-    let state = client.existing(client.state().await?)?;
+    let client = arguments.service.client().await?;
+    let state = client.existing(client.state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
     if !output.print(&json!(instance))? {
         let row = |(name, cell): (&&str, String)| vec![name.to_lowercase(), cell];
-        print_line(&table(&COLUMNS.iter().zip(cells(instance)).map(row).collect::<Vec<_>>()));
+        let mut lines: Vec<_> = COLUMNS.iter().zip(cells(instance)).map(row).collect();
+        lines.extend(overrides::rows(instance.overrides.as_ref(), instance.registered.as_ref()));
+        print_line(&table(&lines));
     }
     Ok(())
 }
@@ -166,7 +191,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), String> {
             "the metadata {key} is set by health checks; see `muster service update --facts`"
         ));
     }
-    let client = target.service.client();
+    let client = target.service.client().await?;
     let before = client.state().await?.unwrap_or_default();
     let known =
         before.instances.iter().find(|one| (&one.ip, one.port) == (&target.address.0, target.address.1));
@@ -183,6 +208,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), String> {
             metadata: metadata.iter().cloned().collect(),
         },
         registered: None,
+        overrides: None,
     };
     client.send(&Request::register(&instance, *ephemeral)).await?;
     client.server.print(&format!("registered {} in {}", target.label(), client.label()));
@@ -205,7 +231,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), String> {
 }
 
 async fn deregister(arguments: &InstanceArgs) -> Result<(), String> {
-    let client = arguments.service.client();
+    let client = arguments.service.client().await?;
     let state = client.existing(client.state().await?)?;
     let instance = arguments.find(&client, &state)?;
     client.send(&Request::deregister(instance, state.ephemeral)).await?;
@@ -220,11 +246,55 @@ async fn deregister(arguments: &InstanceArgs) -> Result<(), String> {
     Ok(())
 }
 
-async fn set_enabled(arguments: &InstanceArgs, enabled: bool) -> Result<(), String> {
-    let client = arguments.service.client();
+async fn disable(arguments: &InstanceArgs) -> Result<(), String> {
+    let client = arguments.service.client().await?;
     let state = client.existing(client.state().await?)?;
-    client.send(&Request::patch(arguments.find(&client, &state)?, Some(enabled), None, None)).await?;
-    let done = if enabled { "enabled" } else { "disabled" };
-    client.server.print(&format!("{done} {} in {}", arguments.label(), client.label()));
+    client.send(&Request::patch(arguments.find(&client, &state)?, Some(false), None, None)).await?;
+    client.server.print(&format!("disabled {} in {}", arguments.label(), client.label()));
+    Ok(())
+}
+
+async fn enable(arguments: &InstanceArgs) -> Result<(), String> {
+    let client = arguments.service.client().await?;
+    let state = client.existing(client.current_state_with_overrides().await?)?;
+    let instance = arguments.find(&client, &state)?;
+    let reason_for_override = match instance.overrides {
+        None => Some("the node runs an older release, which cannot remove overrides"),
+        Some(_) if instance.registered.as_ref().unwrap_or(&instance.values).enabled => None,
+        Some(_) => Some("the instance was registered as disabled"),
+    };
+    let request = match reason_for_override {
+        Some(_) => Request::patch(instance, Some(true), None, None),
+        None => Request::remove_overrides(instance, &[OverrideField::Enabled]),
+    };
+    client.send(&request).await?;
+    client.server.print(&format!("enabled {} in {}", arguments.label(), client.label()));
+    if let Some(reason) = reason_for_override {
+        eprint_line(&format!(
+            "muster: this is an override, because {reason}; its client cannot disable it until you run `muster \
+             instance reset`"
+        ));
+    }
+    Ok(())
+}
+
+async fn reset(arguments: &InstanceArgs, only: &[OverrideField]) -> Result<(), String> {
+    let client = arguments.service.client().await?;
+    let state = client.existing(client.current_state_with_overrides().await?)?;
+    let instance = arguments.find(&client, &state)?;
+    if instance.overrides.is_none() {
+        return Err(format!(
+            "{} runs an older release, which cannot remove overrides; upgrade it, or pass an upgraded member with --server",
+            client.server.url
+        ));
+    }
+    let fields = if only.is_empty() { &OverrideField::ALL[..] } else { only };
+    client.send(&Request::remove_overrides(instance, fields)).await?;
+    let names = fields.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(", ");
+    client.server.print(&format!(
+        "reset {} in {} to its registered values: {names}",
+        arguments.label(),
+        client.label()
+    ));
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Arguments that select a service.
 
 use super::client::ServiceClient;
+use crate::namespace;
 use crate::node_api::NodeClient;
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 
@@ -9,12 +10,18 @@ use muster_core::ids::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 pub(crate) struct NamingScopeArgs {
     #[command(flatten)]
     pub(super) server: NodeClient,
-    /// Namespace ID
-    #[arg(long, short, value_name = "ID", env = "MUSTER_NAMESPACE", default_value = PUBLIC)]
-    pub(super) namespace: String,
+    /// Namespace ID or name
+    #[arg(long, short, value_name = "NAMESPACE", env = "MUSTER_NAMESPACE", default_value = PUBLIC)]
+    namespace: String,
     /// Group name [default: DEFAULT_GROUP; all groups in `service list`]
     #[arg(long, short, value_name = "GROUP")]
     pub(super) group: Option<String>,
+}
+
+impl NamingScopeArgs {
+    pub(super) async fn namespace_id(&self) -> Result<String, String> {
+        namespace::resolve(&self.server, &self.namespace).await
+    }
 }
 
 /// Selects a service.
@@ -28,11 +35,11 @@ pub(crate) struct ServiceArgs {
 }
 
 impl ServiceArgs {
-    pub(super) fn client(&self) -> ServiceClient<'_> {
-        let NamingScopeArgs { server, namespace, group } = &self.scope;
+    pub(super) async fn client(&self) -> Result<ServiceClient<'_>, String> {
+        let NamingScopeArgs { server, group, .. } = &self.scope;
         let (group, name) =
             self.name.split_once("@@").unwrap_or((group.as_deref().unwrap_or(DEFAULT_GROUP), &self.name));
-        ServiceClient { server, key: ServiceKey::new(namespace, group, name) }
+        Ok(ServiceClient { server, key: ServiceKey::new(&self.scope.namespace_id().await?, group, name) })
     }
 }
 

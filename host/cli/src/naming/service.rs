@@ -157,17 +157,17 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             }
             Command::Delete(service) => delete(service).await,
             Command::Check(arguments) => check(arguments).await,
-            Command::Watch { service, output } => watch::run(&service.client(), *output).await,
+            Command::Watch { service, output } => watch::run(&service.client().await?, *output).await,
         }
     });
     result.map(|()| exit::OK).map_err(|reason| Failure::new(exit::FAILED, reason))
 }
 
 async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), String> {
-    let mut items = Vec::new();
+    let (namespace, mut items) = (scope.namespace_id().await?, Vec::new());
     for page in 1_u64.. {
         let fields =
-            [("namespaceId", &*scope.namespace), ("pageNo", &page.to_string()), ("pageSize", PAGE_SIZE)];
+            [("namespaceId", namespace.as_str()), ("pageNo", &page.to_string()), ("pageSize", PAGE_SIZE)];
         let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
         let mut response = scope.server.send_form(Method::GET, "/v3/admin/ns/service/list", form).await?;
         if let Some(Value::Array(page_items)) = response.get_mut("pageItems") {
@@ -192,7 +192,7 @@ async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Res
 }
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), String> {
-    let client = service.client();
+    let client = service.client().await?;
     let state = client.existing(client.state().await?)?;
     if output.print(&json!(state))? {
         return Ok(());
@@ -227,7 +227,8 @@ fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
 }
 
 async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges) -> Result<(), String> {
-    let (client, mut state) = (service.client(), ServiceState { ephemeral, ..ServiceState::default() });
+    let (client, mut state) =
+        (service.client().await?, ServiceState { ephemeral, ..ServiceState::default() });
     changes.apply(&mut state);
     client.send(&Request::save_service(&state, false)).await?;
     client.server.print(&format!("created service {}", client.label()));
@@ -235,7 +236,7 @@ async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges
 }
 
 async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[String]) -> Result<(), String> {
-    let client = service.client();
+    let client = service.client().await?;
     let before = client.existing(client.current_state().await?)?;
     let mut state = before.clone();
     for key in removed {
@@ -255,7 +256,7 @@ async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[Stri
 }
 
 async fn delete(service: &ServiceArgs) -> Result<(), String> {
-    let client = service.client();
+    let client = service.client().await?;
     client.send(&Request::delete_service()).await?;
     client.server.print(&format!("deleted service {}", client.label()));
     Ok(())
@@ -263,7 +264,7 @@ async fn delete(service: &ServiceArgs) -> Result<(), String> {
 
 async fn check(arguments: &CheckArgs) -> Result<(), String> {
     let CheckArgs { service, kind, settings, cluster, port, reset: _ } = arguments;
-    let client = service.client();
+    let client = service.client().await?;
     let state = client.existing(client.current_state().await?)?;
     let request = match kind {
         Some(kind) => {

@@ -1,7 +1,7 @@
 //! `muster plugin bind|unbind|filters`: manages the cluster's push filter bindings.
 
 use super::super::node_api::NodeClient;
-use super::super::{Failure, exit, print_line, runtime};
+use super::super::{Failure, exit, namespace, print_line, runtime};
 use super::failed;
 use super::versions::{PATH, encode};
 use crate::arguments::deadline;
@@ -17,11 +17,11 @@ struct FilterScopeArgs {
     /// Name of the push filter
     #[arg(value_name = "NAME")]
     name: String,
-    /// Apply only to services in this namespace
-    #[arg(long)]
+    /// Apply only to services in the namespace with this ID or name
+    #[arg(long, short)]
     namespace: Option<String>,
     /// Apply only to services in this group
-    #[arg(long)]
+    #[arg(long, short)]
     group: Option<String>,
     /// Apply only to this service
     #[arg(long)]
@@ -62,16 +62,34 @@ pub(crate) struct FilterListArgs {
 }
 
 impl FilterScopeArgs {
-    fn query(&self) -> String {
-        let pair =
-            |(key, value): (&str, &Option<String>)| Some(format!("&{key}={}", encode(value.as_deref()?)));
-        let scope = [("namespace", &self.namespace), ("group", &self.group), ("service", &self.service)];
+    fn query(&self, namespace_id: Option<&str>) -> String {
+        let pair = |(key, value): (&str, Option<&str>)| Some(format!("&{key}={}", encode(value?)));
+        let scope = [
+            ("namespace", namespace_id),
+            ("group", self.group.as_deref()),
+            ("service", self.service.as_deref()),
+        ];
         format!("name={}{}", encode(&self.name), scope.into_iter().filter_map(pair).collect::<String>())
+    }
+
+    /// Resolves `--namespace`. An ID that a binding uses wins over a name, even if nothing else uses it.
+    fn namespace_id(&self, server: &NodeClient) -> Result<Option<String>, Failure> {
+        let Some(argument) = &self.namespace else { return Ok(None) };
+        let resolved = runtime()?.block_on(async {
+            let bindings = server.request(Method::GET, &format!("{PATH}/filters"), Bytes::new()).await;
+            let bindings = bindings.unwrap_or_default();
+            if bindings.as_array().into_iter().flatten().any(|binding| binding["namespace"] == **argument) {
+                return Ok(argument.clone());
+            }
+            namespace::resolve(server, argument).await
+        });
+        resolved.map(Some).map_err(failed)
     }
 }
 
 pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
-    let mut query = format!("{}&settings={}", bind.scope.query(), encode(&bind.settings));
+    let scope = bind.scope.query(bind.scope.namespace_id(&bind.server)?.as_deref());
+    let mut query = format!("{scope}&settings={}", encode(&bind.settings));
     if let Some(policy) = &bind.on_fault {
         query.push_str(&format!("&onFault={policy}"));
     }
@@ -85,7 +103,7 @@ pub(super) fn unbind(unbind: &FilterUnbindArgs) -> Result<u8, Failure> {
     request_and_print(
         &unbind.server,
         Method::POST,
-        &format!("unbind?{}", unbind.scope.query()),
+        &format!("unbind?{}", unbind.scope.query(unbind.scope.namespace_id(&unbind.server)?.as_deref())),
         OutputArgs::default(),
         FORMAT,
     )

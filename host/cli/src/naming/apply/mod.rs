@@ -4,7 +4,7 @@ mod plan;
 
 use super::client::ServiceClient;
 use crate::node_api::NodeClient;
-use crate::output::OutputArgs;
+use crate::output::{OutputArgs, announce_server};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use muster_base::escape;
 use muster_settings::declaration::{self, DeclaredService};
@@ -56,7 +56,7 @@ async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<()
 
     let is_text = output.is_table();
     if is_text {
-        print_line(&format!("server: {}", server.url));
+        announce_server(&server.url);
     }
     let (mut reports, mut applied, mut failure) = (Vec::new(), 0, None);
     for plan in &plans {

@@ -135,6 +135,7 @@ fn instance(declared: &DeclaredInstance, current: Option<&InstanceState>, prune:
             healthy: current.is_none_or(|current| current.healthy),
             values,
             registered: None,
+            overrides: None,
         };
         Request::register(&instance, false)
     };

@@ -1,0 +1,35 @@
+//! Shows the overrides of an instance beside the values that its client registered.
+
+use super::client::{InstanceOverrides, InstanceValues};
+
+pub(super) const fn yes_or_no(flag: bool) -> &'static str {
+    if flag { "yes" } else { "no" }
+}
+
+/// Returns a table row for each override. `overrides` is `None` if the node does not report them.
+pub(crate) fn rows(
+    overrides: Option<&InstanceOverrides>,
+    registered: Option<&InstanceValues>,
+) -> Vec<Vec<String>> {
+    let lines = match (overrides, registered) {
+        (None, _) => vec!["unknown: the node runs an older release".to_owned()],
+        (Some(_), None) => Vec::new(),
+        (Some(overrides), Some(registered)) => describe(overrides, registered),
+    };
+    let names = std::iter::once("overrides").chain(std::iter::repeat(""));
+    names.zip(lines).map(|(name, line)| vec![name.to_owned(), line]).collect()
+}
+
+fn describe(overrides: &InstanceOverrides, registered: &InstanceValues) -> Vec<String> {
+    let line = |name: &str, value: &str, own: &str| format!("{name} {value} (the client registered {own})");
+    let enabled =
+        overrides.enabled.map(|enabled| line("enabled", yes_or_no(enabled), yes_or_no(registered.enabled)));
+    let weight =
+        overrides.weight.map(|weight| line("weight", &weight.to_string(), &registered.weight.to_string()));
+    let metadata = overrides.metadata.iter().map(|(key, value)| {
+        let own =
+            registered.metadata.get(key).map_or_else(|| format!("no {key}"), |own| format!("{key}={own}"));
+        line("metadata", &format!("{key}={value}"), &own)
+    });
+    enabled.into_iter().chain(weight).chain(metadata).collect()
+}

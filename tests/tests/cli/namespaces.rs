@@ -1,0 +1,88 @@
+//! `muster namespace`, and namespaces given to `-n` by ID or name.
+
+use super::DEADLINE;
+use super::naming::{exits, json, prints, unchecked};
+use muster_tests::login::{UserSession, start_with_auth};
+use muster_tests::node::binary;
+use muster_tests::process::run;
+use muster_tests::{Config, Node};
+use serde_json::json;
+use std::process::Command;
+
+#[test]
+fn namespaces_are_created_updated_and_deleted() {
+    let node = Node::start();
+    exits(&node, 0, "namespace create dev --name Development --description daily");
+    prints(&node, 1, "namespace create dev", "already exist");
+    prints(&node, 2, "namespace update dev", "--name");
+    exits(&node, 0, "namespace update Development --name Dev");
+    exits(&node, 0, "service create web -n dev");
+    prints(&node, 0, "namespace list", "dev Dev 0 daily");
+    exits(&node, 0, "namespace update dev --description=");
+    let listed = &json(&node, "namespace list")[1];
+    assert_eq!([&listed["namespaceShowName"], &listed["namespaceDesc"]], ["Dev", ""]);
+
+    prints(&node, 1, "namespace delete dev", "pass --force");
+    exits(&node, 0, "namespace delete Dev --force");
+    for (argument, reason) in
+        [("dev", "never created"), ("Dev", "no namespace Dev"), ("public", "default namespace")]
+    {
+        prints(&node, 1, &format!("namespace delete {argument}"), reason);
+        prints(&node, 1, &format!("namespace update {argument} --name x"), reason);
+    }
+}
+
+#[test]
+fn every_command_takes_a_name_and_an_id_wins() {
+    let node = unchecked(Config::new());
+    for line in ["id-7 --name test", "id-8 --name twin", "id-9 --name twin", "id-10 --name id-7"] {
+        exits(&node, 0, &format!("namespace create {line}"));
+    }
+    std::fs::write(node.directory().join("a.yml"), "a: 1").expect("written");
+    for (line, expected) in [
+        ("config set a.yml a.yml -g G", "in namespace id-7"),
+        ("config get a.yml -g G", "a: 1"),
+        ("config list", "a.yml"),
+        ("config history a.yml -g G", "created"),
+        ("config export a.zip", "1 configuration"),
+        ("config quota", "1 any any"),
+        ("explain config a.yml -g G", "serving formal"),
+        ("instance register web 127.0.0.5:80", "namespace id-7"),
+        ("service list", "web 1 1"),
+        ("explain instance web 127.0.0.5:80", "health healthy"),
+        ("explain subscriber web 127.0.0.9", "1 of 1"),
+        ("plugin bind same-cluster-first", "namespace id-7"),
+        ("plugin unbind same-cluster-first", "no push filters"),
+    ] {
+        prints(&node, 0, &format!("{line} -n test"), expected);
+    }
+    node.get("/nacos/v1/cs/configs?dataId=a.yml&group=G&tenant=id-7").is(200, "a: 1");
+    prints(&node, 0, "config get a.yml -g G -n id-7", "a: 1");
+    prints(&node, 1, "config set a.yml a.yml -n twin", "pass one of their IDs: id-8, id-9");
+    assert_eq!(json(&node, "config list -n unused"), json!([]));
+
+    let missing = "there is no configuration a.yml in group DEFAULT_GROUP of namespace";
+    prints(&node, 1, "config get a.yml -n test", &format!("{missing} id-7; group G has one"));
+    prints(&node, 1, "config get a.yml -n tset", &format!("{missing} tset; that namespace does not exist"));
+}
+
+#[test]
+fn a_user_selects_only_among_the_namespaces_that_it_may_see() {
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
+    for id in ["own", "other"] {
+        admin
+            .send("POST", &format!("/nacos/v3/admin/core/namespace?namespaceId={id}&namespaceName=Shop"))
+            .data();
+    }
+    admin
+        .send("POST", "/nacos/v1/cs/configs?dataId=a&group=DEFAULT_GROUP&tenant=own&content=text")
+        .is(200, "true");
+    let user = admin.create_user("dana", &[("own:DEFAULT_GROUP:config/a", "r")]);
+    for namespace in ["own", "Shop"] {
+        let mut command = Command::new(binary());
+        command.args(["config", "get", "a", "-n", namespace]).env("MUSTER_TOKEN", &user.token);
+        command.env("MUSTER_SERVER", format!("http://127.0.0.1:{}/nacos", node.port()));
+        assert_eq!(run(&mut command, DEADLINE).trim(), "text");
+    }
+}
