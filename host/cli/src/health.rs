@@ -1,21 +1,13 @@
 //! `muster health`: probes the node on this machine, for container runtimes and scripts.
 
 use super::local_node::Endpoint;
-use super::node_api::request_over;
+use super::node_api;
 use super::{Failure, arguments, exit, print_line, runtime};
 use crate::output::OutputArgs;
-use http::Request;
-use http::header::HOST;
-use http_body_util::Full;
-use hyper_util::rt::TokioIo;
-use muster_trust::ship::connector;
-use rustls::ClientConfig;
+use muster_client::{Client, Tls};
 use serde_json::json;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct HealthArgs {
@@ -52,30 +44,20 @@ impl HealthArgs {
     async fn probe(&self) -> Result<(), String> {
         let endpoint = Endpoint::discover(self.config.as_deref())?;
         let address = endpoint.address;
-        let tls = endpoint.requires_tls.then(|| self.connector(&endpoint)).transpose()?;
+        let tls = endpoint.requires_tls.then(|| self.tls(&endpoint)).transpose()?;
+        let scheme = if tls.is_some() { "https" } else { "http" };
         let probe = if self.live { "liveness" } else { "readiness" };
-        let request = Request::get(format!("{}/v3/console/health/{probe}", endpoint.context_path));
-        let request = request.header(HOST, address.to_string()).body(Full::default());
-        let request = request.map_err(|error| error.to_string())?;
-        let exchange = async {
-            let stream = TcpStream::connect(address).await.map_err(|error| error.to_string())?;
-            let Some(tls) = tls else { return request_over(TokioIo::new(stream), request).await };
-            let stream = tls.connect(address.ip().into(), stream).await.map_err(|error| error.to_string())?;
-            request_over(TokioIo::new(stream), request).await
-        };
-        let response = tokio::time::timeout(self.timeout, exchange).await;
-        let response = response.unwrap_or_else(|_| Err(format!("no response within {:?}", self.timeout)));
-        response.map(drop).map_err(|reason| format!("{address}: {reason}"))
+        let url = format!("{scheme}://{address}{}/v3/console/health/{probe}", endpoint.context_path);
+        let result = node_api::probe(&Client::new(tls), &url, self.timeout).await;
+        result.map_err(|error| format!("{address}: {error}"))
     }
 
-    fn connector(&self, endpoint: &Endpoint) -> Result<TlsConnector, String> {
+    fn tls(&self, endpoint: &Endpoint) -> Result<Tls, String> {
         if endpoint.requires_certificate && self.cert.is_none() {
             return Err("the node accepts only mutual TLS; pass a client certificate with --cert".into());
         }
-        let verifying = connector(None, self.cert.as_deref()).map_err(|error| error.to_string())?;
-        let mut config = ClientConfig::clone(verifying.config());
+        let tls = Tls::load(None, self.cert.as_deref()).map_err(|error| error.to_string())?;
         // As in the kubelet's probes: a node's certificate rarely names its local address, and no secret is sent.
-        config.dangerous().set_certificate_verifier(muster_wasm::accept_any_certificate());
-        Ok(Arc::new(config).into())
+        Ok(tls.with_verifier(muster_wasm::accept_any_certificate()))
     }
 }

@@ -2,21 +2,17 @@
 
 use super::identity::{self, CliIdentity};
 use super::{eprint_line, local_node, print_line};
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
-use http::{Method, Request, Response, StatusCode, Uri};
-use http_body_util::{BodyExt, Full, Limited};
-use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::http1::SendRequest;
-use hyper::rt::{Read, Write};
-use hyper_util::rt::TokioIo;
+use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::uri::Builder;
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
+use hyper::body::Bytes;
+use muster_client::{Body, CertificateError, Client, Tls};
 use muster_protocols::http::STALE_HEADER;
-use muster_trust::ship::{connector, http_client};
-use rustls::pki_types::ServerName;
+use muster_protocols::http::codes::RESOURCE_NOT_FOUND;
 use serde_json::Value;
 use std::path::PathBuf;
-use std::sync::Once;
+use std::sync::{Once, OnceLock};
 use std::time::Duration;
-use tokio::net::TcpStream;
 
 /// Timeout for a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -28,6 +24,7 @@ const UPLOAD_TIMEOUT: Duration = Duration::from_secs(660);
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 /// Context path used when the URL has none.
 const DEFAULT_CONTEXT_PATH: &str = "/nacos";
+const FORM: &str = "application/x-www-form-urlencoded";
 
 /// Connection options for a node.
 #[derive(Clone, Debug, clap::Args)]
@@ -53,12 +50,20 @@ pub(super) struct NodeClient {
     /// The member whose stored login is used, if it is not this one.
     #[arg(skip)]
     login_url: Option<Uri>,
+    /// Created for the first request.
+    #[arg(skip)]
+    http: OnceLock<Client>,
 }
 
 impl NodeClient {
     /// Returns a client for another member with the same TLS options and login.
     pub(super) fn with_url(&self, url: Uri) -> Self {
-        Self { url, login_url: Some(self.url.clone()), ..self.clone() }
+        Self { url, login_url: Some(self.url.clone()), http: OnceLock::new(), ..self.clone() }
+    }
+
+    /// Returns a client for a foreign server, which must not see this node's credentials.
+    pub(super) fn for_foreign(&self, url: Uri, ca: Option<PathBuf>, cert: Option<PathBuf>) -> Self {
+        Self { ca, cert, is_anonymous: true, ..self.with_url(url) }
     }
 
     /// Sends a request and returns the response's `data`. `path` is relative to the context path and may have
@@ -67,9 +72,25 @@ impl NodeClient {
     /// # Errors
     /// Returns a user-facing message if the request fails or the node reports an error.
     pub(super) async fn request(&self, method: Method, path: &str, body: Bytes) -> Result<Value, String> {
-        let payload =
-            RequestPayload { body, content_type: "application/wasm".into(), ..RequestPayload::default() };
-        self.send(method, path, payload).await
+        self.call(&AdminRequest::new(method, path).with_body("application/wasm", body)).await
+    }
+
+    /// Sends a request without a body. Returns `None` if the node reports that the resource does not exist.
+    ///
+    /// # Errors
+    /// See [`NodeClient::request`].
+    pub(super) async fn find(&self, method: Method, path: &str) -> Result<Option<Value>, String> {
+        let request = AdminRequest::new(method, path);
+        match self.try_call(&request).await {
+            Err(error) if error.is_not_found() && self.has_routes().await => Ok(None),
+            result => result.map(Some).map_err(|error| self.describe(&request, &error)),
+        }
+    }
+
+    /// Returns whether the context path is right. An unknown route has the same code as a missing resource.
+    async fn has_routes(&self) -> bool {
+        let liveness = AdminRequest::new(Method::GET, "/v3/console/health/liveness");
+        !self.try_call(&liveness).await.is_err_and(|error| error.is_not_found())
     }
 
     /// Uploads a file and returns the response's `data`. This may take minutes.
@@ -82,35 +103,43 @@ impl NodeClient {
         content_type: &str,
         body: Bytes,
     ) -> Result<Value, String> {
-        let payload = RequestPayload {
-            body,
-            content_type: content_type.to_owned(),
-            headers: Vec::new(),
-            is_file: true,
-        };
-        self.send(Method::POST, path, payload).await
+        let request = AdminRequest::new(Method::POST, path).with_body(content_type, body);
+        self.call(&AdminRequest { timeout: UPLOAD_TIMEOUT, ..request }).await
     }
 
-    /// Posts a form and passes the response to `read`. Reading the body has no timeout of its own.
+    /// Posts a form and returns the headers of the successful response.
     ///
     /// # Errors
-    /// See [`NodeClient::request`]. Also returns the errors of `read`.
-    pub(super) async fn post_form<T>(
+    /// See [`NodeClient::request`].
+    pub(super) async fn post_form(
         &self,
         path: &str,
         form: String,
         headers: Headers,
-        read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let payload = RequestPayload {
-            body: form.into(),
-            content_type: "application/x-www-form-urlencoded".into(),
-            headers,
-            is_file: false,
-        };
-        exchange(self, Method::POST, path, payload, read)
-            .await
-            .map_err(|reason| format!("{}: {reason}", self.url))
+    ) -> Result<HeaderMap, String> {
+        let request = AdminRequest::post_form(path, form, headers);
+        let response = self.fetch(&request).await;
+        let headers =
+            response.and_then(|response| read_envelope(&response).map(|_| response.into_parts().0.headers));
+        headers.map_err(|error| self.describe(&request, &error))
+    }
+
+    /// Posts a form that changes nothing, such as a long poll. Returns the response, which has no envelope.
+    ///
+    /// # Errors
+    /// See [`NodeClient::request`].
+    pub(super) async fn post_query(
+        &self,
+        path: &str,
+        form: String,
+        headers: Headers,
+    ) -> Result<Bytes, String> {
+        let request = AdminRequest { is_write: false, ..AdminRequest::post_form(path, form, headers) };
+        let response = self.fetch(&request).await.map_err(|error| self.describe(&request, &error))?;
+        if response.status().is_success() {
+            return Ok(response.into_body());
+        }
+        Err(format!("{}: {}", self.url, excerpt(response.body())))
     }
 
     /// Sends a form with any method and returns the response's `data`.
@@ -119,15 +148,9 @@ impl NodeClient {
     /// See [`NodeClient::request`].
     pub(super) async fn send_form(&self, method: Method, path: &str, form: String) -> Result<Value, String> {
         if method == Method::GET {
-            return self.send(method, &format!("{path}?{form}"), RequestPayload::default()).await;
+            return self.call(&AdminRequest::new(method, &format!("{path}?{form}"))).await;
         }
-        let content_type = "application/x-www-form-urlencoded".into();
-        self.send(
-            method,
-            path,
-            RequestPayload { body: form.into(), content_type, ..RequestPayload::default() },
-        )
-        .await
+        self.call(&AdminRequest::new(method, path).with_body(FORM, form.into())).await
     }
 
     /// Sends a JSON body and returns the response's `data`.
@@ -135,13 +158,8 @@ impl NodeClient {
     /// # Errors
     /// See [`NodeClient::request`].
     pub(super) async fn send_json(&self, method: Method, path: &str, body: &Value) -> Result<Value, String> {
-        let (body, content_type) = (body.to_string().into(), "application/json".into());
-        self.send(method, path, RequestPayload { body, content_type, ..RequestPayload::default() }).await
-    }
-
-    /// Returns a client for a foreign server, which must not see this node's credentials.
-    pub(super) fn for_foreign(&self, url: Uri, ca: Option<PathBuf>, cert: Option<PathBuf>) -> Self {
-        Self { ca, cert, is_anonymous: true, ..self.with_url(url) }
+        self.call(&AdminRequest::new(method, path).with_body("application/json", body.to_string().into()))
+            .await
     }
 
     /// Logs in and returns the response, which has no envelope.
@@ -150,26 +168,9 @@ impl NodeClient {
     /// See [`NodeClient::request`].
     pub(super) async fn log_in(&self, path: &str, fields: &[(&str, &str)]) -> Result<Value, String> {
         let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-        let read = async |response: Response<Incoming>| {
-            let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
-            let body = body.map_err(|error| error.to_string())?.to_bytes();
-            if status.is_success() {
-                return serde_json::from_slice(&body).map_err(|error| error.to_string());
-            }
-            Err(excerpt(&body))
-        };
         // The form carries the credentials, so disable the key file fallback.
-        let headers = vec![(AUTHORIZATION.as_str(), "none".to_owned())];
-        self.post_form(path, form, headers, read).await
-    }
-
-    async fn send(&self, method: Method, path: &str, payload: RequestPayload) -> Result<Value, String> {
-        let timeout = if payload.is_file { UPLOAD_TIMEOUT } else { REQUEST_TIMEOUT };
-        let pending =
-            tokio::time::timeout(timeout, exchange(self, method, path, payload, read_envelope)).await;
-        let response = pending.unwrap_or_else(|_| Err(format!("no response within {timeout:?}")));
-        response.map_err(|reason| format!("{}: {reason}", self.url))
+        let body = self.post_query(path, form, vec![(AUTHORIZATION.as_str(), "none".to_owned())]).await?;
+        serde_json::from_slice(&body).map_err(|error| format!("{}: {error}", self.url))
     }
 
     /// Sends a `GET` and streams the response body to `on_chunk`.
@@ -181,27 +182,18 @@ impl NodeClient {
         path: &str,
         on_chunk: &mut dyn FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<(), String> {
-        let response = exchange(
-            self,
-            Method::GET,
-            path,
-            RequestPayload::default(),
-            async |reply: Response<Incoming>| {
-                if !reply.status().is_success() {
-                    return read_envelope(reply).await.map(drop);
-                }
-                let mut body = reply.into_body();
-                loop {
-                    let next = tokio::time::timeout(REQUEST_TIMEOUT, body.frame()).await;
-                    match next.map_err(|_| format!("no data received within {REQUEST_TIMEOUT:?}"))? {
-                        Some(Ok(frame)) => frame.data_ref().map_or(Ok(()), |data| on_chunk(data))?,
-                        Some(Err(error)) => return Err(format!("connection lost: {error}")),
-                        None => return Ok(()),
-                    }
-                }
-            },
-        );
-        response.await.map_err(|reason| format!("{}: {reason}", self.url))
+        let request = AdminRequest { timeout: LONG_POLL_TIMEOUT, ..AdminRequest::new(Method::GET, path) };
+        let streamed = async {
+            let mut response = self.exchange(&request).await?;
+            if !response.status().is_success() {
+                return read_envelope(&read_body(response).await?).map(drop);
+            }
+            while let Some(chunk) = response.body_mut().chunk(REQUEST_TIMEOUT).await? {
+                on_chunk(&chunk).map_err(NodeError::Local)?;
+            }
+            Ok(())
+        };
+        streamed.await.map_err(|error| self.describe(&request, &error))
     }
 
     /// Prints `text` after the node's URL, so that a forgotten `--server` is noticed.
@@ -209,106 +201,171 @@ impl NodeClient {
         crate::output::announce_server(&self.url);
         print_line(text);
     }
-}
 
-/// Body and headers of a request.
-#[derive(Clone, Default)]
-struct RequestPayload {
-    body: Bytes,
-    content_type: String,
-    headers: Headers,
-    is_file: bool,
+    async fn call(&self, request: &AdminRequest<'_>) -> Result<Value, String> {
+        self.try_call(request).await.map_err(|error| self.describe(request, &error))
+    }
+
+    async fn try_call(&self, request: &AdminRequest<'_>) -> Result<Value, NodeError> {
+        read_envelope(&self.fetch(request).await?)
+    }
+
+    async fn fetch(&self, request: &AdminRequest<'_>) -> Result<Response<Bytes>, NodeError> {
+        read_body(Box::pin(self.exchange(request)).await?).await
+    }
+
+    /// Returns the message for the user.
+    fn describe(&self, request: &AdminRequest<'_>, error: &NodeError) -> String {
+        let hint = match error {
+            NodeError::Transport(muster_client::Error::Handshake(_)) if self.ca.is_none() => {
+                "; pass the CA certificate with --ca"
+            }
+            _ if request.is_write && error.is_outcome_unknown() => {
+                "; the change may have been made, so check before you repeat it"
+            }
+            _ => "",
+        };
+        format!("{}: {error}{hint}", self.url)
+    }
+
+    /// Sends a request. If a local node requires authentication, sends it again with the node's key file.
+    async fn exchange(&self, request: &AdminRequest<'_>) -> Result<Response<Body>, NodeError> {
+        if self.is_anonymous {
+            return self.send_as(request, &CliIdentity::Anonymous).await;
+        }
+        let identity = CliIdentity::for_server(self.login_url.as_ref().unwrap_or(&self.url));
+        let has_credentials = identity.has_credentials()
+            || request.headers.iter().any(|(name, _)| *name == AUTHORIZATION.as_str());
+        let response = self.send_as(request, &identity).await?;
+        let is_redacted = response.headers().contains_key(muster_protocols::access::REDACTED_HEADER);
+        let needs_key = is_redacted || response.status() == StatusCode::FORBIDDEN;
+        if !needs_key || has_credentials || !identity::is_local(&self.url) {
+            return Ok(response);
+        }
+        match self.key_identity().await {
+            Ok(Some(identity)) => self.send_as(request, &identity).await,
+            Err(reason) if !is_redacted => {
+                let denial = rejection(&read_body(response).await?);
+                Err(NodeError::Local(format!("{denial} ({reason})")))
+            }
+            Ok(None) | Err(_) => Ok(response),
+        }
+    }
+
+    /// Reads the key file of a local node. Returns `None` if the node does not name the file.
+    async fn key_identity(&self) -> Result<Option<CliIdentity>, NodeError> {
+        let request = AdminRequest::new(Method::GET, identity::KEY_FILE_PATH);
+        let response = read_body(self.send_as(&request, &CliIdentity::Anonymous).await?).await?;
+        let file = read_envelope(&response).ok();
+        file.as_ref().map(CliIdentity::from_key_file).transpose().map_err(NodeError::Local)
+    }
+
+    async fn send_as(
+        &self,
+        request: &AdminRequest<'_>,
+        identity: &CliIdentity,
+    ) -> Result<Response<Body>, NodeError> {
+        let AdminRequest { method, path, headers, body, timeout, .. } = request;
+        let context = match self.url.path().trim_end_matches('/') {
+            "" => DEFAULT_CONTEXT_PATH,
+            local_node::NO_CONTEXT_PATH => "",
+            context_path => context_path,
+        };
+        let target = format!("{context}{path}");
+        muster_client::address(&self.url)?;
+        let url = Builder::from(self.url.clone()).path_and_query(target.as_str()).build()?;
+        let mut builder = Request::builder().method(method).uri(url);
+        for (name, value) in headers {
+            builder = builder.header(*name, value);
+        }
+        if let Some(value) = identity.authorization(method, &target, body) {
+            builder = builder.header(AUTHORIZATION, value);
+        }
+        let response = self.http()?.send(builder.body(body.clone())?, *timeout).await?;
+        warn_if_stale(response.headers());
+        Ok(response)
+    }
+
+    fn http(&self) -> Result<&Client, NodeError> {
+        if let Some(client) = self.http.get() {
+            return Ok(client);
+        }
+        let is_secure = self.url.scheme_str() == Some("https");
+        let tls = is_secure.then(|| Tls::load(self.ca.as_deref(), self.cert.as_deref())).transpose()?;
+        Ok(self.http.get_or_init(|| Client::new(tls)))
+    }
 }
 
 /// Header names and values.
 pub(super) type Headers = Vec<(&'static str, String)>;
 
-/// Sends a request and passes the response to `read`. If a local node requires authentication, retries with
-/// its key file.
-async fn exchange<T>(
-    server: &NodeClient,
-    method: Method,
-    path: &str,
-    payload: RequestPayload,
-    read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, String>,
-) -> Result<T, String> {
-    let context = match server.url.path().trim_end_matches('/') {
-        "" => DEFAULT_CONTEXT_PATH,
-        local_node::NO_CONTEXT_PATH => "",
-        context_path => context_path,
-    };
-    if server.is_anonymous {
-        let request = AdminRequest { method, target: format!("{context}{path}"), payload };
-        let (response, connection) = send(server, &request, &CliIdentity::Anonymous).await?;
-        return read_response(response, connection, read).await;
-    }
-    let request = AdminRequest { method, target: format!("{context}{path}"), payload };
-    let identity = CliIdentity::for_server(server.login_url.as_ref().unwrap_or(&server.url));
-    let has_credentials = identity.has_credentials()
-        || request.payload.headers.iter().any(|(name, _)| *name == AUTHORIZATION.as_str());
-    let (response, connection) = send(server, &request, &identity).await?;
-    let is_redacted = response.headers().contains_key(muster_protocols::access::REDACTED_HEADER);
-    let needs_key = is_redacted || response.status() == StatusCode::FORBIDDEN;
-    if !needs_key || has_credentials || !identity::is_local(&server.url) {
-        return read_response(response, connection, read).await;
-    }
-    let identity = match key_identity(server, context).await {
-        Ok(identity) => identity,
-        Err(_) if is_redacted => return read_response(response, connection, read).await,
-        Err(reason) => {
-            let denial = read_response(response, connection, read_envelope).await.err().unwrap_or_default();
-            return Err(reason.map_or_else(|| denial.clone(), |reason| format!("{denial} ({reason})")));
-        }
-    };
-    drop(connection);
-    let (response, connection) = send(server, &request, &identity).await?;
-    read_response(response, connection, read).await
-}
-
-/// Reads the key file of a local node. The error has no reason if the node does not name the file.
-async fn key_identity(server: &NodeClient, context: &str) -> Result<CliIdentity, Option<String>> {
-    let file = AdminRequest {
-        method: Method::GET,
-        target: format!("{context}{}", identity::KEY_FILE_PATH),
-        payload: RequestPayload::default(),
-    };
-    let (response, connection) = send(server, &file, &CliIdentity::Anonymous).await?;
-    let file = read_response(response, connection, read_envelope).await.map_err(|_| None)?;
-    Ok(CliIdentity::from_key_file(&file)?)
-}
-
 /// A request that can be sent again.
-struct AdminRequest {
+struct AdminRequest<'a> {
     method: Method,
-    /// Path and query.
-    target: String,
-    payload: RequestPayload,
+    /// Path and query, relative to the context path.
+    path: &'a str,
+    headers: Headers,
+    body: Bytes,
+    timeout: Duration,
+    is_write: bool,
 }
 
-/// Drives a connection until its sender is dropped.
-type ConnectionDriver = std::pin::Pin<Box<dyn Future<Output = ()>>>;
-/// A connection whose response body has not been read yet.
-type OpenConnection = (SendRequest<Full<Bytes>>, ConnectionDriver);
+impl<'a> AdminRequest<'a> {
+    fn new(method: Method, path: &'a str) -> Self {
+        let is_write = !method.is_safe();
+        Self { method, path, headers: Vec::new(), body: Bytes::new(), timeout: REQUEST_TIMEOUT, is_write }
+    }
 
-async fn read_response<T>(
-    response: Response<Incoming>,
-    (sender, connection): OpenConnection,
-    read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, String>,
-) -> Result<T, String> {
-    warn_if_stale(&response);
-    let reading = async move {
-        let value = read(response).await;
-        drop(sender);
-        value
-    };
-    let (value, ()) = tokio::join!(reading, connection);
-    value
+    fn post_form(path: &'a str, form: String, headers: Headers) -> Self {
+        Self { headers, timeout: LONG_POLL_TIMEOUT, ..Self::new(Method::POST, path) }
+            .with_body(FORM, form.into())
+    }
+
+    fn with_body(mut self, content_type: &str, body: Bytes) -> Self {
+        self.headers.extend((!body.is_empty()).then(|| (CONTENT_TYPE.as_str(), content_type.to_owned())));
+        Self { body, ..self }
+    }
+}
+
+/// Why a request to a node failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NodeError {
+    /// There is no complete response.
+    #[error(transparent)]
+    Transport(#[from] muster_client::Error),
+    /// The node, or a proxy, responded with an error. `code` is that of the envelope.
+    #[error("{message}")]
+    Rejected { status: StatusCode, code: Option<u64>, message: String },
+    #[error(transparent)]
+    InvalidRequest(#[from] http::Error),
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
+    /// The key file cannot be read, or the response cannot be stored.
+    #[error("{0}")]
+    Local(String),
+}
+
+impl NodeError {
+    /// Returns whether the node may have executed the request.
+    fn is_outcome_unknown(&self) -> bool {
+        matches!(self, Self::Transport(error) if error.is_sent())
+            || matches!(
+                self,
+                Self::Rejected { status: StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT, .. }
+            )
+    }
+
+    fn is_not_found(&self) -> bool {
+        // The client API reports it with status 200.
+        matches!(self, Self::Rejected { status: StatusCode::OK | StatusCode::NOT_FOUND, code, .. }
+            if *code == Some(RESOURCE_NOT_FOUND.number.into()))
+    }
 }
 
 /// Warns once per command, however many requests it makes.
-fn warn_if_stale(response: &Response<Incoming>) {
+fn warn_if_stale(headers: &HeaderMap) {
     static WARNED: Once = Once::new();
-    if let Some(reason) = response.headers().get(STALE_HEADER) {
+    if let Some(reason) = headers.get(STALE_HEADER) {
         let reason = excerpt(reason.as_bytes());
         WARNED.call_once(|| {
             eprint_line(&format!("muster: warning: this node's data may be out of date: {reason}"))
@@ -316,118 +373,54 @@ fn warn_if_stale(response: &Response<Incoming>) {
     }
 }
 
-async fn send(
-    server: &NodeClient,
-    pending: &AdminRequest,
-    identity: &CliIdentity,
-) -> Result<(Response<Incoming>, OpenConnection), String> {
-    let text = |error: &dyn std::fmt::Display| error.to_string();
-    let host = server.url.host().ok_or("the URL has no host")?;
-    let (is_tls, default_port) = match server.url.scheme_str() {
-        Some("http") => (false, 80),
-        Some("https") => (true, 443),
-        _ => return Err("the URL must begin with http:// or https://".into()),
-    };
-    let port = server.url.port_u16().unwrap_or(default_port);
-    let bare = host.trim_start_matches('[').trim_end_matches(']');
-    let stream = TcpStream::connect((bare, port)).await.map_err(|error| text(&error))?;
-    let AdminRequest { method, target, payload: RequestPayload { body, content_type, headers, is_file } } =
-        pending;
-    let timeout = if *is_file { UPLOAD_TIMEOUT } else { LONG_POLL_TIMEOUT };
-    let mut request = Request::builder().method(method).uri(target).header(HOST, format!("{host}:{port}"));
-    if !body.is_empty() {
-        request = request.header(CONTENT_TYPE, content_type);
-    }
-    for (name, value) in headers {
-        request = request.header(*name, value);
-    }
-    if let Some(value) = identity.authorization(method, target, body) {
-        request = request.header(AUTHORIZATION, value);
-    }
-    let request = request.body(Full::new(body.clone())).map_err(|error| text(&error))?;
-    if !is_tls {
-        return send_over(TokioIo::new(stream), request, timeout).await;
-    }
-    let connector = connector(server.ca.as_deref(), server.cert.as_deref()).map_err(|error| text(&error))?;
-    let name = ServerName::try_from(bare.to_owned()).map_err(|error| text(&error))?;
-    let stream = connector.connect(name, stream).await.map_err(|error| {
-        format!("{error}{}", if server.ca.is_none() { "; pass the CA certificate with --ca" } else { "" })
-    })?;
-    send_over(TokioIo::new(stream), request, timeout).await
+/// Sends a `GET` without credentials, and checks that the response reports success.
+pub(super) async fn probe(client: &Client, url: &str, timeout: Duration) -> Result<(), NodeError> {
+    let response = client.fetch(Request::get(url).body(Bytes::new())?, timeout, MAX_RESPONSE_BYTES).await?;
+    warn_if_stale(response.headers());
+    read_envelope(&response).map(drop)
 }
 
-/// Sends a request over an open connection and returns the response's `data`.
-pub(super) async fn request_over<I: Read + Write + Unpin + 'static>(
-    io: I,
-    request: Request<Full<Bytes>>,
-) -> Result<Value, String> {
-    let (response, connection) = send_over(io, request, REQUEST_TIMEOUT).await?;
-    read_response(response, connection, read_envelope).await
+async fn read_body(response: Response<Body>) -> Result<Response<Bytes>, NodeError> {
+    let (head, body) = response.into_parts();
+    Ok(Response::from_parts(head, body.bytes(MAX_RESPONSE_BYTES).await?))
 }
 
-/// Sends a request and returns the response with its connection.
-async fn send_over<I: Read + Write + Unpin + 'static>(
-    io: I,
-    request: Request<Full<Bytes>>,
-    timeout: Duration,
-) -> Result<(Response<Incoming>, OpenConnection), String> {
-    let (mut sender, connection) = http_client().handshake(io).await.map_err(|error| error.to_string())?;
-    let mut connection: ConnectionDriver = Box::pin(async move {
-        // The response does not depend on how the connection ends.
-        let _ = connection.await;
-    });
-    let exchange = tokio::time::timeout(timeout, async {
-        tokio::select! {
-            biased;
-            response = sender.send_request(request) => response.map_err(|error| error.to_string()),
-            () = &mut connection => Err("connection lost".to_owned()),
-        }
-    });
-    let response = exchange.await.map_err(|_| format!("no response within {timeout:?}"))??;
-    Ok((response, (sender, connection)))
-}
-
-/// Reads a response and returns the `data` of its envelope.
-pub(super) async fn read_envelope(response: Response<Incoming>) -> Result<Value, String> {
-    let status = response.status();
-    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES).collect().await;
-    let body = body.map_err(|error| error.to_string())?.to_bytes();
-    let response = serde_json::from_slice::<Value>(&body).ok();
+/// Returns the `data` of a response's envelope.
+fn read_envelope(response: &Response<Bytes>) -> Result<Value, NodeError> {
+    let mut envelope: Value = serde_json::from_slice(response.body()).unwrap_or_default();
     // Nacos refuses some requests with HTTP status 200.
-    if let Some(response) =
-        response.as_ref().filter(|response| response["code"].as_u64().is_some_and(|code| code != 0))
-        && status.is_success()
-    {
-        return Err(response["data"]
-            .as_str()
-            .or(response["message"].as_str())
-            .unwrap_or("request rejected")
-            .to_owned());
-    }
-    if let Some(reason) = forbidden_message(status, response.as_ref()) {
-        return Err(reason);
-    }
-    match response.as_ref().and_then(|response| response.get("data")) {
-        Some(data) if status.is_success() => Ok(data.clone()),
-        Some(Value::String(reason)) if status.is_client_error() => Err(reason.clone()),
-        _ => Err(format!("unexpected response {status}: {}", excerpt(&body))),
-    }
+    let is_success = response.status().is_success() && envelope["code"].as_u64().is_none_or(|code| code == 0);
+    envelope.get_mut("data").filter(|_| is_success).map(Value::take).ok_or_else(|| rejection(response))
 }
 
-/// Returns the message of a 403 response, with a hint on how to authenticate.
-fn forbidden_message(status: StatusCode, response: Option<&Value>) -> Option<String> {
-    let message = response?.get("message")?.as_str()?;
-    let is_forbidden = status == StatusCode::FORBIDDEN && response?.get("path").is_some();
-    let help = if message.contains("user not found") || message.contains("User not found") {
-        ": run `muster login`, or set MUSTER_TOKEN"
-    } else if message.contains("expired") {
-        ": run `muster login` again"
-    } else if message.contains("authorization failed") {
-        " The user lacks a permission; an administrator can find out which with `muster access check`"
-    } else {
-        ""
+/// Returns the error that a response reports.
+fn rejection(response: &Response<Bytes>) -> NodeError {
+    let (status, body) = (response.status(), response.body());
+    let json: Value = serde_json::from_slice(body).unwrap_or_default();
+    let code = json["code"].as_u64();
+    let message = match (json["data"].as_str(), json["message"].as_str()) {
+        (data, message) if status.is_success() && code.is_some_and(|code| code != 0) => {
+            data.or(message).unwrap_or("request rejected").to_owned()
+        }
+        (_, Some(message)) if status == StatusCode::FORBIDDEN && json.get("path").is_some() => {
+            format!("{message}{}", authentication_hint(json["reason"].as_str()))
+        }
+        (Some(data), _) if status.is_client_error() => data.to_owned(),
+        _ => format!("unexpected response {status}: {}", excerpt(body)),
     };
-    is_forbidden.then(|| format!("{message}{help}"))
+    NodeError::Rejected { status, code, message }
+}
+
+/// Returns what to do about the `reason` of a 403 response.
+fn authentication_hint(reason: Option<&str>) -> &'static str {
+    match reason {
+        Some("unauthenticated") => ": run `muster login`, or set MUSTER_TOKEN",
+        Some("expired") => ": run `muster login` again",
+        Some("forbidden") => {
+            " The user lacks a permission; an administrator can find out which with `muster access check`"
+        }
+        _ => "",
+    }
 }
 
 fn excerpt(body: &[u8]) -> String {

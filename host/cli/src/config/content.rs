@@ -1,7 +1,7 @@
 //! Reads, publishes, deletes and rolls back a single configuration.
 
 use super::{ConfigKeyArgs, PATH, encode_query, list, read_text};
-use crate::node_api::{Headers, read_envelope};
+use crate::node_api::Headers;
 use crate::output::{OutputArgs, print_raw};
 use crate::{namespace, print_line};
 use http::Method;
@@ -136,15 +136,8 @@ async fn publish(
     let extra = extra.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?)));
     let fields = config.fields().into_iter().chain([("content", text)]).chain(extra);
     let path = format!("{PATH}/config");
-    let read = async |response: http::Response<hyper::body::Incoming>| {
-        let syntax_error =
-            response.headers().get("muster-syntax").and_then(|syntax_error| syntax_error.to_str().ok());
-        let syntax_error = syntax_error.map(str::to_owned);
-        read_envelope(response).await.map(|_| syntax_error)
-    };
-    if let Some(syntax_error) =
-        config.scope.server.post_form(&path, encode_query(fields), headers, read).await?
-    {
+    let response = config.scope.server.post_form(&path, encode_query(fields), headers).await?;
+    if let Some(syntax_error) = response.get("muster-syntax").and_then(|value| value.to_str().ok()) {
         crate::eprint_line(&format!("muster: published, but the content has a syntax error: {syntax_error}"));
     }
     Ok(())
@@ -152,11 +145,8 @@ async fn publish(
 
 pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result<(), String> {
     let fields = [("mustExist", "true")].into_iter().chain(gray.map(|name| ("grayName", name)));
-    let is_deleted = match config.request(Method::DELETE, "/config", fields.collect()).await {
-        Ok(_) => true,
-        Err(reason) if reason.contains("config data not exist") => false,
-        Err(reason) => return Err(reason),
-    };
+    let path = config.target("/config", fields.collect());
+    let is_deleted = config.scope.server.find(Method::DELETE, &path).await?.is_some();
     print_line(&match (is_deleted, gray) {
         (true, None) => format!("Deleted {config}. `muster config rollback` restores it."),
         (true, Some(name)) => format!("Deleted the beta release {name} of {config}."),

@@ -3,9 +3,7 @@
 use super::{ConfigKeyArgs, encode_query};
 use crate::output::{WatchFormat, date};
 use crate::print_line;
-use http::{Method, Response, StatusCode};
-use http_body_util::{BodyExt, Limited};
-use hyper::body::Incoming;
+use http::Method;
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use serde_json::json;
 use std::io::Write;
@@ -37,11 +35,9 @@ pub(crate) struct ListenArgs {
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long the node may hold a long poll.
 const LONG_POLL_TIMEOUT_MILLIS: &str = "30000";
-/// Maximum response size. A response names a single configuration.
-const MAX_RESPONSE_BYTES: usize = 64 << 10;
 
 /// Current state of the configuration.
-#[derive(Default, PartialEq)]
+#[derive(PartialEq)]
 struct ListenedConfig {
     /// Empty if the configuration does not exist.
     md5: String,
@@ -52,11 +48,7 @@ struct ListenedConfig {
 async fn state(config: &ConfigKeyArgs) -> Result<ListenedConfig, String> {
     let fields = encode_query(config.fields());
     let path = format!("/v3/client/cs/config?{fields}");
-    let response = match config.scope.server.request(Method::GET, &path, hyper::body::Bytes::new()).await {
-        Ok(response) => response,
-        Err(reason) if reason.contains("resource not found") => return Ok(ListenedConfig::default()),
-        Err(reason) => return Err(reason),
-    };
+    let response = config.scope.server.find(Method::GET, &path).await?.unwrap_or_default();
     let text = |name: &str| response[name].as_str().unwrap_or_default().to_owned();
     Ok(ListenedConfig {
         md5: text("md5"),
@@ -69,19 +61,8 @@ async fn state(config: &ConfigKeyArgs) -> Result<ListenedConfig, String> {
 async fn wait_for_change(config: &ConfigKeyArgs, md5: &str) -> Result<(), String> {
     let line = [&config.name, config.group(), md5, &config.scope.namespace].join("\u{2}") + "\u{1}";
     let form = encode_query([("Listening-Configs", line.as_str())]);
-    let read = async |response: Response<Incoming>| {
-        let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES)
-            .collect()
-            .await
-            .map_err(|error| error.to_string())?;
-        match status {
-            StatusCode::OK => Ok(()),
-            _ => Err(String::from_utf8_lossy(&body.to_bytes()).into_owned()),
-        }
-    };
     let headers = vec![("Long-Pulling-Timeout", LONG_POLL_TIMEOUT_MILLIS.to_owned())];
-    config.scope.server.post_form("/v1/cs/configs/listener", form, headers, read).await
+    config.scope.server.post_query("/v1/cs/configs/listener", form, headers).await.map(drop)
 }
 
 fn write_file(file: &Path, text: &str) -> Result<(), String> {

@@ -162,19 +162,17 @@ impl ConfigKeyArgs {
 
     /// Returns the content of the formal release, or an empty string if there is none.
     async fn content(&self) -> Result<String, String> {
-        match self.request(Method::GET, "/config", Vec::new()).await {
-            Ok(response) => Ok(response["content"].as_str().unwrap_or_default().to_owned()),
-            Err(reason) if reason.contains("Config not exist") => Ok(String::new()),
-            Err(reason) => Err(reason),
-        }
+        let response = self.scope.server.find(Method::GET, &self.target("/config", Vec::new())).await?;
+        Ok(response.unwrap_or_default()["content"].as_str().unwrap_or_default().to_owned())
+    }
+
+    /// Returns the path and query of a request about this configuration.
+    fn target(&self, path: &str, extra: Fields<'_>) -> String {
+        format!("{PATH}{path}?{}", encode_query(self.fields().into_iter().chain(extra)))
     }
 
     async fn request(&self, method: Method, path: &str, extra: Fields<'_>) -> Result<Value, String> {
-        let fields = self.fields().into_iter().chain(extra);
-        self.scope
-            .server
-            .request(method, &format!("{PATH}{path}?{}", encode_query(fields)), Bytes::new())
-            .await
+        self.scope.server.request(method, &self.target(path, extra), Bytes::new()).await
     }
 }
 

@@ -7,7 +7,6 @@ mod naming;
 mod paging;
 mod pass;
 mod session;
-mod transport;
 
 pub use configs::Digest;
 
@@ -24,7 +23,6 @@ use session::Session;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use transport::Transport;
 
 /// Connection options for a server.
 #[derive(Clone, Debug, Default)]
@@ -64,8 +62,7 @@ impl Server {
     /// Returns an error if the server cannot be reached, is not a Nacos, or rejects the login.
     pub async fn connect(options: ServerOptions) -> Result<Self, Error> {
         let ServerOptions { url, login, ca, cert } = options;
-        let (transport, context_path) = Transport::new(&url, ca.as_deref(), cert.as_deref())?;
-        let session = Session { transport, context_path, login, token: None.into() };
+        let session = Session::new(&url, login, ca.as_deref(), cert.as_deref())?;
         Ok(Self(Arc::new(Api::connect(session).await?)))
     }
 

@@ -1,23 +1,31 @@
 //! Authenticated GET requests. The login is the only other request that this crate can send.
 
-use super::transport::{Response, Transport};
 use crate::error::Error;
+use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::{Request, StatusCode};
-use http_body_util::Full;
+use http::request::Builder;
+use http::{Request, Response, StatusCode, Uri};
 use muster_base::secret::Secret;
+use muster_client::{Client, Tls};
 use serde_json::Value;
+use std::path::Path;
+use std::time::Duration;
 use tokio::sync::Mutex;
 
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// A page of Nacos 1 and 2 includes the contents.
+const MAX_RESPONSE_BYTES: usize = 256 << 20;
 const LOGIN_PATHS: [&str; 2] = ["/v1/auth/users/login", "/v3/auth/user/login"];
 
 pub(super) type Query<'a> = [(&'a str, &'a str)];
 
 pub(super) struct Session {
-    pub(super) transport: Transport,
+    client: Client,
+    /// `SCHEME://HOST[:PORT]`
+    origin: String,
     pub(super) context_path: String,
-    pub(super) login: Option<(String, Secret)>,
-    pub(super) token: Mutex<Option<Secret>>,
+    login: Option<(String, Secret)>,
+    token: Mutex<Option<Secret>>,
 }
 
 /// A response, with its request for error messages.
@@ -72,6 +80,45 @@ fn encode(query: &Query<'_>) -> String {
 }
 
 impl Session {
+    pub(super) fn new(
+        url: &str,
+        login: Option<(String, Secret)>,
+        ca: Option<&Path>,
+        cert: Option<&Path>,
+    ) -> Result<Self, Error> {
+        // The message does not repeat the URL, which may have a password.
+        let invalid = || {
+            Error::Options(
+                "the source must be http(s)://HOST:PORT[/PATH], without credentials or a query".into(),
+            )
+        };
+        let url: Uri = url.parse().map_err(|_| invalid())?;
+        let is_valid = url.query().is_none() && muster_client::address(&url).is_ok();
+        let authority = url.authority().filter(|authority| is_valid && !authority.as_str().contains('@'));
+        let (scheme, authority) = url.scheme_str().zip(authority).ok_or_else(invalid)?;
+        let tls = (scheme == "https").then(|| Tls::load(ca, cert)).transpose();
+        Ok(Self {
+            client: Client::new(tls.map_err(|error| Error::Options(error.to_string()))?),
+            origin: format!("{scheme}://{authority}"),
+            context_path: url.path().trim_end_matches('/').to_owned(),
+            login,
+            token: None.into(),
+        })
+    }
+
+    async fn send(&self, request: Builder, target: &str, body: Bytes) -> Result<Response<Bytes>, String> {
+        let origin = &self.origin;
+        let request =
+            request.uri(format!("{origin}{target}")).body(body).map_err(|error| error.to_string())?;
+        self.client.fetch(request, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES).await.map_err(|error| match error {
+            muster_client::Error::Handshake(_) => {
+                format!("cannot connect to {origin}: {error}; for a private CA, pass --source-ca")
+            }
+            _ if error.is_sent() => error.to_string(),
+            _ => format!("cannot connect to {origin}: {error}"),
+        })
+    }
+
     /// Sends a GET. If it is denied, the token may have expired, so it logs in and repeats the request.
     pub(super) async fn get(&self, path: &str, query: &Query<'_>) -> Result<Reply, Error> {
         let token = self.token.lock().await.clone();
@@ -93,12 +140,12 @@ impl Session {
         let target = format!("{}{path}{separator}{}", self.context_path, encode(query));
         let request = format!("GET {target}");
         let failed = |reason| Error::Request { request: request.clone(), reason };
-        let mut builder = Request::get(&target).header(ACCEPT, "application/json, */*;q=0.8");
+        let mut builder = Request::builder().header(ACCEPT, "application/json, */*;q=0.8");
         if let Some(token) = token {
             builder = builder.header(AUTHORIZATION, format!("Bearer {}", token.reveal()));
         }
-        let built = builder.body(Full::default()).map_err(|error| failed(error.to_string()))?;
-        let Response { status, body } = self.transport.send(built).await.map_err(failed)?;
+        let response = self.send(builder, &target, Bytes::new()).await.map_err(failed)?;
+        let (status, body) = (response.status(), response.into_body());
         let json: Value =
             serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into());
         let mut message = [&json, &json["data"], &json["message"]]
@@ -130,12 +177,11 @@ impl Session {
         for path in LOGIN_PATHS {
             let target = format!("{}{path}", self.context_path);
             let failed = |reason| Error::Request { request: format!("POST {target}"), reason };
-            let request = Request::post(&target).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
             let request =
-                request.body(Full::from(form.clone())).map_err(|error| failed(error.to_string()))?;
-            let response = self.transport.send(request).await.map_err(failed)?;
-            let json: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-            status = response.status;
+                Request::builder().method("POST").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+            let response = self.send(request, &target, form.clone().into()).await.map_err(failed)?;
+            let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+            status = response.status();
             if let Some(token) = json["accessToken"].as_str().filter(|_| status.is_success()) {
                 return Ok(Secret::new(token));
             }

@@ -2,7 +2,7 @@
 
 use super::artifact::ArtifactError;
 use http::{Method, StatusCode};
-use std::path::PathBuf;
+use muster_client::CertificateError;
 
 /// Error communicating with an OCI registry.
 #[derive(Debug, thiserror::Error)]
@@ -41,14 +41,9 @@ pub enum RegistryError {
         /// The cause.
         reason: String,
     },
-    /// A CA or client certificate file is invalid.
-    #[error("{}: {reason}", path.display())]
-    Certificates {
-        /// The certificate file.
-        path: PathBuf,
-        /// The cause.
-        reason: String,
-    },
+    /// The CA file is invalid.
+    #[error(transparent)]
+    Certificates(#[from] CertificateError),
     /// The reference has no digest. Tags are mutable, so they cannot be pulled.
     #[error("{0} is not pinned: pull requires REFERENCE@sha256:…, as printed by `muster plugin push`")]
     NotPinned(String),

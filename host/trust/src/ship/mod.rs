@@ -10,21 +10,17 @@
 //! - `artifact`: conversion between a plugin and an image manifest
 //! - `bundle`: several artifacts in a tar file (OCI image layout)
 //! - `reference`: registry, repository, tag and digest
-//! - `registry`, `challenge`, `location`, `transport`: the parts of the OCI distribution protocol that push
-//!   and pull need
+//! - `registry`, `challenge`: the parts of the OCI distribution protocol that push and pull need
 
 mod artifact;
 mod bundle;
 mod challenge;
 mod error;
-mod location;
 mod reference;
 mod registry;
-mod transport;
 
 pub use artifact::{ArtifactError, ArtifactManifest, NamedPackage, OciArtifact};
 pub use bundle::{BundleError, MAX_BUNDLE_BYTES, read, write};
 pub use error::RegistryError;
 pub use reference::{OciDigest, OciReference, ReferenceError};
 pub use registry::{RegistryClient, RegistryCredentials, RegistryOptions};
-pub use transport::{connector, http_client};

@@ -1,35 +1,30 @@
 //! Minimal client for the OCI distribution protocol 1.1: pushes and pulls one artifact.
-//!
-//! A command makes only five or six requests, so each uses its own connection.
 
 use super::artifact::{ArtifactManifest, MANIFEST_TYPE, MAX_IMAGE_MANIFEST_BYTES, NamedPackage, OciArtifact};
 use super::challenge::AuthChallenge;
 use super::error::RegistryError;
-use super::location;
 use super::reference::{OciDigest, OciReference};
-use super::transport::{RegistryResponse, RegistryStream, connector, send, status_error};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, HOST, LOCATION, WWW_AUTHENTICATE};
-use http::uri::{Authority, PathAndQuery, Scheme};
-use http::{HeaderMap, Method, Request, StatusCode, Uri};
-use http_body_util::Full;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, LOCATION, WWW_AUTHENTICATE};
+use http::uri::{Authority, Scheme};
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use muster_base::secret::Secret;
-use rustls::pki_types::ServerName;
+use muster_client::{Client, Tls, address};
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::net::TcpStream;
-use tokio_rustls::TlsConnector;
+use url::Url;
 
-/// Timeout for connecting.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for one request; enough for 64 MiB over a slow link.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum size of a response other than a blob.
 const MAX_RESPONSE_BYTES: usize = MAX_IMAGE_MANIFEST_BYTES;
 /// Maximum number of redirects for a blob.
 const MAX_REDIRECTS: usize = 5;
+/// Maximum length of a quoted response body.
+const MAX_EXCERPT_CHARS: usize = 300;
+
 /// Credentials for a registry.
 #[derive(Clone, Debug)]
 pub struct RegistryCredentials {
@@ -55,7 +50,7 @@ pub struct RegistryClient {
     scheme: Scheme,
     authority: Authority,
     repository: String,
-    tls: Option<TlsConnector>,
+    http: Client,
     credentials: Option<RegistryCredentials>,
     /// The `Authorization` value, once a challenge has been answered.
     authorization: Option<String>,
@@ -102,7 +97,7 @@ impl RegistryClient {
             scheme: if plain_http { Scheme::HTTP } else { Scheme::HTTPS },
             authority: reference.registry.parse().map_err(invalid_host)?,
             repository: reference.repository.clone(),
-            tls: if plain_http { None } else { Some(connector(ca_file.as_deref(), None)?) },
+            http: Client::new((!plain_http).then(|| Tls::load(ca_file.as_deref(), None)).transpose()?),
             credentials,
             authorization: None,
         })
@@ -131,7 +126,7 @@ impl RegistryClient {
     async fn push_blob(&mut self, blob: &Bytes) -> Result<(), RegistryError> {
         let digest = OciDigest::compute(blob);
         let head = RegistryRequest::new(Method::HEAD, self.uri(&format!("blobs/{digest}"))?);
-        if self.send_authenticated(head).await?.status == StatusCode::OK {
+        if self.send_authenticated(head).await?.status() == StatusCode::OK {
             return Ok(());
         }
         let begin = RegistryRequest::new(Method::POST, self.uri("blobs/uploads/")?);
@@ -152,7 +147,7 @@ impl RegistryClient {
     pub async fn pull(&mut self, digest: &OciDigest) -> Result<NamedPackage, RegistryError> {
         let mut outgoing = RegistryRequest::new(Method::GET, self.uri(&format!("manifests/{digest}"))?);
         outgoing.headers.insert(ACCEPT, http::HeaderValue::from_static(MANIFEST_TYPE));
-        let manifest = self.send_expecting(outgoing, &[StatusCode::OK]).await?.body;
+        let manifest = self.send_expecting(outgoing, &[StatusCode::OK]).await?.into_body();
         digest.check(&manifest)?;
         let artifact = ArtifactManifest::read(&manifest)?;
         let component = self.pull_blob(artifact.component(), artifact.size()).await?;
@@ -167,8 +162,8 @@ impl RegistryClient {
             outgoing.max_response_bytes = size.max(MAX_RESPONSE_BYTES);
             let (method, uri) = (outgoing.method.clone(), outgoing.uri.clone());
             let response = self.send_authenticated(outgoing).await?;
-            match response.status {
-                StatusCode::OK => return Ok(response.body),
+            match response.status() {
+                StatusCode::OK => return Ok(response.into_body()),
                 StatusCode::MOVED_PERMANENTLY
                 | StatusCode::FOUND
                 | StatusCode::TEMPORARY_REDIRECT
@@ -193,22 +188,24 @@ impl RegistryClient {
     }
 
     /// Resolves the response's `Location` header against `base`.
-    fn location(&self, base: &Uri, response: &RegistryResponse) -> Result<Uri, RegistryError> {
-        let location = response.headers.get(LOCATION).and_then(|value| value.to_str().ok());
+    fn location(&self, base: &Uri, response: &Response<Bytes>) -> Result<Uri, RegistryError> {
+        let location = response.headers().get(LOCATION).and_then(|value| value.to_str().ok());
         let location =
             location.ok_or_else(|| self.invalid_response("the response has no Location header"))?;
-        location::resolve(base, location)
-            .map_err(|_| self.invalid_response(&format!("invalid URL {location:?}")))
+        let resolved = Url::parse(&base.to_string()).and_then(|base| base.join(location));
+        self.parse(
+            resolved.map_err(|_| self.invalid_response(&format!("invalid URL {location:?}")))?.as_str(),
+        )
     }
 
     async fn send_expecting(
         &mut self,
         outgoing: RegistryRequest,
         expected: &[StatusCode],
-    ) -> Result<RegistryResponse, RegistryError> {
+    ) -> Result<Response<Bytes>, RegistryError> {
         let (method, uri) = (outgoing.method.clone(), outgoing.uri.clone());
         let response = self.send_authenticated(outgoing).await?;
-        if expected.contains(&response.status) {
+        if expected.contains(&response.status()) {
             Ok(response)
         } else {
             Err(status_error(method, &uri, &response))
@@ -219,12 +216,12 @@ impl RegistryClient {
     async fn send_authenticated(
         &mut self,
         outgoing: RegistryRequest,
-    ) -> Result<RegistryResponse, RegistryError> {
+    ) -> Result<Response<Bytes>, RegistryError> {
         let response = self.exchange(&outgoing).await?;
-        if response.status != StatusCode::UNAUTHORIZED || !self.is_registry(&outgoing.uri) {
+        if response.status() != StatusCode::UNAUTHORIZED || !self.is_registry(&outgoing.uri) {
             return Ok(response);
         }
-        let challenges = response.headers.get_all(WWW_AUTHENTICATE).iter();
+        let challenges = response.headers().get_all(WWW_AUTHENTICATE).iter();
         let challenge = AuthChallenge::choose(challenges.filter_map(|value| value.to_str().ok()));
         self.authorization = Some(match challenge {
             Some(AuthChallenge::Basic) => self.basic_authorization()?,
@@ -234,7 +231,7 @@ impl RegistryClient {
             None => return Ok(response),
         });
         let retried = self.exchange(&outgoing).await?;
-        if retried.status == StatusCode::UNAUTHORIZED && self.credentials.is_none() {
+        if retried.status() == StatusCode::UNAUTHORIZED && self.credentials.is_none() {
             return Err(RegistryError::Unauthorized { host: self.authority.to_string() });
         }
         Ok(retried)
@@ -267,13 +264,13 @@ impl RegistryClient {
             outgoing.headers.insert(AUTHORIZATION, self.header(&self.basic_authorization()?)?);
         }
         let response = self.exchange(&outgoing).await?;
-        if response.status == StatusCode::UNAUTHORIZED {
+        if response.status() == StatusCode::UNAUTHORIZED {
             return Err(RegistryError::Unauthorized { host: self.authority.to_string() });
         }
-        if response.status != StatusCode::OK {
+        if response.status() != StatusCode::OK {
             return Err(status_error(outgoing.method, &outgoing.uri, &response));
         }
-        let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+        let body: serde_json::Value = serde_json::from_slice(response.body()).unwrap_or_default();
         let token = body["token"].as_str().or_else(|| body["access_token"].as_str());
         let token = token.ok_or_else(|| self.invalid_response("the token server returned no token"))?;
         Ok(format!("Bearer {token}"))
@@ -290,61 +287,43 @@ impl RegistryClient {
     /// Returns whether `uri` is the registry itself. Blob redirects to other hosts must not receive
     /// credentials.
     fn is_registry(&self, uri: &Uri) -> bool {
-        uri.scheme() == Some(&self.scheme) && uri.authority() == Some(&self.authority)
+        let origin = |uri: &Uri| address(uri).ok().map(|(host, port)| (host.to_ascii_lowercase(), port));
+        let is_same_origin = |own: Uri| origin(&own).is_some_and(|own| Some(own) == origin(uri));
+        uri.scheme() == Some(&self.scheme) && self.uri("").is_ok_and(is_same_origin)
     }
 
-    async fn exchange(&self, outgoing: &RegistryRequest) -> Result<RegistryResponse, RegistryError> {
+    async fn exchange(&self, outgoing: &RegistryRequest) -> Result<Response<Bytes>, RegistryError> {
         let host = outgoing.uri.host().unwrap_or_default().to_owned();
         let unreachable = |reason: String| RegistryError::Unreachable { host: host.clone(), reason };
         if outgoing.uri.scheme() != Some(&self.scheme) {
             return Err(unreachable(format!("{} does not use {}", outgoing.uri, self.scheme)));
         }
         let request = self.build_request(outgoing)?;
-        let bare_host = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-        let port = outgoing.uri.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
-        let connecting = async {
-            let stream = TcpStream::connect((bare_host.as_str(), port)).await?;
-            match &self.tls {
-                None => Ok(RegistryStream::Plain(stream)),
-                Some(tls) => {
-                    let name = ServerName::try_from(bare_host.clone()).map_err(std::io::Error::other)?;
-                    tls.connect(name, stream).await.map(|stream| RegistryStream::Tls(Box::new(stream)))
-                }
-            }
-        };
-        let connected = tokio::time::timeout(CONNECT_TIMEOUT, connecting).await;
-        let connected =
-            connected.map_err(|_| unreachable(format!("no connection within {CONNECT_TIMEOUT:?}")))?;
-        let exchange = async {
-            match connected.map_err(|error| error.to_string())? {
-                RegistryStream::Plain(stream) => send(stream, request, outgoing.max_response_bytes).await,
-                RegistryStream::Tls(stream) => send(stream, request, outgoing.max_response_bytes).await,
-            }
-        };
-        let result = tokio::time::timeout(REQUEST_TIMEOUT, exchange).await;
-        result
-            .map_err(|_| unreachable(format!("no response within {REQUEST_TIMEOUT:?}")))?
-            .map_err(unreachable)
+        let response = self.http.fetch(request, REQUEST_TIMEOUT, outgoing.max_response_bytes).await;
+        response.map_err(|error| unreachable(error.to_string()))
     }
 
-    fn build_request(&self, outgoing: &RegistryRequest) -> Result<Request<Full<Bytes>>, RegistryError> {
-        let path = outgoing.uri.path_and_query().map_or("/", PathAndQuery::as_str);
-        let authority = outgoing.uri.authority().map(Authority::as_str).unwrap_or_default();
-        let mut request = Request::new(Full::new(outgoing.body.clone()));
+    fn build_request(&self, outgoing: &RegistryRequest) -> Result<Request<Bytes>, RegistryError> {
+        let mut request = Request::new(outgoing.body.clone());
         *request.method_mut() = outgoing.method.clone();
-        *request.uri_mut() = self.parse(path)?;
+        *request.uri_mut() = outgoing.uri.clone();
         *request.headers_mut() = outgoing.headers.clone();
         let headers = request.headers_mut();
-        headers.insert(HOST, self.header(authority)?);
-        if outgoing.method == Method::POST || outgoing.method == Method::PUT {
-            headers.insert(CONTENT_LENGTH, outgoing.body.len().into());
-        }
         let authorization = self.authorization.as_ref().filter(|_| self.is_registry(&outgoing.uri));
         if let Some(text) = authorization.filter(|_| !headers.contains_key(AUTHORIZATION)) {
             headers.insert(AUTHORIZATION, self.header(text)?);
         }
         Ok(request)
     }
+}
+
+/// Builds the error for an unexpected response status.
+fn status_error(method: Method, uri: &Uri, response: &Response<Bytes>) -> RegistryError {
+    let excerpt: String = String::from_utf8_lossy(response.body()).chars().take(MAX_EXCERPT_CHARS).collect();
+    let excerpt = excerpt.split_whitespace().collect::<Vec<_>>().join(" ");
+    // Omit the query, which may contain a session token.
+    let uri = format!("{}{}", uri.authority().map(Authority::as_str).unwrap_or_default(), uri.path());
+    RegistryError::UnexpectedStatus { method, uri, status: response.status(), excerpt }
 }
 
 #[cfg(test)]
@@ -420,6 +399,16 @@ mod tests {
         let error = registry.pull_blob(&OciDigest::compute(b"blob"), 4).await.unwrap_err();
         assert!(matches!(error, RegistryError::Unauthorized { .. }), "{error}");
         assert_eq!(registry.authorization.as_deref(), Some("Bearer t"));
+    }
+
+    #[test]
+    fn default_port_may_be_omitted_from_a_location() {
+        let reference: OciReference = "registry.host:443/a/b".parse().unwrap();
+        let registry = RegistryClient::new(&reference, RegistryOptions::default()).unwrap();
+        let response = Response::builder().header(LOCATION, "../upload").body(Bytes::new()).unwrap();
+        let location = registry.location(&registry.uri("blobs/uploads/").unwrap(), &response).unwrap();
+        assert_eq!(location, "https://registry.host/v2/a/b/blobs/upload");
+        assert!(registry.is_registry(&location));
     }
 
     #[test]

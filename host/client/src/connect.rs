@@ -1,0 +1,78 @@
+//! Opens plain and TLS connections for the pool.
+
+use crate::error::Error;
+use crate::tls::Tls;
+use http::Uri;
+use http::uri::Scheme;
+use hyper_util::client::legacy::connect::{Connected, Connection};
+use hyper_util::rt::TokioIo;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+
+/// Timeout for name resolution, the TCP handshake and the TLS handshake together.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
+
+impl Connection for Box<dyn Stream> {
+    fn connected(&self) -> Connected {
+        Connected::new()
+    }
+}
+
+/// Returns the host, without brackets, and the port of a URL.
+///
+/// # Errors
+/// Returns [`Error::InvalidUrl`] unless it is an absolute `http` or `https` URL.
+pub fn address(url: &Uri) -> Result<(&str, u16), Error> {
+    let authority = url.authority().ok_or(Error::InvalidUrl("has no host"))?;
+    let default_port = match url.scheme_str() {
+        Some("http") => 80,
+        Some("https") => 443,
+        _ => return Err(Error::InvalidUrl("must begin with http:// or https://")),
+    };
+    let (host, port) = (authority.host(), authority.port_u16());
+    // `Uri` does not distinguish an invalid port from a missing one.
+    if port.is_none() && !authority.as_str().trim_end_matches(':').ends_with(host) {
+        return Err(Error::InvalidUrl("has an invalid port"));
+    }
+    Ok((host.trim_matches(['[', ']']), port.unwrap_or(default_port)))
+}
+
+async fn connect(url: Uri, tls: Option<Tls>) -> Result<Box<dyn Stream>, Error> {
+    let (host, port) = address(&url)?;
+    let is_secure = url.scheme() == Some(&Scheme::HTTPS);
+    let tls = is_secure.then(|| tls.ok_or(Error::InvalidUrl("must begin with http://"))).transpose()?;
+    let failed = |error: io::Error| Error::Connect(error.to_string());
+    let stream = TcpStream::connect((host, port)).await.map_err(failed)?;
+    stream.set_nodelay(true).map_err(failed)?;
+    let Some(tls) = tls else { return Ok(Box::new(stream)) };
+    let stream = tls.connect(host, stream).await.map_err(|error| Error::Handshake(error.to_string()))?;
+    Ok(Box::new(stream))
+}
+
+#[derive(Clone)]
+pub(crate) struct Connector(pub(crate) Option<Tls>);
+
+impl tower_service::Service<Uri> for Connector {
+    type Response = TokioIo<Box<dyn Stream>>;
+    type Error = Error;
+    type Future = Pin<Box<dyn Future<Output = Result<Self::Response, Error>> + Send>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Error>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, url: Uri) -> Self::Future {
+        let stream = tokio::time::timeout(CONNECT_TIMEOUT, connect(url, self.0.clone()));
+        Box::pin(async {
+            stream.await.map_err(|_| Error::ConnectTimeout(CONNECT_TIMEOUT))?.map(TokioIo::new)
+        })
+    }
+}
