@@ -196,7 +196,7 @@ impl NodeClient {
         streamed.await.map_err(|error| self.describe(&request, &error))
     }
 
-    /// Prints `text` after the node's URL, so that a forgotten `--server` is noticed.
+    /// Prints the result `text`, and names the node on a terminal.
     pub(super) fn print(&self, text: &str) {
         crate::output::announce_server(&self.url);
         print_line(text);

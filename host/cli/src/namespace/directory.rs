@@ -70,7 +70,10 @@ pub(crate) async fn resolve(server: &NodeClient, argument: &str) -> Result<Strin
         return Ok(argument.to_owned());
     }
     // An ID must work for a caller who cannot list namespaces. The command's own request reports other errors.
-    let (namespaces, _) = fetch(server).await.unwrap_or_default();
+    let Ok((namespaces, _)) = fetch(server).await else {
+        eprint_line(&format!("muster: cannot list the namespaces, so {argument:?} is taken as an ID"));
+        return Ok(argument.to_owned());
+    };
     let by_name = select(&namespaces, argument)?.filter(|one| one.id != canonical_namespace(argument));
     Ok(by_name.map_or(argument, |one| one.id.as_str()).to_owned())
 }
