@@ -1,10 +1,12 @@
 //! Reports internal errors to clients without exposing their cause.
 
+use crate::request_trace::RequestId;
 use std::fmt::Display;
 
-/// Logs `error` under a random id and returns a message for the client that contains only that id.
+/// Logs `error` under the id of the request, and returns a message for the client that contains only that id.
 pub fn incident(error: &dyn Display) -> String {
-    let id = format!("{:016x}", rand::random::<u64>());
+    let id = RequestId::current().unwrap_or_else(RequestId::generate);
+    let id = id.as_str();
     tracing::error!(request = id, %error, "request failed with an internal error");
     format!("internal error; see the node's log for request {id}")
 }

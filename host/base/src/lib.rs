@@ -11,6 +11,7 @@ pub mod machine;
 pub mod member;
 pub mod plugin_failures;
 pub mod request_stats;
+pub mod request_trace;
 pub mod secret;
 pub mod self_connections;
 pub mod status;

@@ -5,6 +5,7 @@ mod escaping;
 use super::{Failure, exit};
 use escaping::{EscapedFields, EscapedJson};
 use muster_base::log_dedup::LogDedupLayer;
+use muster_base::request_trace::{ACCESS_LOG_TARGET, SPAN_TARGET};
 use muster_settings::{LogFormat, LogSettings};
 use std::io::{IsTerminal, stderr};
 use tracing_subscriber::filter::ParseError;
@@ -12,10 +13,10 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
-/// Keeps libraries at `warn` when `log.level` is a plain level. Explicit directives can enable them.
+/// Keeps libraries at `warn` unless `log.level` names them.
 const LIBRARY_DIRECTIVES: &str = "openraft=warn,wasmtime=warn,cranelift_codegen=warn,h2=warn,hyper=warn";
 
-/// Handle for changing the log level at runtime.
+/// Handle for changing the level and the access log at runtime.
 pub(super) struct LogControl {
     filter: reload::Handle<EnvFilter, Registry>,
 }
@@ -24,7 +25,7 @@ impl LogControl {
     /// Installs the global subscriber.
     pub(super) fn start(settings: &LogSettings) -> Result<Self, Failure> {
         let invalid = |error| Failure::new(exit::USAGE, format!("log.level: {error}"));
-        let (filter, handle) = reload::Layer::new(filter(&settings.level).map_err(invalid)?);
+        let (filter, handle) = reload::Layer::new(filter(settings).map_err(invalid)?);
         // If the reader has gone away, drop the lines and keep running.
         let layer =
             fmt::layer().with_writer(stderr).with_ansi(stderr().is_terminal()).log_internal_errors(false);
@@ -37,8 +38,8 @@ impl LogControl {
         Ok(Self { filter: handle })
     }
 
-    pub(super) fn set_level(&self, level: &str) {
-        let result = filter(level).map_err(|error| error.to_string());
+    pub(super) fn reload(&self, settings: &LogSettings) {
+        let result = filter(settings).map_err(|error| error.to_string());
         let result = result.and_then(|filter| self.filter.reload(filter).map_err(|error| error.to_string()));
         if let Err(error) = result {
             tracing::error!(error, "failed to change the log level; keeping the previous one");
@@ -46,11 +47,19 @@ impl LogControl {
     }
 }
 
-fn filter(level: &str) -> Result<EnvFilter, ParseError> {
+fn filter(settings: &LogSettings) -> Result<EnvFilter, ParseError> {
+    let level = settings.level.as_str();
     LogDedupLayer::set_directives(level);
-    if ["warn", "info", "debug", "trace"].contains(&level) {
-        EnvFilter::try_new(format!("{level},{LIBRARY_DIRECTIVES}"))
-    } else {
-        EnvFilter::try_new(level)
+    // Of two directives for one target, the later wins.
+    let mut directives = Vec::new();
+    if level.split(',').any(|directive| ["info", "debug", "trace"].contains(&directive)) {
+        directives.push(LIBRARY_DIRECTIVES.to_owned());
     }
+    directives.push(level.to_owned());
+    directives.push(if settings.access {
+        format!("{ACCESS_LOG_TARGET}=info,{SPAN_TARGET}=debug")
+    } else {
+        format!("{ACCESS_LOG_TARGET}=off")
+    });
+    EnvFilter::try_new(directives.join(","))
 }

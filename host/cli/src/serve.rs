@@ -67,7 +67,7 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
         let settings = reloader.reload().await;
         endpoint.update_tls(&settings);
         // Last, so that the result is logged at the previous level.
-        log.set_level(&settings.log.level);
+        log.reload(&settings.log);
         systemd.reloaded();
     };
     let (stop_tx, stop_rx) = tokio::sync::oneshot::channel();

@@ -1,6 +1,7 @@
 //! Frames exchanged between members.
 
 use super::request_handlers::CallBody;
+use muster_base::request_trace::TraceContext;
 use muster_core::cluster::{DistroMessage, NodeId};
 use muster_raft::{IdentityRejection, RaftGroupId};
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,9 @@ pub(super) enum MemberFrame {
         /// Request id, echoed in the response.
         call: u64,
         body: CallBody,
+        /// The client's request that caused the call, if the sender traces requests. Older releases ignore it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        trace: Option<Box<TraceContext>>,
     },
     /// The response to a call.
     #[serde(rename = "answer")]
@@ -112,9 +116,13 @@ mod tests {
     fn unknown_calls_decode_but_unknown_frames_do_not() {
         let read = MemberFrame::decode;
         let newer = br#"{"call":{"call":7,"body":{"sing":{"song":[1,2]}}}}"#;
-        assert!(matches!(read(newer), Ok(MemberFrame::Call { call: 7, body }) if body.name == "sing"));
+        assert!(
+            matches!(read(newer), Ok(MemberFrame::Call { call: 7, body, trace: None }) if body.name == "sing")
+        );
         let status = br#"{"call":{"call":8,"body":"status"}}"#;
-        assert!(matches!(read(status), Ok(MemberFrame::Call { call: 8, body }) if body.content.is_none()));
+        assert!(
+            matches!(read(status), Ok(MemberFrame::Call { call: 8, body, .. }) if body.content.is_none())
+        );
         for invalid in [&br#"{"sing":{"call":7}}"#[..], br#"{"answer":{"call":7,"body":7}}"#, b"{"] {
             assert!(read(invalid).is_err());
         }
@@ -125,6 +133,7 @@ mod tests {
         let call = |attachment| MemberFrame::Call {
             call: 7,
             body: CallBody { attachment, ..CallBody::new("raft", &"\0").unwrap() },
+            trace: None,
         };
         let plain = call(Vec::new()).encode().unwrap();
         assert_eq!(plain, br#"{"call":{"call":7,"body":{"raft":"\u0000"}}}"#, "as older releases read it");

@@ -406,7 +406,7 @@ impl ClusterHub {
     pub(super) fn send_report(&self, link: &MemberLink) {
         // The response is not needed: the peer sends its own report.
         if let Ok(body) = CallBody::new(own::REPORT, &self.own_report())
-            && link.queue.try_send_control(MemberFrame::Call { call: u64::MAX, body }).is_err()
+            && link.queue.try_send_control(MemberFrame::Call { call: u64::MAX, body, trace: None }).is_err()
         {
             self.links().remove(link);
         }

@@ -9,9 +9,11 @@ use super::replication::DeliveryError;
 use super::request_handlers::CallBody;
 use super::secure::{SessionReader, SessionWriter};
 use super::send_queue::{FRAME_QUOTA, NotQueued, OutboundFrames};
+use muster_base::request_trace::{RequestTrace, TraceContext};
 use muster_base::tasks::Tasks;
 use muster_core::cluster::{DistroMessage, NodeId};
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -104,7 +106,7 @@ async fn read_loop(
                     hub.links().record_dropped();
                 }
             }
-            MemberFrame::Call { call, body } if body.name == own::REPORT => {
+            MemberFrame::Call { call, body, .. } if body.name == own::REPORT => {
                 let report: StatusReport = body.read().map_err(io::Error::other)?;
                 link.presence.iter().for_each(|peer_guard| peer_guard.record_applied(report.applied));
                 link.record_capabilities(&report);
@@ -113,8 +115,8 @@ async fn read_loop(
                 let response = MemberFrame::Response { call, body: response };
                 link.queue.try_send_control(response).map_err(io::Error::other)?;
             }
-            MemberFrame::Call { call, body } => {
-                spawn_call_handler(hub, link, call, body).map_err(io::Error::other)?;
+            MemberFrame::Call { call, body, trace } => {
+                spawn_call_handler(hub, link, call, body, trace).map_err(io::Error::other)?;
             }
             MemberFrame::Response { call, body } => hub.links().complete_call(link.id, call, body),
         }
@@ -128,6 +130,7 @@ fn spawn_call_handler(
     link: &MemberLink,
     call: u64,
     request: CallBody,
+    context: Option<Box<TraceContext>>,
 ) -> Result<(), NotQueued> {
     let Ok(permit) = link.calls.clone().try_acquire_owned() else {
         return link.queue.try_send_control(MemberFrame::Response { call, body: CallBody::bare(own::BUSY) });
@@ -136,7 +139,12 @@ fn spawn_call_handler(
     hub.tasks().spawn("member call", |stop| async move {
         let _capacity = permit;
         let respond = async {
-            let response = handle_call(&task_hub, &link, request).await;
+            let trace = context.map(|context| RequestTrace::resume(*context, link.id.0, &request.name));
+            let handled = pin!(handle_call(&task_hub, &link, request));
+            let response = match trace {
+                Some(trace) => trace.scope(handled).await,
+                None => handled.await,
+            };
             link.queue.send_response(call, response.unwrap_or_else(|| CallBody::bare(own::FAILED))).await
         };
         tokio::select! {

@@ -468,7 +468,7 @@ mod tests {
         let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 2, OWN_ID, None).unwrap();
         link.record_capabilities(&report(true));
         let (status, ()) = tokio::join!(links.request(NodeId(9), STATUS, &(), call_timeout), async {
-            let Some(MemberFrame::Call { call, body }) = queue.recv().await else { panic!("a call") };
+            let Some(MemberFrame::Call { call, body, .. }) = queue.recv().await else { panic!("a call") };
             assert_eq!(serde_json::to_string(&body).unwrap(), r#""status""#, "as earlier releases read it");
             links.complete_call(NodeId(9), call, CallBody::new("status", &"well").unwrap());
         });
@@ -503,7 +503,7 @@ mod tests {
         let (_, mut queue) = links.admit(OWN_ID, NodeId(9), 2, OWN_ID, None).unwrap();
         let call = links.call(NodeId(9), CallBody::bare("test"), Duration::from_secs(30));
         let (response, ()) = tokio::join!(call, async {
-            let Some(MemberFrame::Call { call, body }) = queue.recv().await else { panic!("a call") };
+            let Some(MemberFrame::Call { call, body, .. }) = queue.recv().await else { panic!("a call") };
             links.remove(&replaced);
             links.complete_call(NodeId(9), call, body);
         });

@@ -5,6 +5,7 @@
 
 use super::frame::MemberFrame;
 use super::request_handlers::CallBody;
+use muster_base::request_trace::TraceContext;
 use muster_core::cluster::DistroMessage;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -49,9 +50,9 @@ impl SendQueue {
         (Self { frames, calls, responses, distro, control }, OutboundFrames(outbound))
     }
 
-    /// Queues a call, waiting for room. Cancel safe.
+    /// Queues a call with the trace of the request in scope, waiting for room. Cancel safe.
     pub(super) async fn send_call(&self, call: u64, body: CallBody) -> Result<(), NotQueued> {
-        self.send(&self.calls, MemberFrame::Call { call, body }).await
+        self.send(&self.calls, MemberFrame::Call { call, body, trace: TraceContext::current() }).await
     }
 
     /// Queues a response, waiting for room. Cancel safe.

@@ -1,6 +1,7 @@
 //! Credentials, denials and the [`Authenticator`] interface shared by HTTP and gRPC.
 
 use futures_util::future::{BoxFuture, ready};
+use muster_base::request_trace;
 use muster_core::access::{
     AccessRequirement, Action, AnonymousAccess, Lockout, Login, LoginEnded, Principal, ResourceKind,
     ResourceRef,
@@ -206,7 +207,9 @@ pub(crate) fn try_authorize(
         if needs_login {
             preview(lockout(authenticator, requirement, credentials, result.as_ref()));
         }
-        return Some(Ok(result.and_then(Result::ok).unwrap_or(Principal::anonymous(anonymous))));
+        let principal = result.and_then(Result::ok).unwrap_or(Principal::anonymous(anonymous));
+        request_trace::record_user(principal.name());
+        return Some(Ok(principal));
     }
     if credentials.is_empty() {
         return Some(Err(authenticator.anonymous_denial(requirement)));
@@ -263,6 +266,7 @@ fn check_requirement(
     requirement: AccessRequirement,
 ) -> Result<Principal, AccessDenied> {
     principal.and_then(|principal| {
+        request_trace::record_user(principal.name());
         if principal.satisfies(requirement) { Ok(principal) } else { Err(AccessDenied::Forbidden) }
     })
 }

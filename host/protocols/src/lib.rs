@@ -9,4 +9,5 @@ pub mod grpc;
 pub mod http;
 mod json_splice;
 pub mod rate_limit;
+mod request_id;
 pub mod tls;

@@ -348,9 +348,11 @@ impl Store {
         let sent = queue.send(Proposal { command, reply }).await;
         drop(queue);
         sent.map_err(|_| ProposeError::ShuttingDown)?;
-        response.await.unwrap_or_else(|_| {
+        let written = response.await.unwrap_or_else(|_| {
             Err(ProposeError::Storage { reason: "the write was dropped without a response".into() })
-        })
+        })?;
+        tracing::debug!(index = written.index, "proposal committed");
+        Ok(written)
     }
 
     /// Checks that this node, as the leader, can accept more data.

@@ -93,6 +93,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("spring.datasource.platform", "there is no external database: data is stored in node.data-dir"),
     ("spring.sql.init.platform", "there is no external database: data is stored in node.data-dir"),
     ("logging.level.root", "write log.level"),
+    ("server.tomcat.accesslog.enabled", "write log.access"),
 ];
 
 /// Prefixes of Nacos and Spring properties.

@@ -84,6 +84,8 @@ pub struct LogSettings {
     pub level: String,
     /// Output format.
     pub format: LogFormat,
+    /// Whether every request is logged, whatever the level.
+    pub access: bool,
 }
 
 /// Format of log lines.
@@ -100,7 +102,7 @@ words!(LogFormat { "text" => LogFormat::Text, "json" => LogFormat::Json });
 
 impl Default for LogSettings {
     fn default() -> Self {
-        Self { level: "info".into(), format: LogFormat::Text }
+        Self { level: "info".into(), format: LogFormat::Text, access: false }
     }
 }
 
@@ -108,7 +110,11 @@ impl LogSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
         let LogDirectives(level) = section.get("level", LogDirectives(default.level));
-        Self { level, format: section.get("format", default.format) }
+        Self {
+            level,
+            format: section.get("format", default.format),
+            access: section.get("access", default.access),
+        }
     }
 }
 

@@ -63,7 +63,7 @@ fn is_reloadable(path: &[String]) -> bool {
         ["health" | "filter" | "subscriber" | "hook" | "secrets", ..]
         | ["http" | "grpc", "tls", ..]
         | ["plugins", "grants", _, "hosts" | "secrets"]
-        | ["log", "level"] => true,
+        | ["log", "level" | "access"] => true,
         _ => false,
     }
 }
@@ -103,6 +103,7 @@ impl Settings {
         next.http.tls = newer.http.tls;
         next.grpc.tls = newer.grpc.tls;
         next.log.level = newer.log.level;
+        next.log.access = newer.log.access;
         for grants in next.plugins.grants.values_mut() {
             grants.hosts.clear();
             grants.secrets.clear();
@@ -124,6 +125,7 @@ mod tests {
 
     const RELOADABLE: &str = r#"
         log.level = "debug"
+        log.access = true
         secrets.db = { file = "password" }
         http.tls.min-version = "1.3"
         grpc.tls.min-version = "1.3"
@@ -164,8 +166,8 @@ mod tests {
         assert_eq!(
             changes.reloadable.join(" "),
             "filter.canary grpc.tls.min-version health.checks.db health.rule health.second-opinions hook.chat \
-             hook.webhook http.tls.min-version log.level plugins.grants.MYSQL.hosts plugins.grants.MYSQL.secrets \
-             secrets.db subscriber"
+             hook.webhook http.tls.min-version log.access log.level plugins.grants.MYSQL.hosts \
+             plugins.grants.MYSQL.secrets secrets.db subscriber"
         );
         assert_eq!(
             changes.need_restart.join(" "),

@@ -1,9 +1,10 @@
-//! Bursts of durable writes through a follower, which forwards each to the leader.
+//! Durable writes through a follower, which forwards each to the leader.
 
 use muster_tests::node::binary;
 use muster_tests::observe::wait_for_leader;
 use muster_tests::process::run;
-use muster_tests::{Cluster, Grpc, Node, grpc};
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, Grpc, Node, eventually, grpc};
 use serde_json::json;
 use std::process::Command;
 use std::sync::Barrier;
@@ -18,6 +19,27 @@ fn follower(cluster: &Cluster) -> &Node {
 fn count_configs(node: &Node) -> serde_json::Value {
     node.get("/nacos/v1/cs/configs?search=accurate&dataId=&group=G&pageNo=1&pageSize=1").value()["totalCount"]
         .clone()
+}
+
+#[test]
+fn the_id_of_a_write_through_a_follower_is_in_the_log_of_the_leader() {
+    let cluster = Cluster::start_with(3, |config| {
+        config.set("log", "access", "true").env("MUSTER_LOG", "warn,muster_raft::store=debug")
+    });
+    let follower = follower(&cluster);
+    let reply = follower.post("/nacos/v1/cs/configs?dataId=a&group=G&content=a");
+    let id = reply.has(200, "true").header("x-request-id").expect("an id");
+    let is_logged = |node: &Node, text: &str| {
+        let parts = [id, "route=\"POST /v1/cs/configs\"", "client=\"127.0.0.1\"", text];
+        node.log().lines().any(|line| parts.iter().all(|part| line.contains(part)))
+    };
+    // Leadership may move at any time, so the leader is recognised by its log.
+    let is_leader =
+        |node: &Node| is_logged(node, "forwarded request") && is_logged(node, "proposal committed");
+    eventually(Duration::from_secs(30), || {
+        let is_traced = is_logged(follower, "status=200") && cluster.all().any(is_leader);
+        ensure(is_traced, || cluster.all().map(Node::log).collect())
+    });
 }
 
 #[test]

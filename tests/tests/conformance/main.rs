@@ -8,6 +8,7 @@
 
 mod access;
 mod access_advisories;
+mod access_log;
 mod access_logins;
 mod access_permissions;
 mod client_address;

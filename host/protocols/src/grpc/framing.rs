@@ -8,12 +8,14 @@ use super::compression::{self, MessageEncoding};
 use super::payload::Payload;
 use super::response::UnaryResponse;
 use crate::budget::BufferReservation;
+use crate::request_id;
 use bytes::{Buf, Bytes, BytesMut};
 use h2::SendStream;
 use h2::server::SendResponse;
 use http::header::{CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue, Response};
 use http_body::Body as HttpBody;
+use muster_base::request_trace::RequestId;
 use prost::encoding::{DecodeContext, decode_key, skip_field};
 use prost::{DecodeError, Message};
 use std::pin::Pin;
@@ -165,11 +167,15 @@ fn metadata_bytes(mut message: &[u8]) -> Result<usize, DecodeError> {
     Ok(total)
 }
 
-/// Sends the response headers.
-pub(super) fn send_headers(respond: &mut SendResponse<Bytes>) -> Result<SendStream<Bytes>, h2::Error> {
+fn response_head() -> Response<()> {
     let mut response = Response::new(());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
-    respond.send_response(response, false)
+    response
+}
+
+/// Sends the response headers of the stream.
+pub(super) fn send_headers(respond: &mut SendResponse<Bytes>) -> Result<SendStream<Bytes>, h2::Error> {
+    respond.send_response(response_head(), false)
 }
 
 /// Ends a stream with the status `UNAVAILABLE`.
@@ -185,13 +191,17 @@ fn send_trailers(stream: &mut SendStream<Bytes>) -> Result<(), h2::Error> {
 }
 
 /// Sends a complete response: one message or an error status.
-pub(super) fn reply(respond: &mut SendResponse<Bytes>, result: Result<UnaryResponse, Status>) {
+pub(super) fn reply(respond: &mut SendResponse<Bytes>, id: RequestId, result: Result<UnaryResponse, Status>) {
+    let mut send_head = |mut head: Response<()>, is_end| {
+        request_id::add_to_response(head.headers_mut(), id);
+        respond.send_response(head, is_end)
+    };
     let sent = match result {
-        Ok(message) => send_headers(respond).and_then(|mut stream| {
+        Ok(message) => send_head(response_head(), false).and_then(|mut stream| {
             message.into_chunks().try_for_each(|piece| stream.send_data(piece, false))?;
             send_trailers(&mut stream)
         }),
-        Err(status) => respond.send_response(status.into_http(), true).map(drop),
+        Err(status) => send_head(status.into_http(), true).map(drop),
     };
     if let Err(error) = sent {
         tracing::debug!(%error, "call was cancelled before its response was sent");

@@ -43,7 +43,7 @@ impl OfflineConnection {
     /// Fails if `message` is not a valid payload, which the transport would reject.
     pub async fn unary(&self, message: &[u8]) -> Result<Vec<u8>, DecodeError> {
         let request = <Payload as Message>::decode(message)?;
-        let response = requests::handle_unary(&self.server, &self.connection, &request).await;
+        let (response, _) = requests::handle_unary(&self.server, &self.connection, &request).await;
         // Strip the message prefix.
         Ok(response.into_chunks().flatten().skip(5).collect())
     }

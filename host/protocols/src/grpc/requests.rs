@@ -10,6 +10,7 @@ use super::response::UnaryResponse;
 use super::table::{GrpcResult, GrpcRoute, GrpcRouteTable, OutcomeClass};
 use crate::access::{AccessDenied, Authenticator, Credentials, authorize_request};
 use crate::rate_limit;
+use muster_base::request_trace::{self, RequestId};
 use muster_base::status::ServerStatus;
 use muster_core::access::{AccessRequirement, Principal};
 use serde::Serialize;
@@ -56,28 +57,36 @@ impl GrpcRouteTable {
 #[derive(serde::Deserialize)]
 struct IgnoredBody {}
 
-/// Handles a unary call and records its outcome.
+/// Handles a unary call and records its outcome. Returns the response and its `errorCode`, or [`codes::SUCCESS`].
 pub(super) async fn handle_unary(
     server: &GrpcServer,
     connection: &Arc<Connection>,
     request: &Payload,
-) -> UnaryResponse {
+) -> (UnaryResponse, i32) {
     let started = Instant::now();
     let Some(dispatcher) = server.dispatcher.get() else {
-        return starting().payload("ErrorResponse").into();
+        return (starting().payload("ErrorResponse").into(), codes::STARTING);
     };
     let table = &dispatcher.table;
     let route = table.route(request.kind());
+    if route.is_some() || request.kind() == SERVER_CHECK {
+        request_trace::record_route(|| request.kind().to_owned());
+    }
     let outcome = dispatch(server, connection, request, (route, &dispatcher.authenticator)).await;
-    let (encoded, class) = match outcome {
-        Ok(response) => (response, OutcomeClass::Answered),
-        Err(HandlerError::Generic(failure)) => {
-            (failure.payload("ErrorResponse").into(), OutcomeClass::from_failure(&failure))
-        }
-        Err(HandlerError::Typed(failure)) => (
-            failure.payload(route.map_or("ErrorResponse", |route| route.response_type)).into(),
+    let failed = |failure: GrpcFailure, response_type: &str| {
+        log_failure(connection, route, &failure);
+        (
+            UnaryResponse::from(failure.payload(response_type)),
             OutcomeClass::from_failure(&failure),
-        ),
+            failure.error_code,
+        )
+    };
+    let (encoded, class, code) = match outcome {
+        Ok(response) => (response, OutcomeClass::Answered, codes::SUCCESS),
+        Err(HandlerError::Generic(failure)) => failed(failure, "ErrorResponse"),
+        Err(HandlerError::Typed(failure)) => {
+            failed(failure, route.map_or("ErrorResponse", |route| route.response_type))
+        }
     };
     let elapsed = started.elapsed();
     match route {
@@ -85,7 +94,20 @@ pub(super) async fn handle_unary(
         None if request.kind() == SERVER_CHECK => table.server_checks.add(class as usize, elapsed),
         None => table.unmatched.add(class as usize, elapsed),
     }
-    encoded
+    (encoded, code)
+}
+
+fn log_failure(connection: &Connection, route: Option<&GrpcRoute>, failure: &GrpcFailure) {
+    let (id, code) = (RequestId::current(), failure.error_code);
+    tracing::debug!(
+        id = id.as_ref().map(RequestId::as_str),
+        client = %connection.remote.ip().to_canonical(),
+        route = route.map(|route| route.name),
+        code,
+        // Other messages may quote the request's body.
+        error = (code == codes::ACCESS_DENIED).then_some(failure.message.as_str()),
+        "refused"
+    );
 }
 
 /// Records a request that timed out.

@@ -126,7 +126,7 @@ impl<S: Send + Sync, T: DeserializeOwned + Send + 'static> ErasedHandler for Bou
 /// An entry of the table.
 pub(super) struct GrpcRoute {
     /// Type name of the request.
-    name: &'static str,
+    pub(super) name: &'static str,
     pub(super) response_type: &'static str,
     pub(super) requirement: AccessRequirement,
     /// Whether it is rejected until the durable data are loaded; see [`GrpcRouteTable::serve_without_data`].

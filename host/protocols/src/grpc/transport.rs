@@ -6,10 +6,12 @@
 use super::connection::Connection;
 use super::corked::CorkedSocket;
 use super::framing::{self, MessageReader};
+use super::messages::codes;
 use super::metered::MeteredBody;
 use super::stream::StreamWriter;
 use super::{GrpcServer, requests};
 use crate::budget::BufferReservation;
+use crate::request_id;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -17,6 +19,7 @@ use futures_util::{FutureExt, StreamExt};
 use h2::RecvStream;
 use h2::server::{Builder, SendResponse};
 use http::Request;
+use muster_base::request_trace::RequestTrace;
 use muster_base::tasks::{TaskError, Tasks};
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
@@ -27,7 +30,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tonic::Status;
+use tonic::{Code, Status};
 
 /// Method of unary requests. Source: Nacos `nacos_grpc_service.proto`.
 const UNARY_PATH: &str = "/Request/request";
@@ -44,6 +47,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const SEND_BUFFER_BYTES: usize = 64 << 10;
 /// Time that a stopping node gives a client without open calls to read the last responses and acknowledge `GOAWAY`.
 const LINGER: Duration = Duration::from_secs(1);
+/// Status in the access log of a call that timed out. Source: HTTP.
+const GATEWAY_TIMEOUT: i32 = 504;
 
 type Http2<I> = h2::server::Connection<I, Bytes>;
 
@@ -178,8 +183,10 @@ impl<'a> GrpcTransport<'a> {
         };
         let status = match request.uri().path() {
             UNARY_PATH => {
+                let trace = self.start_trace(&request);
                 // A panic is logged and resets only this call's stream.
-                let call = AssertUnwindSafe(call(self.server, self.connection, reader(request), respond));
+                let call =
+                    AssertUnwindSafe(call(self.server, self.connection, trace, reader(request), respond));
                 let mut call = call.catch_unwind().map(|_| CallKind::Unary).boxed();
                 if call.poll_unpin(context).is_pending() {
                     self.calls.push(call);
@@ -196,7 +203,11 @@ impl<'a> GrpcTransport<'a> {
                 "unknown method: expected /Request/request or /BiRequestStream/requestBiStream",
             ),
         };
-        framing::reply(&mut respond, Err(status));
+        fail(&mut respond, &self.start_trace(&request), status);
+    }
+
+    fn start_trace(&self, request: &Request<RecvStream>) -> RequestTrace {
+        RequestTrace::start(request_id::from_request(request.headers()), || self.connection.remote.ip())
     }
 
     fn read(&self, reader: MessageReader<MeteredBody>, reservation: BufferReservation) {
@@ -222,12 +233,16 @@ fn builder() -> Builder {
 async fn call(
     server: &GrpcServer,
     connection: &Arc<Connection>,
+    trace: RequestTrace,
     mut reader: MessageReader<MeteredBody>,
     mut respond: SendResponse<Bytes>,
 ) {
+    // Pinned here, so that the scope does not move this large future.
+    let handled =
+        pin!(async { Ok(requests::handle_unary(server, connection, &reader.single().await?).await) });
     let result = tokio::select! {
         biased;
-        result = async { Ok(requests::handle_unary(server, connection, &reader.single().await?).await) } => result,
+        result = trace.scope(handled) => result,
         _ = poll_fn(|context| respond.poll_reset(context)) => return,
         // In an async block, so that only a pending call reads the clock.
         () = async { tokio::time::sleep(REQUEST_TIMEOUT).await } => {
@@ -235,5 +250,21 @@ async fn call(
             Err(Status::deadline_exceeded("request timed out"))
         }
     };
-    framing::reply(&mut respond, result);
+    match result {
+        Ok((response, code)) => {
+            trace.record_status(code);
+            framing::reply(&mut respond, trace.id(), Ok(response));
+        }
+        Err(status) => fail(&mut respond, &trace, status),
+    }
+}
+
+/// Ends a call with a gRPC status instead of a response of Nacos.
+fn fail(respond: &mut SendResponse<Bytes>, trace: &RequestTrace, status: Status) {
+    trace.record_status(if status.code() == Code::DeadlineExceeded {
+        GATEWAY_TIMEOUT
+    } else {
+        codes::INVALID
+    });
+    framing::reply(respond, trace.id(), Err(status));
 }

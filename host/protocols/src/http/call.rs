@@ -12,6 +12,7 @@ use crate::access::{self, AccessDenied};
 use bytes::Bytes;
 use http::header::{HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use http::request::Parts;
+use muster_base::request_trace;
 use muster_core::access::{AccessRequirement, Action, Principal, ResourceRef};
 use muster_core::targets::TargetAllowList;
 use std::net::{IpAddr, SocketAddr};
@@ -148,7 +149,9 @@ impl HttpRequest<'_> {
         let credentials =
             authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let anonymous = |_| Principal::anonymous(self.authenticator.anonymous_access(self.is_local()));
-        Ok(self.authenticator.authenticate(credentials).await.unwrap_or_else(anonymous))
+        let principal = self.authenticator.authenticate(credentials).await.unwrap_or_else(anonymous);
+        request_trace::record_user(principal.name());
+        Ok(principal)
     }
 
     /// Returns the token in the session cookie.

@@ -16,11 +16,12 @@ use super::router::{
 use super::settings::FrontendSettings;
 use super::staleness;
 use crate::access::{self, AccessDenied};
-use crate::rate_limit;
+use crate::{rate_limit, request_id};
 use bytes::Bytes;
 use http::header::{ALLOW, RETRY_AFTER};
 use http::request::Parts;
-use http::{Method, Request, StatusCode};
+use http::{HeaderMap, Method, Request, StatusCode};
+use muster_base::request_trace::{self, RequestId, RequestTrace};
 use muster_base::status::NodeStatus;
 use muster_core::access::{AccessRequirement, Lockout, Principal};
 use std::net::{IpAddr, SocketAddr};
@@ -110,6 +111,11 @@ struct RoutedRequest<'a> {
 }
 
 impl HttpFrontend {
+    /// Starts the trace of a request. The other methods run in its scope.
+    pub(super) fn start_trace(&self, peer: SocketAddr, headers: &HeaderMap) -> RequestTrace {
+        RequestTrace::start(request_id::from_request(headers), || self.resolve_client(peer, headers))
+    }
+
     /// Handles a request synchronously if possible, and records its outcome. This fast path avoids moving a
     /// future of several kilobytes for the majority of requests, which are served from memory.
     pub(super) fn try_handle<B: http_body::Body>(
@@ -126,6 +132,7 @@ impl HttpFrontend {
         let path = route_path.unwrap_or(head.uri.path());
         let (stats, reply) = match found {
             RouteMatch::Route(route) => {
+                request_trace::record_route(|| format!("{} {}", head.method, route.path));
                 let routed = RoutedRequest { route, peer, head: &head, path, started };
                 let reply = rejection.or_else(|| self.precheck(routed));
                 let reply = reply
@@ -177,7 +184,7 @@ impl HttpFrontend {
                 }
                 Err(error) => Err(error),
             };
-            handled.unwrap_or_else(|error| HandlerOutput::Ready(error_response(&head, &route.family, &error)))
+            handled.unwrap_or_else(|error| HandlerOutput::Ready(self.error_response(routed, &error)))
         });
         let long_poll = match handled.await {
             HandlerOutput::Ready(reply) => return record(reply),
@@ -200,12 +207,12 @@ impl HttpFrontend {
 
     /// Rejects a request if its API is disabled, the data are not loaded, or a rate limit is exceeded.
     fn precheck(&self, routed: RoutedRequest<'_>) -> Option<HttpResponse> {
-        let RoutedRequest { route, head, .. } = routed;
+        let route = routed.route;
         let disabled = || self.settings.compatibility.disabled_response(&route.family);
-        let rate_limited = |denied: AccessDenied| error_response(head, &route.family, &denied.into());
+        let rate_limited = |denied: AccessDenied| self.error_response(routed, &denied.into());
         let not_loaded = || {
             let error = route.needs_data.then(|| self.not_loaded()).flatten()?;
-            Some(error_response(head, &route.family, &error))
+            Some(self.error_response(routed, &error))
         };
         disabled().or_else(not_loaded).or_else(|| {
             rate_limit::acquire(&route.limiters, || self.client_ip(routed)).err().map(rate_limited)
@@ -233,7 +240,7 @@ impl HttpFrontend {
             return None;
         }
         let outcome = self.run_immediate(routed).transpose()?;
-        Some(outcome.unwrap_or_else(|error| error_response(routed.head, &routed.route.family, &error)))
+        Some(outcome.unwrap_or_else(|error| self.error_response(routed, &error)))
     }
 
     fn run_immediate(&self, routed: RoutedRequest<'_>) -> Result<Option<HttpResponse>, ApiError> {
@@ -314,8 +321,25 @@ impl HttpFrontend {
         }
     }
 
-    fn client_ip(&self, RoutedRequest { peer, head, .. }: RoutedRequest<'_>) -> IpAddr {
-        client_address(&head.headers, peer.ip(), &self.settings.proxies).parse().unwrap_or(peer.ip())
+    fn client_ip(&self, routed: RoutedRequest<'_>) -> IpAddr {
+        self.resolve_client(routed.peer, &routed.head.headers)
+    }
+
+    fn resolve_client(&self, peer: SocketAddr, headers: &HeaderMap) -> IpAddr {
+        client_address(headers, peer.ip(), &self.settings.proxies).parse().unwrap_or(peer.ip())
+    }
+
+    /// Logs `error`, and renders it for the client.
+    fn error_response(&self, routed: RoutedRequest<'_>, error: &ApiError) -> HttpResponse {
+        let RoutedRequest { route, head, .. } = routed;
+        let (id, method, path) = (RequestId::current(), &head.method, head.uri.path());
+        let id = id.as_ref().map(RequestId::as_str);
+        if error.status() == StatusCode::INTERNAL_SERVER_ERROR && error.is_server_error() {
+            tracing::warn!(id, client = %self.client_ip(routed), %method, path, error = %error.text(), "request failed");
+        } else {
+            tracing::debug!(id, client = %self.client_ip(routed), %method, path, error = %error.text(), "refused");
+        }
+        render_error(head, &route.family, error)
     }
 
     fn build_request<'a>(
@@ -421,12 +445,7 @@ fn check_encoding(params: Params<'_>) -> Result<Params<'_>, ApiError> {
     Ok(params)
 }
 
-fn error_response(head: &Parts, family: &RouteFamily, error: &ApiError) -> HttpResponse {
-    if error.status() == StatusCode::INTERNAL_SERVER_ERROR && error.is_server_error() {
-        tracing::warn!(method = %head.method, path = head.uri.path(), error = %error.text(), "request failed");
-    } else {
-        tracing::debug!(method = %head.method, path = head.uri.path(), error = %error.text(), "refused");
-    }
+fn render_error(head: &Parts, family: &RouteFamily, error: &ApiError) -> HttpResponse {
     let Some(denied) = error.denied() else { return error.render(family.error_format) };
     let message = match family.version {
         ApiVersion::V3 => denied.v3_message(),

@@ -229,7 +229,7 @@ impl RouteFamily {
 
 /// An entry of the routing table.
 pub(super) struct Route {
-    path: String,
+    pub path: String,
     methods: MethodSet,
     pub requirement: AccessRequirement,
     /// Whether changes go to the audit log. Routine client traffic does not.

@@ -6,6 +6,7 @@ use super::error::{ApiError, ErrorFormat};
 use super::frontend::HttpFrontend;
 use super::half_close::{HalfCloseSocket, OwedResponse, OwedResponses};
 use super::reply::HttpResponse;
+use crate::request_id;
 use crate::tls::{MaybeTlsStream, ReloadableTls};
 use futures_util::future::{BoxFuture, Either, Ready, ready};
 use http::Request;
@@ -14,6 +15,7 @@ use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
+use muster_base::request_trace::RequestTrace;
 use muster_base::self_connections;
 use muster_base::tasks::TaskResult;
 use std::convert::Infallible;
@@ -192,7 +194,8 @@ fn respond(
     if context.is_from_self {
         mark_as_relayed(request.headers_mut());
     }
-    let mut reply = match shared.0.try_handle(context.peer, request) {
+    let trace = shared.0.start_trace(context.peer, request.headers());
+    let mut reply = match trace.in_scope(|| shared.0.try_handle(context.peer, request)) {
         Ok(reply) => reply,
         Err(_) if context.is_reserve => {
             let text = "this node has too many connections (http.max-connections), try again later";
@@ -202,12 +205,14 @@ fn respond(
             let (shared, inflight, owed) =
                 (shared.clone(), InflightGuard::new(&context.activity), OwedResponse::new(&context.owed));
             return Either::Right(Box::pin(async move {
-                let mut reply = shared.0.finish(pending, &owed).await;
+                let mut reply = trace.scope(shared.0.finish(pending, &owed)).await;
+                finish_trace(trace, &mut reply);
                 reply.body_mut().attach_guard(|| (inflight, owed));
                 Ok(reply)
             }));
         }
     };
+    finish_trace(trace, &mut reply);
     if context.is_reserve {
         reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
@@ -217,6 +222,11 @@ fn respond(
         (InflightGuard::new(&context.activity), owed)
     });
     Either::Left(ready(Ok(reply)))
+}
+
+fn finish_trace(trace: RequestTrace, reply: &mut HttpResponse) {
+    trace.record_status(reply.status().as_u16().into());
+    request_id::add_to_response(reply.headers_mut(), trace.id());
 }
 
 async fn connection(

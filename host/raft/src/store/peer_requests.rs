@@ -207,6 +207,7 @@ impl Store {
         let Some(leader) = self.remote_leader() else { return self.write_local(command.clone()).await };
         let after = self.0.context.options.propose_timeout;
         let sent_at = Instant::now();
+        tracing::debug!(leader, "forwarding a proposal to the leader");
         match self.0.context.network.request(leader, RaftRequest::Write(command.clone()), after).await {
             Ok(RaftResponse::Write(written)) => written,
             Ok(_) => Err(ProposeError::LeaderLost),

@@ -9,7 +9,8 @@ use muster_core::Millis;
 use muster_core::access::ResourceKind;
 use muster_core::fuzzy::FuzzyPattern;
 use muster_protocols::grpc::{
-    Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, ServerRequest, codes, encode_server_request,
+    Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
+    encode_server_request,
 };
 use std::sync::Arc;
 
@@ -61,7 +62,7 @@ impl ServerRequest for WatchNotification {
 }
 
 pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequest) -> GrpcResult {
-    let (grpc_naming, connection, kind) = (call.app, call.connection, call.response_type);
+    let (grpc_naming, connection) = (call.app, call.connection);
     if request.watch_type == "CANCEL_WATCH" {
         grpc_naming.watches().cancel(&connection.id, &request.group_key_pattern);
         return Ok(call.reply(EmptyBody {}));
@@ -75,9 +76,8 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
         )
     })?;
     call.authorize(pattern.resource(ResourceKind::Services))?;
-    let failure = |error_code, message: &str| {
-        GrpcFailure { result_code: codes::FAIL, error_code, message: message.into() }.payload(kind).into()
-    };
+    let failure =
+        |error_code, message: &str| HandlerError::Typed(GrpcFailure::with_error_code(error_code, message));
     let quotas = &grpc_naming.options.limits.quotas;
     let displaced = grpc_naming.watches().watch(
         &connection.id,
@@ -86,7 +86,7 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
         request.initializing,
         quotas,
     );
-    let Some(displaced) = displaced else { return Ok(failure(50310, "fuzzy watch pattern over limit")) };
+    let Some(displaced) = displaced else { return Err(failure(50310, "fuzzy watch pattern over limit")) };
     // The protocol cannot end a watch, so close the connection. The client then repeats its request and is
     // rejected.
     for other in displaced.iter().filter_map(|id| grpc_naming.server.connection(id)) {
@@ -111,8 +111,8 @@ pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequ
         grpc_naming.watches().remove_connection(&connection.id);
     }
     grpc_naming.watches_changed.notify_one();
-    Ok(match status {
-        WatchStatus::Active => call.reply(EmptyBody {}),
-        WatchStatus::AtMatchLimit => failure(50311, "fuzzy watch pattern matched count over limit"),
-    })
+    match status {
+        WatchStatus::Active => Ok(call.reply(EmptyBody {})),
+        WatchStatus::AtMatchLimit => Err(failure(50311, "fuzzy watch pattern matched count over limit")),
+    }
 }

@@ -45,7 +45,8 @@ pub(super) const REPLACED: &[(&[&str], &str)] = &[
         &["JAVA_OPT", "JAVA_OPT_EXT", "CUSTOM_SEARCH_LOCATIONS"],
         "write settings as MUSTER_SECTION__KEY, or mount a file at /etc/muster/muster.toml",
     ),
-    (&["NACOS_DEBUG", "TOMCAT_ACCESSLOG_ENABLED"], "set MUSTER_LOG=debug for a detailed log"),
+    (&["NACOS_DEBUG"], "set MUSTER_LOG=debug for a detailed log"),
+    (&["TOMCAT_ACCESSLOG_ENABLED"], "set MUSTER_LOG__ACCESS=true for an access log"),
     (&["NACOS_EXT_PLUGIN_DIRS"], "plugins are WebAssembly components in MUSTER_PLUGINS__DIRECTORY"),
     (&["TIME_ZONE"], "logs are in UTC, and the console shows the reader's time zone"),
 ];
