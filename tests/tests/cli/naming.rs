@@ -145,6 +145,7 @@ fn failed_check_is_explained_and_survives_a_reset() {
     let (node, target) = (Node::with(Config::new().append(NAMED_CHECK)), HttpTarget::open(404));
     let instance = format!("web-1 127.0.0.1:{}", target.port);
     let timeouts = "-m preserved.heart.beat.timeout=900000 -m preserved.ip.delete.timeout=900000";
+    exits(&node, 0, "service create web-1 --ephemeral");
     exits(&node, 0, &format!("instance register {instance} --ephemeral {timeouts}"));
     let show = || json(&node, &format!("instance show {instance}"));
     eventually(DEADLINE, || ensure(show()["healthy"] == false, || node.log()));

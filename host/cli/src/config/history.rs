@@ -26,10 +26,12 @@ pub(super) async fn print(config: &ConfigKeyArgs, output: OutputArgs) -> Result<
 /// the next record, or else it is the `current` version.
 fn to_rows(records: &[Value], current: Option<&Value>) -> Vec<Vec<String>> {
     let is_formal = |record: &Value| record["publishType"] == "formal";
-    let time = |item: &Value| item["modifyTime"].as_u64();
     // A later version was published after the records were read, or its record is gone.
-    let newest = records.iter().find(|record| is_formal(record)).and_then(time);
-    let mut successor = current.filter(|current| time(current) <= newest).map(|current| text(current, "md5"));
+    let newest =
+        records.iter().find(|record| is_formal(record)).and_then(|record| record["createTime"].as_u64());
+    let mut successor = current
+        .filter(|current| current["modifyTime"].as_u64() <= newest)
+        .map(|current| text(current, "md5"));
     let mut table = Vec::new();
     for record in records {
         let (operation, md5) = (text(record, "opType"), text(record, "md5"));
@@ -48,7 +50,8 @@ fn to_rows(records: &[Value], current: Option<&Value>) -> Vec<Vec<String>> {
         table.push(vec![
             text(record, "id"),
             format!("{action}{suffix}"),
-            date(&record["modifyTime"]),
+            // Its `modifyTime` is that of the version that it holds.
+            date(&record["createTime"]),
             text(record, "srcUser"),
             text(record, "srcIp"),
             before,
