@@ -138,6 +138,8 @@ pub(super) struct LoopGuard {
 impl LoopGuard {
     /// Nacos does not have the route, so a failure means another server.
     pub(super) async fn is_target(&self) -> bool {
-        cluster_id(&self.source).await.is_ok_and(|id| id == self.target_id)
+        // A pooled connection would still lead to the server that had the name before.
+        let source = self.source.with_url(self.source.url.clone());
+        cluster_id(&source).await.is_ok_and(|id| id == self.target_id)
     }
 }
