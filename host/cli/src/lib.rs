@@ -19,6 +19,7 @@ mod namespace;
 mod naming;
 mod node_api;
 mod output;
+mod overrides;
 mod plugin;
 mod probe;
 mod raft;

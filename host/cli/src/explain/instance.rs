@@ -1,8 +1,7 @@
 //! Text output of `muster explain instance`.
 
 use super::{check_source, display_value, format_duration, table};
-use crate::naming::client::{InstanceOverrides, InstanceValues};
-use crate::naming::overrides;
+use crate::overrides::{self, InstanceOverrides, InstanceValues};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -3,10 +3,9 @@
 use super::entry::{Kind, Label};
 use super::report::Report;
 use super::target::Mode;
-use crate::naming::client::{
-    InstanceState, InstanceValues, Pairs, Request, ServiceClient, ServiceState, format_address,
-};
+use crate::naming::client::{InstanceState, Pairs, Request, ServiceClient, ServiceState, format_address};
 use crate::node_api::NodeClient;
+use crate::overrides::InstanceValues;
 use muster_core::ids::ServiceKey;
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_core::instance::KEY_WARNING;

@@ -1,6 +1,7 @@
 //! Requests for one service, and its state as a node reports it.
 
 use crate::node_api::NodeClient;
+use crate::overrides::{InstanceOverrides, InstanceValues};
 use http::Method;
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
@@ -73,26 +74,6 @@ pub(crate) struct InstanceState {
     /// Operators' changes, if requested. Older nodes do not report them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overrides: Option<InstanceOverrides>,
-}
-
-/// The values that operators set for an instance.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
-#[serde(default)]
-pub(crate) struct InstanceOverrides {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub enabled: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub weight: Option<f64>,
-    #[serde(skip_serializing_if = "Pairs::is_empty")]
-    pub metadata: Pairs,
-}
-
-/// The values of an instance that operators can override.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-pub(crate) struct InstanceValues {
-    pub weight: f64,
-    pub enabled: bool,
-    pub metadata: Pairs,
 }
 
 impl InstanceState {

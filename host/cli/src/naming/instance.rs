@@ -1,12 +1,10 @@
 //! `muster instance`: manages the instances of a service.
 
-use super::client::{
-    InstanceState, InstanceValues, Request, ServiceClient, ServiceState, format_address, format_pairs,
-};
-use super::overrides::{self, yes_or_no};
+use super::client::{InstanceState, Request, ServiceClient, ServiceState, format_address, format_pairs};
 use super::scope::{ServiceArgs, pair};
 use crate::explain::table;
 use crate::output::{OutputArgs, rows};
+use crate::overrides::{self, InstanceValues, yes_or_no};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use muster_core::facts;

@@ -3,7 +3,6 @@
 pub(super) mod apply;
 pub(super) mod client;
 pub(super) mod instance;
-pub(super) mod overrides;
 mod scope;
 pub(super) mod service;
 mod watch;

@@ -1,6 +1,7 @@
 //! Compares a declared service with its current state.
 
-use crate::naming::client::{InstanceState, InstanceValues, Pairs, Request, ServiceState, format_address};
+use crate::naming::client::{InstanceState, Pairs, Request, ServiceState, format_address};
+use crate::overrides::InstanceValues;
 use muster_core::facts;
 use muster_core::instance::KEY_WARNING;
 use muster_settings::declaration::{DeclaredInstance, DeclaredService};
