@@ -415,7 +415,7 @@ mod tests {
                 "shadow: runs alongside the active version, which decides",
                 "canary: disagreed with the active version 1 of 21 times; checks 5.5 % of the targets, at least one",
                 "active, replacing 1.0.0 (bundled)",
-                "rolled back during probation: member 10.0.0.2:8848: trapped in 1 of 3 calls (x.py, line 3: NameError)",
+                "rolled back: member 10.0.0.2:8848: trapped in 1 of 3 calls (x.py, line 3: NameError)",
             ]
         );
         history.begin(&version("one"), Millis(3), HistoryEvent::Found);
