@@ -52,7 +52,7 @@ pub(crate) fn pair(sdk: &'static Sdk) -> Arc<ClientPair> {
 }
 
 /// Registers a long-lived instance and returns its `ip:port=healthy`. Some SDKs ignore an empty list and keep
-/// the last non-empty one.
+/// the last non-empty one. It expires after 180 s (N107), so start the clients first: they may wait that long for a slot.
 #[track_caller]
 pub(crate) fn register_anchor(node: &Node, service: &str, namespace: &str, ip: &str) -> String {
     let query =

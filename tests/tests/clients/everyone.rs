@@ -40,9 +40,9 @@ fn latencies() -> &'static [PushLatency] {
 
 fn measure_latencies() -> Result<Vec<PushLatency>, Unsupported> {
     let (namespace, s, first) = (name("together"), name("orders"), addr());
-    let anchor = register_anchor(node(), &s, &namespace, &first);
     let port = node().port();
     let clients = Client::start_each(ALL.iter().map(|sdk| (*sdk, port, namespace.as_str())).collect());
+    let anchor = register_anchor(node(), &s, &namespace, &first);
     for client in &clients {
         crate::changes::subscribe_and_wait(client, &s, std::slice::from_ref(&anchor))?;
     }

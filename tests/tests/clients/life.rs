@@ -24,8 +24,8 @@ pub(crate) fn keeps(sdk: &'static Sdk) -> ScenarioResult {
 /// 20 s and removed after 25 to 35 s.
 pub(crate) fn dies(sdk: &'static Sdk) -> ScenarioResult {
     let (s, anchor, ip) = (name("orders"), addr(), addr());
-    let anchor = register_anchor(node(), &s, "public", &anchor);
     let provider = Client::start(sdk, node().port(), "");
+    let anchor = register_anchor(node(), &s, "public", &anchor);
     provider.register(&s, &ip, 8080)?;
     wait_listed(node(), &s, SHORT_TIMEOUT, &[anchor.clone(), healthy_host(&ip, 8080)]);
     let clock = Stopwatch::start();
