@@ -233,6 +233,7 @@ CPU_HEAVY = (
     "cluster::configs::c073_*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
+    "probes::projects::*_in_python*",
     "servers::kubernetes::*",
     "conformance::*::failed_logins_are_throttled",
     "conformance::*::*limited_to_ten_mebibytes",
