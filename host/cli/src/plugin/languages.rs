@@ -182,7 +182,8 @@ pub(super) const PYTHON: LanguageTemplate = LanguageTemplate {
     lookup: files!("sdk/templates/script/python": "lookup.py"),
     filter: files!("sdk/templates/script/python": "filter.py"),
     filter_unsupported: None,
-    limits: "\n[limits]\nmemory = \"96MiB\" # every instance has its own interpreter\n",
+    limits: "\n[limits]\nmemory = \"96MiB\" # every instance has its own interpreter\n\
+             cpu = \"200ms\" # its first calls can exceed a filter's default of 10 ms\n",
     imports_all: true,
 };
 
