@@ -13,7 +13,7 @@ pub(crate) enum VerdictMode {
     Nacos,
 }
 
-/// How to treat a server that replicates and accepts writes.
+/// Policy for a server that replicates and accepts writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WritableReplica {
     /// It has the role of a replica, but stays healthy in every mode: it may be one of two primaries that

@@ -11,7 +11,7 @@ use muster_sdk::health_check::*;
 pub(crate) const ROLE_STATEMENT: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
      ('read_only', 'super_read_only', 'innodb_read_only', 'version')";
 
-/// What a server reports about itself.
+/// The state that a server reports.
 pub(crate) struct Status {
     version: Option<String>,
     /// Names of the read-only variables that are on; `None` if the server has none of them.

@@ -43,7 +43,7 @@ pub struct RolloutStats {
     pub active_p99_us: u64,
     /// Cases on which it was validated.
     pub test_cases: u64,
-    /// How many of them differed.
+    /// Number of those cases that differed.
     pub test_differences: u64,
     /// Targets that this node probes, but on which the versions have not been compared.
     pub awaited_targets: u64,

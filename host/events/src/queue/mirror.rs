@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Size of the events in one update, which shares its connection with Raft's heartbeats.
 const MAX_UPDATE_BYTES: usize = 256 << 10;
 
-/// What the sender of an update asks for.
+/// The request that accompanies an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Intent {

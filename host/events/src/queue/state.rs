@@ -25,7 +25,7 @@ const MAX_LAG: Millis = Millis::from_secs(3);
 /// queue events for that long after it has begun to deliver.
 const JOIN_OVERLAP: Millis = Millis::from_secs(1);
 
-/// How much of this node's backlog another member has confirmed.
+/// The part of this node's backlog that another member has confirmed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Cursor {
     next: u64,

@@ -35,7 +35,7 @@ struct Selections {
     candidate: Vec<u32>,
     /// The attributes that each version read.
     reads: [SubscriberReads; 2],
-    /// How the list differs from the current one, as a conditional clause.
+    /// The simulated change to the current list, as a conditional clause.
     simulation: Option<&'static str>,
 }
 

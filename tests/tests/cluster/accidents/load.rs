@@ -16,7 +16,7 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(400);
 /// Keeps an instance without heartbeats for the whole drill.
 const LONG_LIVED: &str = "preserved.heart.beat.timeout=3600000,preserved.ip.delete.timeout=3600000";
 
-/// What the members have acknowledged. An object is not written again after a write with an unknown outcome.
+/// The acknowledged writes. An object is not written again after a write with an unknown outcome.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Acknowledged {
     /// For each data id, the time of each publish. The content of the nth is n.

@@ -16,7 +16,7 @@ use std::time::Duration;
 const SEEDS: [u64; 7] = [0, 1, 2, 3, 4, 5, 6];
 /// Number of clusters that run at once.
 const CONCURRENT_SEEDS: usize = 4;
-/// How long clients write before the faults, and during them.
+/// Durations of the writes before and during the faults.
 const WRITES_BEFORE: Duration = Duration::from_secs(3);
 const WRITES_DURING: Duration = Duration::from_secs(8);
 

@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
-/// How long `muster status` may say "healthy" about members that differ, by the manual.
+/// The manual's limit on the time for which `muster status` may call differing members healthy.
 const DIFFERENCE_BOUND: Duration = Duration::from_secs(15);
-/// How long a member in contact with the leader may be ready and stale, by the manual, and on a busy machine.
+/// The manual's limit on the time for which a member in contact with the leader may be ready and stale, plus slack.
 pub(super) const STALE_BOUND: Duration = Duration::from_secs(15).saturating_add(SCHEDULING_SLACK);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
 const HEAL_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// What `muster status` says at one member.
+/// The result of `muster status` at one member.
 pub(super) struct Status {
     /// Its exit code is 0.
     pub(super) is_well: bool,
