@@ -11,10 +11,11 @@ use muster_core::access::{
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
+use parking_lot::RwLock;
 use ring::hmac;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 use tokio::sync::Notify;
 
 /// Prefix of the name of a revoked session. No API key has it, because their names contain no colon.
@@ -127,7 +128,7 @@ impl AccountIndex {
     }
 
     fn put_user(&self, name: &str, user: User) {
-        let roles = self.roles.read().unwrap_or_else(PoisonError::into_inner);
+        let roles = self.roles.read();
         let mut permissions = PermissionSet::default();
         for role in &user.roles {
             permissions = permissions.with(role, roles.get(role).iter().flat_map(|role| &role.permissions));
@@ -142,7 +143,7 @@ impl AccountIndex {
             self.has_administrator.store(!role.users.is_empty(), Ordering::Release);
         }
         let mut affected = role.users.clone();
-        let mut roles = self.roles.write().unwrap_or_else(PoisonError::into_inner);
+        let mut roles = self.roles.write();
         let before = if role.users.is_empty() { roles.remove(&name) } else { roles.insert(name, role) };
         drop(roles);
         affected.extend(before.into_iter().flat_map(|role| role.users));
@@ -177,13 +178,13 @@ impl AccountIndex {
             return entry.key.permissions.clone();
         }
         let Some(entry) = self.user(account) else { return BTreeSet::new() };
-        let roles = self.roles.read().unwrap_or_else(PoisonError::into_inner);
+        let roles = self.roles.read();
         let held = entry.user.roles.iter().filter_map(|role| roles.get(role));
         held.flat_map(|role| role.permissions.iter().cloned()).collect()
     }
 
     pub(crate) fn is_granted(&self, role: &str, permission: &Permission) -> bool {
-        let roles = self.roles.read().unwrap_or_else(PoisonError::into_inner);
+        let roles = self.roles.read();
         roles.get(role).is_some_and(|role| role.permissions.contains(permission))
     }
 
@@ -237,7 +238,7 @@ impl AccountIndex {
     }
 
     pub(crate) fn roles(&self) -> BTreeMap<String, Role> {
-        self.roles.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.roles.read().clone()
     }
 
     pub(crate) fn keys(&self) -> BTreeMap<Box<str>, Arc<ApiKeyEntry>> {

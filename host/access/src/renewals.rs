@@ -1,10 +1,11 @@
 //! Recent logins, which extend the subscriptions that the same user made from the same address with an older token.
 
 use muster_core::Millis;
+use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Maximum number of user and address pairs. A client whose renewal was evicted is asked to reconnect instead.
 const MAX_RENEWALS: usize = 65_536;
@@ -40,7 +41,7 @@ impl Renewals {
     /// Records a token that this node issued.
     pub(crate) fn record_issued(&self, renewal: Renewal) {
         self.insert(&renewal);
-        let mut unsent = self.unsent.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unsent = self.unsent.lock();
         if unsent.len() < MAX_UNSENT {
             unsent.push(renewal);
         }
@@ -55,7 +56,7 @@ impl Renewals {
 
     /// Takes the renewals that the other members have not been sent yet.
     pub fn take_unsent(&self) -> Vec<Renewal> {
-        std::mem::take(&mut self.unsent.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.unsent.lock())
     }
 
     /// Returns whether the user has a token from this address that is still valid at `date`.

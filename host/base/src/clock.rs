@@ -3,8 +3,9 @@
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::date::DateVote;
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
 
@@ -85,8 +86,7 @@ impl Clock {
         let inner = &*self.0;
         let pause = || elapsed.saturating_sub(inner.last_read.load(Ordering::Acquire));
         // All threads resume at once: the first records the pause while the others wait.
-        let _waking = (pause() > PAUSE_THRESHOLD_MS)
-            .then(|| inner.resume_lock.lock().unwrap_or_else(PoisonError::into_inner));
+        let _waking = (pause() > PAUSE_THRESHOLD_MS).then(|| inner.resume_lock.lock());
         if pause() > PAUSE_THRESHOLD_MS {
             inner.paused.fetch_add(pause(), Ordering::Release);
         }
@@ -191,7 +191,7 @@ impl Clock {
 
 impl Inner {
     fn vote(&self) -> MutexGuard<'_, DateVote> {
-        self.vote.lock().unwrap_or_else(PoisonError::into_inner)
+        self.vote.lock()
     }
 
     /// Returns the time since the start, including pauses.

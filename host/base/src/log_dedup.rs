@@ -5,11 +5,11 @@
 //! minutes without a line. Other targets are unaffected, and suppression is off if the log directives mention
 //! `openraft`.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt::{Debug, Write};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 use tracing::field::{Field, Visit};
@@ -53,7 +53,7 @@ pub async fn report_suppressed() -> Infallible {
 }
 
 fn kinds<T>(work: impl FnOnce(&mut LineKinds) -> T) -> T {
-    work(&mut KINDS.lock().unwrap_or_else(PoisonError::into_inner))
+    work(&mut KINDS.lock())
 }
 
 /// Tracing layer that suppresses repeated lines.

@@ -2,10 +2,10 @@
 //! replace the machine's. Unavailable load values are zero.
 
 use muster_core::Millis;
+use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
 /// Load values that Nacos reports in its metrics.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -55,7 +55,7 @@ impl LoadSampler {
     }
 
     fn cpu_utilization(&self, now: Millis, time: u64, processors: usize) -> f64 {
-        let mut sample = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sample = self.0.lock();
         let elapsed = now.since(sample.at);
         if elapsed >= MIN_SAMPLE_INTERVAL {
             let is_first = sample.at == Millis::default();

@@ -4,12 +4,13 @@
 //! record, an operator would not notice that they are no longer updated.
 
 use muster_core::{Millis, ServiceKey};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fmt::Display;
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// Consecutive failures, and the time that they must span, after which a failure is lasting.
 const MIN_FAILURES: u64 = 3;
@@ -286,7 +287,7 @@ impl PluginFailures {
     }
 
     fn entries(&self, kind: usize) -> MutexGuard<'_, HashMap<u64, TrackedFailure>> {
-        self.0.entries[kind].lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.entries[kind].lock()
     }
 }
 

@@ -4,9 +4,9 @@
 //! get the privileges of a local caller. The connecting side [`record`]s it before sending anything, and the accepting side
 //! [`take`]s the record once the first byte has arrived.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::net::TcpStream;
 
 /// Value of the `Via` header that marks a request as sent on behalf of a plugin.
@@ -21,7 +21,7 @@ struct State {
 }
 
 fn state() -> MutexGuard<'static, State> {
-    STATE.lock().unwrap_or_else(PoisonError::into_inner)
+    STATE.lock()
 }
 
 fn canonical(address: SocketAddr) -> SocketAddr {

@@ -8,6 +8,7 @@ mod columns;
 mod config;
 mod documentation;
 mod explain;
+mod failure;
 mod health;
 mod identity;
 mod import;
@@ -32,6 +33,7 @@ mod status;
 mod systemd;
 
 use clap::{CommandFactory, Parser, Subcommand};
+use failure::Failure;
 use muster_base::escape;
 use rustix::fs::Mode;
 use serde_json::Value;
@@ -237,27 +239,6 @@ enum Command {
     },
 }
 
-/// A command's error message and exit code.
-#[derive(Debug)]
-pub(crate) struct Failure {
-    code: u8,
-    message: String,
-}
-
-impl Failure {
-    pub(crate) fn new(code: u8, message: impl std::fmt::Display) -> Self {
-        Self { code, message: message.to_string() }
-    }
-
-    pub(crate) const fn code(&self) -> u8 {
-        self.code
-    }
-
-    pub(crate) fn message(&self) -> &str {
-        &self.message
-    }
-}
-
 /// Runs the command. While a node runs, `release_memory` is called every second to return unused memory to
 /// the system.
 pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
@@ -293,9 +274,9 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
     };
     match result {
         Ok(code) => ExitCode::from(code),
-        Err(Failure { code, message }) => {
-            eprint_line(&format!("muster: {message}"));
-            ExitCode::from(code)
+        Err(failure) => {
+            eprint_line(&format!("muster: {failure}"));
+            ExitCode::from(failure.code())
         }
     }
 }
@@ -337,7 +318,7 @@ impl Runtime {
 
 pub(crate) fn runtime() -> Result<Runtime, Failure> {
     let built = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    built.map(Runtime).map_err(|error| Failure::new(exit::FAILED, format!("cannot start: {error}")))
+    built.map(Runtime).map_err(|error| Failure::Failed(format!("cannot start: {error}")))
 }
 
 #[cfg(test)]

@@ -1,14 +1,16 @@
 //! Client for a node's admin API.
 
 use super::identity::{self, CliIdentity};
-use super::{eprint_line, local_node, print_line};
+use super::{Failure, eprint_line, local_node, print_line};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::uri::Builder;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper::body::Bytes;
+use muster_api::{Input, Output, Route};
 use muster_client::{Body, CertificateError, Client, Tls};
 use muster_protocols::http::STALE_HEADER;
 use muster_protocols::http::codes::RESOURCE_NOT_FOUND;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::sync::{Once, OnceLock};
@@ -66,24 +68,102 @@ impl NodeClient {
         Self { ca, cert, is_anonymous: true, ..self.with_url(url) }
     }
 
+    /// Sends a request and returns its response.
+    pub(super) async fn call<R: Route>(&self, request: &R) -> Result<Received<R::Response>, RequestFailure> {
+        self.send(request, |request| request).await
+    }
+
+    /// Sends a request whose body is `file`. This may take minutes.
+    pub(super) async fn upload<R: Route>(
+        &self,
+        request: &R,
+        content_type: &str,
+        file: Bytes,
+    ) -> Result<Received<R::Response>, RequestFailure> {
+        self.send(request, |request| request.with_body(content_type, file).with_timeout(UPLOAD_TIMEOUT)).await
+    }
+
+    /// Sends a request that `adjust` has changed, for example by adding a header.
+    pub(super) async fn send<R: Route>(
+        &self,
+        request: &R,
+        adjust: impl FnOnce(AdminRequest) -> AdminRequest,
+    ) -> Result<Received<R::Response>, RequestFailure> {
+        let request = adjust(self.encode(request)?);
+        let json = Box::pin(self.fetch_json(&request, R::OUTPUT)).await;
+        json.and_then(Received::new).map_err(|error| self.failure(&request, error))
+    }
+
+    /// Sends a request. Returns `None` if the node reports that the resource does not exist.
+    pub(super) async fn find<R: Route>(
+        &self,
+        request: &R,
+    ) -> Result<Option<Received<R::Response>>, RequestFailure> {
+        match self.call(request).await {
+            Err(failure) if failure.error.is_not_found() && self.has_routes().await => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Sends a request and streams the response body to `on_chunk`.
+    pub(super) async fn download<R: Route>(
+        &self,
+        request: &R,
+        on_chunk: &mut dyn FnMut(&[u8]) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let request = self.encode(request)?.with_timeout(LONG_POLL_TIMEOUT);
+        let fail = |error| self.failure(&request, error);
+        let mut response = self.exchange(&request).await.map_err(fail)?;
+        if !response.status().is_success() {
+            return Err(fail(rejection(&read_body(response).await.map_err(fail)?)).into());
+        }
+        while let Some(chunk) =
+            response.body_mut().chunk(REQUEST_TIMEOUT).await.map_err(|error| fail(error.into()))?
+        {
+            on_chunk(&chunk)?;
+        }
+        Ok(())
+    }
+
+    fn encode<R: Route>(&self, request: &R) -> Result<AdminRequest, RequestFailure> {
+        let encoded = AdminRequest::encode(request);
+        encoded.map_err(|error| RequestFailure {
+            url: self.url.to_string(),
+            error: Box::new(error),
+            hint: "",
+        })
+    }
+
+    async fn fetch_json(&self, request: &AdminRequest, output: Output) -> Result<Value, NodeError> {
+        let response = self.fetch(request).await?;
+        match output {
+            Output::Envelope => read_envelope(&response),
+            _ if response.status().is_success() => Ok(serde_json::from_slice(response.body())?),
+            _ => Err(rejection(&response)),
+        }
+    }
+
+    // TRANSITIONAL: the methods from here to `stream` are removed once all commands are converted, except
+    // `has_routes`, and `post_form` and `post_query` for Nacos's v1 routes.
+
     /// Sends a request and returns the response's `data`. `path` is relative to the context path and may have
     /// a query.
     ///
     /// # Errors
     /// Returns a user-facing message if the request fails or the node reports an error.
     pub(super) async fn request(&self, method: Method, path: &str, body: Bytes) -> Result<Value, String> {
-        self.call(&AdminRequest::new(method, path).with_body("application/wasm", body)).await
+        self.call_path(&AdminRequest::new(method, path).with_body("application/wasm", body)).await
     }
 
     /// Sends a request without a body. Returns `None` if the node reports that the resource does not exist.
     ///
     /// # Errors
     /// See [`NodeClient::request`].
-    pub(super) async fn find(&self, method: Method, path: &str) -> Result<Option<Value>, String> {
+    pub(super) async fn find_path(&self, method: Method, path: &str) -> Result<Option<Value>, String> {
         let request = AdminRequest::new(method, path);
         match self.try_call(&request).await {
             Err(error) if error.is_not_found() && self.has_routes().await => Ok(None),
-            result => result.map(Some).map_err(|error| self.describe(&request, &error)),
+            result => result.map(Some).map_err(|error| self.failure(&request, error).to_string()),
         }
     }
 
@@ -104,7 +184,7 @@ impl NodeClient {
         body: Bytes,
     ) -> Result<Value, String> {
         let request = AdminRequest::new(Method::POST, path).with_body(content_type, body);
-        self.call(&AdminRequest { timeout: UPLOAD_TIMEOUT, ..request }).await
+        self.call_path(&AdminRequest { timeout: UPLOAD_TIMEOUT, ..request }).await
     }
 
     /// Posts a form and returns the headers of the successful response.
@@ -121,7 +201,7 @@ impl NodeClient {
         let response = self.fetch(&request).await;
         let headers =
             response.and_then(|response| read_envelope(&response).map(|_| response.into_parts().0.headers));
-        headers.map_err(|error| self.describe(&request, &error))
+        headers.map_err(|error| self.failure(&request, error).to_string())
     }
 
     /// Posts a form that changes nothing, such as a long poll. Returns the response, which has no envelope.
@@ -135,7 +215,8 @@ impl NodeClient {
         headers: Headers,
     ) -> Result<Bytes, String> {
         let request = AdminRequest { is_write: false, ..AdminRequest::post_form(path, form, headers) };
-        let response = self.fetch(&request).await.map_err(|error| self.describe(&request, &error))?;
+        let response =
+            self.fetch(&request).await.map_err(|error| self.failure(&request, error).to_string())?;
         if response.status().is_success() {
             return Ok(response.into_body());
         }
@@ -148,9 +229,9 @@ impl NodeClient {
     /// See [`NodeClient::request`].
     pub(super) async fn send_form(&self, method: Method, path: &str, form: String) -> Result<Value, String> {
         if method == Method::GET {
-            return self.call(&AdminRequest::new(method, &format!("{path}?{form}"))).await;
+            return self.call_path(&AdminRequest::new(method, &format!("{path}?{form}"))).await;
         }
-        self.call(&AdminRequest::new(method, path).with_body(FORM, form.into())).await
+        self.call_path(&AdminRequest::new(method, path).with_body(FORM, form.into())).await
     }
 
     /// Sends a JSON body and returns the response's `data`.
@@ -158,8 +239,10 @@ impl NodeClient {
     /// # Errors
     /// See [`NodeClient::request`].
     pub(super) async fn send_json(&self, method: Method, path: &str, body: &Value) -> Result<Value, String> {
-        self.call(&AdminRequest::new(method, path).with_body("application/json", body.to_string().into()))
-            .await
+        self.call_path(
+            &AdminRequest::new(method, path).with_body("application/json", body.to_string().into()),
+        )
+        .await
     }
 
     /// Logs in and returns the response, which has no envelope.
@@ -193,7 +276,7 @@ impl NodeClient {
             }
             Ok(())
         };
-        streamed.await.map_err(|error| self.describe(&request, &error))
+        streamed.await.map_err(|error| self.failure(&request, error).to_string())
     }
 
     /// Prints the result `text`, and names the node on a terminal.
@@ -202,21 +285,20 @@ impl NodeClient {
         print_line(text);
     }
 
-    async fn call(&self, request: &AdminRequest<'_>) -> Result<Value, String> {
-        self.try_call(request).await.map_err(|error| self.describe(request, &error))
+    async fn call_path(&self, request: &AdminRequest) -> Result<Value, String> {
+        self.try_call(request).await.map_err(|error| self.failure(request, error).to_string())
     }
 
-    async fn try_call(&self, request: &AdminRequest<'_>) -> Result<Value, NodeError> {
+    async fn try_call(&self, request: &AdminRequest) -> Result<Value, NodeError> {
         read_envelope(&self.fetch(request).await?)
     }
 
-    async fn fetch(&self, request: &AdminRequest<'_>) -> Result<Response<Bytes>, NodeError> {
+    async fn fetch(&self, request: &AdminRequest) -> Result<Response<Bytes>, NodeError> {
         read_body(Box::pin(self.exchange(request)).await?).await
     }
 
-    /// Returns the message for the user.
-    fn describe(&self, request: &AdminRequest<'_>, error: &NodeError) -> String {
-        let hint = match error {
+    fn failure(&self, request: &AdminRequest, error: NodeError) -> RequestFailure {
+        let hint = match &error {
             NodeError::Transport(muster_client::Error::Handshake(_)) if self.ca.is_none() => {
                 "; pass the CA certificate with --ca"
             }
@@ -225,11 +307,11 @@ impl NodeClient {
             }
             _ => "",
         };
-        format!("{}: {error}{hint}", self.url)
+        RequestFailure { url: self.url.to_string(), error: Box::new(error), hint }
     }
 
     /// Sends a request. If a local node requires authentication, sends it again with the node's key file.
-    async fn exchange(&self, request: &AdminRequest<'_>) -> Result<Response<Body>, NodeError> {
+    async fn exchange(&self, request: &AdminRequest) -> Result<Response<Body>, NodeError> {
         if self.is_anonymous {
             return self.send_as(request, &CliIdentity::Anonymous).await;
         }
@@ -262,7 +344,7 @@ impl NodeClient {
 
     async fn send_as(
         &self,
-        request: &AdminRequest<'_>,
+        request: &AdminRequest,
         identity: &CliIdentity,
     ) -> Result<Response<Body>, NodeError> {
         let AdminRequest { method, path, headers, body, timeout, .. } = request;
@@ -300,23 +382,60 @@ impl NodeClient {
 pub(super) type Headers = Vec<(&'static str, String)>;
 
 /// A request that can be sent again.
-struct AdminRequest<'a> {
+pub(super) struct AdminRequest {
     method: Method,
     /// Path and query, relative to the context path.
-    path: &'a str,
+    path: String,
     headers: Headers,
     body: Bytes,
     timeout: Duration,
     is_write: bool,
 }
 
-impl<'a> AdminRequest<'a> {
-    fn new(method: Method, path: &'a str) -> Self {
-        let is_write = !method.is_safe();
-        Self { method, path, headers: Vec::new(), body: Bytes::new(), timeout: REQUEST_TIMEOUT, is_write }
+impl AdminRequest {
+    fn encode<R: Route>(request: &R) -> Result<Self, NodeError> {
+        let method = Method::try_from(R::METHOD.as_str()).map_err(http::Error::from)?;
+        if R::INPUT == Input::Json {
+            return Ok(
+                Self::new(method, R::PATH).with_body("application/json", serde_json::to_vec(request)?.into())
+            );
+        }
+        let pairs = muster_api::form::parameters(request)?;
+        let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+        Ok(if form.is_empty() || (R::INPUT == Input::Form && R::METHOD.has_form()) {
+            Self::new(method, R::PATH).with_body(FORM, form.into())
+        } else {
+            Self::new(method, &format!("{}?{form}", R::PATH))
+        })
     }
 
-    fn post_form(path: &'a str, form: String, headers: Headers) -> Self {
+    pub(super) fn with_header(mut self, name: &'static str, value: String) -> Self {
+        self.headers.push((name, value));
+        self
+    }
+
+    pub(super) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    /// Marks a `POST` that changes nothing, so that a failure does not warn of a possible change.
+    pub(super) fn read_only(self) -> Self {
+        Self { is_write: false, ..self }
+    }
+
+    fn new(method: Method, path: &str) -> Self {
+        let is_write = !method.is_safe();
+        Self {
+            method,
+            path: path.to_owned(),
+            headers: Vec::new(),
+            body: Bytes::new(),
+            timeout: REQUEST_TIMEOUT,
+            is_write,
+        }
+    }
+
+    fn post_form(path: &str, form: String, headers: Headers) -> Self {
         Self { headers, timeout: LONG_POLL_TIMEOUT, ..Self::new(Method::POST, path) }
             .with_body(FORM, form.into())
     }
@@ -325,6 +444,34 @@ impl<'a> AdminRequest<'a> {
         self.headers.extend((!body.is_empty()).then(|| (CONTENT_TYPE.as_str(), content_type.to_owned())));
         Self { body, ..self }
     }
+}
+
+/// A response, with the JSON that it was read from.
+#[derive(Debug)]
+pub(super) struct Received<T> {
+    pub(super) data: T,
+    /// For `--output`. It has exactly the keys that the node sent, whatever its release.
+    pub(super) json: Value,
+}
+
+impl<T: DeserializeOwned> Received<T> {
+    fn new(json: Value) -> Result<Self, NodeError> {
+        Ok(Self { data: T::deserialize(&json)?, json })
+    }
+
+    /// Returns the data with every string escaped, so that a line break in users' text cannot forge a line of output.
+    pub(super) fn escaped(&self) -> Result<T, Failure> {
+        T::deserialize(crate::escaped(&self.json)).map_err(Failure::failed)
+    }
+}
+
+/// A failed request, as the user is told about it.
+#[derive(Debug, thiserror::Error)]
+#[error("{url}: {error}{hint}")]
+pub(super) struct RequestFailure {
+    url: String,
+    pub(super) error: Box<NodeError>,
+    hint: &'static str,
 }
 
 /// Why a request to a node failed.
@@ -340,6 +487,8 @@ pub(super) enum NodeError {
     InvalidRequest(#[from] http::Error),
     #[error(transparent)]
     Certificate(#[from] CertificateError),
+    #[error("unexpected data: {0}; the node may run another release")]
+    Json(#[from] serde_json::Error),
     /// The key file cannot be read, or the response cannot be stored.
     #[error("{0}")]
     Local(String),
@@ -349,6 +498,7 @@ impl NodeError {
     /// Returns whether the node may have executed the request.
     fn is_outcome_unknown(&self) -> bool {
         matches!(self, Self::Transport(error) if error.is_sent())
+            || matches!(self, Self::Json(_))
             || matches!(
                 self,
                 Self::Rejected { status: StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT, .. }

@@ -86,7 +86,7 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
     };
     tokio::select! {
         result = running => result.map(|()| exit::OK).map_err(|error| failed(&error)),
-        () = signalled => Err(Failure::new(exit::INTERRUPTED, "received a second stop signal; exiting immediately")),
+        () = signalled => Err(Failure::Interrupted),
         never = systemd.feed_watchdog(async || naming.ping().await.is_ok()) => match never {},
         never = log_dedup::report_suppressed() => match never {},
         never = release_memory_periodically(release_memory) => match never {},

@@ -12,9 +12,10 @@ use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
 use muster_core::cluster::{MemberList, MemberView, NodeId};
 use muster_raft::{JoinState, Store};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
@@ -229,7 +230,7 @@ impl ClusterHub {
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, HubState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Returns the incarnation, a random number that changes at every start.

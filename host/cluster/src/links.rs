@@ -5,12 +5,13 @@ use super::request_handlers::{CallBody, RequestKind};
 use super::send_queue::{OutboundFrames, SendQueue};
 use muster_core::cluster::{DistroMessage, NodeId};
 use muster_raft::{CallError, CallFuture, PeerGuard, Transport};
+use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore, oneshot};
 use tokio::time::sleep;
@@ -238,11 +239,11 @@ impl MemberLinks {
 
     /// Returns why the member listed at `address` is not connected, if an operator must fix the cause.
     pub fn connect_failure(&self, address: &str) -> Option<ConnectFailure> {
-        self.0.connect_failures.lock().unwrap_or_else(PoisonError::into_inner).get(address).copied()
+        self.0.connect_failures.lock().get(address).copied()
     }
 
     pub(super) fn set_connect_failures(&self, failures: HashMap<String, ConnectFailure>) {
-        *self.0.connect_failures.lock().unwrap_or_else(PoisonError::into_inner) = failures;
+        *self.0.connect_failures.lock() = failures;
     }
 
     /// Delivers a response to its caller.
@@ -318,11 +319,11 @@ impl MemberLinks {
     }
 
     fn pending(&self) -> std::sync::MutexGuard<'_, HashMap<u64, (NodeId, oneshot::Sender<CallBody>)>> {
-        self.0.pending.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.pending.lock()
     }
 
     fn lock_links(&self) -> std::sync::MutexGuard<'_, HashMap<NodeId, MemberLink>> {
-        self.0.links.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.links.lock()
     }
 }
 

@@ -6,8 +6,9 @@ use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::members::Peer;
 use muster_core::plugin::FoundMember;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Key in `extendInfo` for the date of a member's last report.
 pub(super) const LAST_REFRESH_TIME: &str = "lastRefreshTime";
@@ -167,11 +168,11 @@ impl MemberList {
     }
 
     fn lock_listing(&self) -> std::sync::MutexGuard<'_, Listing> {
-        self.listing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.listing.lock()
     }
 
     fn lock_own_member(&self) -> std::sync::MutexGuard<'_, Member> {
-        self.own_member.lock().unwrap_or_else(PoisonError::into_inner)
+        self.own_member.lock()
     }
 }
 

@@ -5,10 +5,11 @@ use bytes::Bytes;
 use http::HeaderValue;
 use muster_core::Millis;
 use muster_core::config::{ConfigKey, Md5};
+use parking_lot::{Mutex, MutexGuard};
 use quick_cache::sync::Cache;
 use quick_cache::{OptionsBuilder, Weighter};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
 /// Memory used by an entry in addition to its content.
@@ -138,7 +139,7 @@ impl ContentCache {
     }
 
     fn large(&self) -> MutexGuard<'_, HashMap<CacheKey, Weak<CachedContent>>> {
-        self.large.lock().unwrap_or_else(PoisonError::into_inner)
+        self.large.lock()
     }
 }
 

@@ -9,11 +9,12 @@ use muster_core::config::{
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock};
 use tokio_util::sync::CancellationToken;
 
 /// Receives configuration changes.
@@ -121,15 +122,15 @@ impl RowObserver for ConfigIndex {
 
 impl ConfigIndex {
     fn namespaces_mut(&self) -> RwLockWriteGuard<'_, BTreeMap<String, Namespace>> {
-        self.namespaces.write().unwrap_or_else(PoisonError::into_inner)
+        self.namespaces.write()
     }
 
     fn quotas_mut(&self) -> RwLockWriteGuard<'_, Quotas> {
-        self.quotas.write().unwrap_or_else(PoisonError::into_inner)
+        self.quotas.write()
     }
 
     fn quotas(&self) -> RwLockReadGuard<'_, Quotas> {
-        self.quotas.read().unwrap_or_else(PoisonError::into_inner)
+        self.quotas.read()
     }
 
     fn put(&self, key: &ConfigKey, new: Option<Arc<Config>>) {
@@ -265,7 +266,7 @@ impl ConfigIndex {
     }
 
     pub(super) fn namespaces(&self) -> Vec<(String, Namespace)> {
-        let all = self.namespaces.read().unwrap_or_else(PoisonError::into_inner);
+        let all = self.namespaces.read();
         all.iter().map(|(id, namespace)| (id.clone(), namespace.clone())).collect()
     }
 

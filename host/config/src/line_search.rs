@@ -5,9 +5,10 @@ use crate::error::ReadError;
 use crate::read::SEARCH_BATCH_SIZE;
 use muster_core::config::{Config, ConfigKey};
 use muster_core::persist::{Row, RowKey};
+use parking_lot::Mutex;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Characters of a long line that are kept before the match.
 const CHARS_BEFORE: usize = 40;
@@ -49,7 +50,7 @@ impl ConfigService {
         let is_match = Arc::new(move |row: &Row| {
             let Row::Text(content) = row else { return false };
             let Some(line) = find_line(content, &term) else { return false };
-            collected.lock().unwrap_or_else(PoisonError::into_inner).push(line);
+            collected.lock().push(line);
             true
         });
         let mut positions = Vec::new();
@@ -61,7 +62,7 @@ impl ConfigService {
                 break;
             }
         }
-        let lines = std::mem::take(&mut *lines.lock().unwrap_or_else(PoisonError::into_inner));
+        let lines = std::mem::take(&mut *lines.lock());
         Ok(positions.into_iter().zip(lines).take(max).collect())
     }
 }

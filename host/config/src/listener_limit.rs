@@ -1,7 +1,8 @@
 //! Limits the listeners of one address, over all its long polls and gRPC connections.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -37,7 +38,7 @@ impl ListenerLimit {
     }
 
     fn by_address(&self) -> MutexGuard<'_, HashMap<Arc<str>, usize>> {
-        self.by_address.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_address.lock()
     }
 }
 

@@ -6,8 +6,9 @@ use muster_base::clock::Clock;
 use muster_core::Millis;
 use muster_core::events::{CheckReasons, Event, HealthHistory, MergedEvent};
 use muster_settings::HookSettings;
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, OnceLock};
 
 /// The events and the health history of this node. Cheap to clone.
 ///
@@ -62,7 +63,7 @@ impl Events {
 
     /// Returns the health history. Recording waits while the guard is held.
     pub fn history(&self) -> RwLockReadGuard<'_, HealthHistory> {
-        self.0.history.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.history.read()
     }
 
     /// Returns the recent events, newest first.
@@ -108,22 +109,22 @@ impl Events {
     }
 
     pub(crate) fn hooks(&self) -> Vec<Arc<HookQueue>> {
-        self.0.hooks.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.hooks.read().clone()
     }
 
     pub(crate) fn set_hooks(&self, hooks: Vec<Arc<HookQueue>>) {
-        *self.0.hooks.write().unwrap_or_else(PoisonError::into_inner) = hooks;
+        *self.0.hooks.write() = hooks;
     }
 
     pub(crate) fn log(&self) -> MutexGuard<'_, EventLog> {
-        self.0.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.log.lock()
     }
 
     pub(crate) fn reasons(&self) -> MutexGuard<'_, CheckReasons> {
-        self.0.reasons.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.reasons.lock()
     }
 
     pub(crate) fn history_mut(&self) -> RwLockWriteGuard<'_, HealthHistory> {
-        self.0.history.write().unwrap_or_else(PoisonError::into_inner)
+        self.0.history.write()
     }
 }

@@ -38,9 +38,10 @@ use muster_base::plugin_failures::PluginFailures;
 use muster_core::persist::Labels;
 use muster_settings as settings;
 use muster_wasm::PluginHost;
+use parking_lot::Mutex;
 use retries::FilterRetries;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 /// The filters of this node. Cheap to clone.
 #[derive(Clone, Default)]
@@ -98,7 +99,7 @@ impl PushFilters {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 #[cfg(test)]

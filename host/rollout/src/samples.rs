@@ -5,9 +5,10 @@ use muster_core::plugin::{Descriptor, Outcome, Target, Verdict};
 use muster_core::rollout::CallEffect;
 use muster_core::service::CheckerSettings;
 use muster_wasm::RecordedProbe;
+use parking_lot::{Mutex, MutexGuard};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -132,7 +133,7 @@ impl ProbeSamples {
     }
 
     fn slots(&self) -> MutexGuard<'_, Vec<Slot>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock()
     }
 }
 

@@ -18,9 +18,10 @@ use muster_core::rollout::{
     RolloutStats, fingerprint, merge_differences,
 };
 use muster_wasm::{PluginError, PluginMeter, PluginVersion};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -234,5 +235,5 @@ impl VersionTrial {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }

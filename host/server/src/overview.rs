@@ -15,9 +15,10 @@ use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
 use muster_registry::rollout::RolloutHandle;
 use muster_wasm::{PluginHost, PluginState};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -189,7 +190,7 @@ impl NodeOverview {
     }
 
     fn log(&self) -> MutexGuard<'_, CachedLogSize> {
-        self.0.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.log.lock()
     }
 }
 

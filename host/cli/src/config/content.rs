@@ -146,7 +146,7 @@ async fn publish(
 pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result<(), String> {
     let fields = [("mustExist", "true")].into_iter().chain(gray.map(|name| ("grayName", name)));
     let path = config.target("/config", fields.collect());
-    let is_deleted = config.scope.server.find(Method::DELETE, &path).await?.is_some();
+    let is_deleted = config.scope.server.find_path(Method::DELETE, &path).await?.is_some();
     print_line(&match (is_deleted, gray) {
         (true, None) => format!("Deleted {config}. `muster config rollback` restores it."),
         (true, Some(name)) => format!("Deleted the beta release {name} of {config}."),

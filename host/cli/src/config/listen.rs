@@ -50,7 +50,7 @@ async fn state(config: &ConfigKeyArgs) -> Result<ListenedConfig, String> {
     let path = format!("/v3/client/cs/config?{fields}");
     // Connect anew, as the long poll does: the server's name may have moved since the last read.
     let server = config.scope.server.with_url(config.scope.server.url.clone());
-    let response = server.find(Method::GET, &path).await?.unwrap_or_default();
+    let response = server.find_path(Method::GET, &path).await?.unwrap_or_default();
     let text = |name: &str| response[name].as_str().unwrap_or_default().to_owned();
     Ok(ListenedConfig {
         md5: text("md5"),

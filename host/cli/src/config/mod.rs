@@ -162,7 +162,7 @@ impl ConfigKeyArgs {
 
     /// Returns the content of the formal release, or an empty string if there is none.
     async fn content(&self) -> Result<String, String> {
-        let response = self.scope.server.find(Method::GET, &self.target("/config", Vec::new())).await?;
+        let response = self.scope.server.find_path(Method::GET, &self.target("/config", Vec::new())).await?;
         Ok(response.unwrap_or_default()["content"].as_str().unwrap_or_default().to_owned())
     }
 

@@ -16,10 +16,11 @@ use muster_protocols::grpc::{
     Connection, ConnectionObserver, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
     encode_server_request, lenient,
 };
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 /// Maximum number of configurations per connection. Source: SDKs open another connection for every 3,000.
 const MAX_LISTENED_CONFIGS: usize = 20_000;
@@ -215,11 +216,11 @@ impl ConnectionListener {
     }
 
     fn registrations(&self) -> MutexGuard<'_, HashMap<ConfigKey, Vec<ListenerRegistration>>> {
-        self.registrations.lock().unwrap_or_else(PoisonError::into_inner)
+        self.registrations.lock()
     }
 
     fn leases(&self) -> MutexGuard<'_, Vec<ListenerLease>> {
-        self.leases.lock().unwrap_or_else(PoisonError::into_inner)
+        self.leases.lock()
     }
 
     /// Listens to `key`, or returns which limit prevents that.

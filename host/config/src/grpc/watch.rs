@@ -17,10 +17,11 @@ use muster_protocols::grpc::{
     Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
     encode_server_request, lenient,
 };
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 /// Maximum number of distinct patterns on one node.
 const MAX_NODE_PATTERNS: usize = 2_000;
@@ -79,7 +80,7 @@ impl FuzzyWatches {
     }
 
     fn patterns(&self) -> MutexGuard<'_, HashMap<ArcStr, WatchedPattern>> {
-        self.patterns.lock().unwrap_or_else(PoisonError::into_inner)
+        self.patterns.lock()
     }
 
     /// Adds a watch. Returns `false` if there are too many patterns.

@@ -2,8 +2,9 @@
 
 use super::Call;
 use muster_protocols::http::ApiError;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub(super) struct RequestSlots {
@@ -45,7 +46,7 @@ impl RequestSlots {
     /// Returns the caller's semaphore. A caller is a user or a key, or an address if there is no login.
     fn caller_semaphore(&self, call: &Call<'_>) -> Arc<Semaphore> {
         let caller = call.principal.name().map_or_else(|| call.client(), str::to_owned);
-        let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callers = self.callers.lock();
         callers.get(&caller).and_then(Weak::upgrade).unwrap_or_else(|| {
             callers.retain(|_, slots| slots.strong_count() > 0);
             let slots = Arc::new(Semaphore::new(self.per_caller));

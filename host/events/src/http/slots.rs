@@ -1,7 +1,8 @@
 //! Limits the number of open event streams.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 pub(super) const MAX_STREAMS: usize = 256;
 pub(super) const MAX_STREAMS_PER_ADDRESS: usize = 64;
@@ -31,7 +32,7 @@ impl StreamSlots {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<IpAddr>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -14,8 +14,9 @@ pub(crate) use mirror::{QueueUpdate, UpdateReply};
 
 use muster_core::events::Event;
 use muster_settings::HookSettings;
+use parking_lot::{Mutex, MutexGuard};
 use state::QueueState;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -54,6 +55,6 @@ impl HookQueue {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -13,11 +13,12 @@ use arcstr::ArcStr;
 use muster_core::Millis;
 use muster_core::access::{self, Lockout};
 use outbox::Outbox;
+use parking_lot::{Mutex, MutexGuard};
 use session::ConnectionSession;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
@@ -204,7 +205,7 @@ impl Connection {
     }
 
     fn outbox(&self) -> MutexGuard<'_, Outbox> {
-        self.outbox.lock().unwrap_or_else(PoisonError::into_inner)
+        self.outbox.lock()
     }
 
     /// Queues a message, or closes the connection if the queue is full.

@@ -5,7 +5,8 @@ use super::connection::Connection;
 use crate::by_address::{ConnectionTicket, ConnectionsByAddress};
 use arcstr::ArcStr;
 use dashmap::DashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 
 #[derive(Debug, Default)]
 pub(super) struct ConnectionRegistry {
@@ -52,7 +53,7 @@ impl ConnectionRegistry {
     }
 
     fn by_ip(&self) -> MutexGuard<'_, ConnectionsByAddress<Arc<Connection>>> {
-        self.by_ip.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_ip.lock()
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Connection>> {

@@ -4,10 +4,10 @@
 //! calls and packets, a list of 100 instances four. Each costs more than copying all the data. The buffer is
 //! freed after every flush.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -44,7 +44,7 @@ impl<I: AsyncWrite + Unpin> CorkedSocket<I> {
 
     /// Never contended: only one task uses the socket.
     fn inner(&self) -> MutexGuard<'_, CorkedInner<I>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Polls `work` to completion, flushing after every poll.

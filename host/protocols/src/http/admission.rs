@@ -6,9 +6,10 @@
 //! even if they come from that same address.
 
 use crate::by_address::{ConnectionTicket, ConnectionsByAddress};
+use parking_lot::{Mutex, MutexGuard};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -51,7 +52,7 @@ impl ConnectionActivity {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 type Pool = Arc<Mutex<ConnectionsByAddress<Arc<ConnectionActivity>>>>;

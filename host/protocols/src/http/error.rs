@@ -3,6 +3,7 @@
 use super::codes::{self, ResultCode};
 use crate::access::AccessDenied;
 use http::StatusCode;
+use muster_api::common::RequiredPermission;
 use muster_base::incident::incident;
 use muster_core::access::{AccessRequirement, Action, ResourceRef};
 use muster_core::validate::InvalidParam;
@@ -50,13 +51,6 @@ fn truncated(text: Cow<'static, str>) -> Cow<'static, str> {
         return text;
     }
     format!("{}…", &text[..text.floor_char_boundary(MAX_MESSAGE_BYTES)]).into()
-}
-
-/// The permission that a denied caller lacks.
-#[derive(Clone, Debug, PartialEq, serde::Serialize)]
-pub(super) struct RequiredPermission {
-    action: &'static str,
-    resource: String,
 }
 
 impl ApiError {
@@ -154,7 +148,8 @@ impl ApiError {
 
     /// The caller may not perform `action` on `resource` (403).
     pub fn forbidden(action: Action, resource: &ResourceRef<'_>) -> Self {
-        let permission = RequiredPermission { action: action.as_str(), resource: resource.to_string() };
+        let permission =
+            RequiredPermission { action: action.as_str().into(), resource: resource.to_string() };
         let kind = ApiErrorKind::Denied(AccessDenied::Forbidden, Some(Box::new(permission)));
         Self { status: StatusCode::FORBIDDEN, kind }
     }

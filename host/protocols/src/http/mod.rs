@@ -25,6 +25,8 @@ mod server;
 mod settings;
 mod staleness;
 pub mod stream;
+mod typed;
+mod typed_params;
 
 pub use auditor::{Auditor, Unchanged};
 pub use body_reader::BodyReader;
@@ -35,10 +37,11 @@ pub use error::{ApiError, ErrorFormat};
 pub use frontend::{FallbackHandler, HttpFrontend, RequestFilter};
 pub use header::header_text;
 pub use page::{PageRequest, page, required_page};
-pub use router::{HttpFuture, HttpResult, HttpRouteTable, HttpRoutes, RouteHandler, Router};
+pub use router::{HttpFuture, HttpResult, HttpRouteTable, HttpRoutes, RouteHandler, Router, V3};
 pub use server::serve;
 pub use settings::{ApiCompatibility, FrontendSettings, HttpLimits};
 pub use staleness::STALE_HEADER;
+pub use typed::respond;
 
 /// Creates a [`RouteHandler`] from an async function that takes a [`HttpCall`] and any extra arguments.
 #[macro_export]

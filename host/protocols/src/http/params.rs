@@ -65,6 +65,11 @@ impl<'a> Params<'a> {
         self.0.iter().map(|(name, value)| (name.as_ref(), trimmed(value)))
     }
 
+    /// Returns all pairs, untrimmed.
+    pub(super) fn raw_pairs(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_ref(), value.as_ref()))
+    }
+
     /// Returns the first value of `name`, trimmed, unless it is blank.
     #[inline]
     pub fn get(&self, name: &str) -> Option<&str> {

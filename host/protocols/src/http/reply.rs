@@ -9,6 +9,7 @@ use futures_util::stream::{BoxStream, StreamExt};
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
 use http::{Response, StatusCode};
 use http_body::{Frame, SizeHint};
+use muster_api::common::AccessDenial;
 use serde::Serialize;
 use std::io;
 use std::pin::Pin;
@@ -222,27 +223,15 @@ pub fn json_with<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Result
     Ok(reply(status, JSON, ResponseBody::new(bytes)))
 }
 
-/// The error body of Nacos's servlet container. Source: Spring Boot's `DefaultErrorAttributes`.
-#[derive(Serialize)]
-struct SpringError<'a> {
-    status: u16,
-    error: &'a str,
-    message: &'a str,
-    path: &'a str,
-    /// Muster's additions, on v3 only.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    permission: Option<&'a super::error::RequiredPermission>,
-}
-
-/// Rejects a request in the container's format, which precedes any handler.
+/// Rejects a request in the container's format, which precedes any handler. Source: Spring Boot's
+/// `DefaultErrorAttributes`.
 pub(super) fn spring_error(denial: &ApiError, message: &str, path: &str, is_v3: bool) -> HttpResponse {
     let status = denial.status();
-    let reason = denial.denied().filter(|_| is_v3).map(|denied| denied.code());
-    let permission = denial.required_permission().filter(|_| is_v3);
-    let error = status.canonical_reason().unwrap_or_default();
-    let body = SpringError { status: status.as_u16(), error, message, path, reason, permission };
+    let reason = denial.denied().filter(|_| is_v3).map(|denied| denied.code().to_owned());
+    let permission = denial.required_permission().filter(|_| is_v3).cloned();
+    let error = status.canonical_reason().unwrap_or_default().to_owned();
+    let (message, path) = (message.to_owned(), path.to_owned());
+    let body = AccessDenial { status: status.as_u16(), error, message, path, reason, permission };
     json_with(status, &body).unwrap_or_else(|_| empty(status))
 }
 

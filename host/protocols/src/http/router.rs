@@ -10,10 +10,11 @@ use crate::rate_limit::{RateLimiter, RateLimits};
 use http::{Method, StatusCode};
 use muster_base::request_stats::{RequestStats, RequestTotals};
 use muster_core::access::{AccessRequirement, Action, ResourceKind};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The future response of a long poll.
@@ -142,7 +143,7 @@ impl ResponseStats {
     }
 
     fn unsuccessful(&self) -> MutexGuard<'_, BTreeMap<u16, RequestTotals>> {
-        self.unsuccessful.lock().unwrap_or_else(PoisonError::into_inner)
+        self.unsuccessful.lock()
     }
 
     fn read<'a>(&self, method: &'static str, route: &'a str) -> Option<RouteStats<'a>> {
@@ -186,6 +187,9 @@ pub struct RouteFamily {
     /// Whether the parameters `username` and `password` are the caller's credentials.
     pub has_login_params: bool,
 }
+
+/// The family of most v3 routes.
+pub const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 impl RouteFamily {
     /// Creates a family that cannot be disabled.
@@ -289,6 +293,17 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
     /// Returns a builder with the same state for another kind of resource.
     pub fn for_resource(&mut self, resource_kind: ResourceKind) -> HttpRoutes<'_, S> {
         HttpRoutes { table: self.table, state: self.state.clone(), resource_kind }
+    }
+
+    /// Adds a route of the admin API whose handler encodes the response itself; see also [`route!`](crate::route).
+    pub fn route<R: muster_api::Route>(&mut self, family: RouteFamily, run: RouteHandler<S>) {
+        let methods = match R::METHOD {
+            muster_api::Method::Get => GET,
+            muster_api::Method::Post => POST,
+            muster_api::Method::Put => PUT,
+            muster_api::Method::Delete => DELETE,
+        };
+        self.add(R::ACCESS, family, methods, R::PATH.into(), run);
     }
 
     /// Adds a route that requires read permission. A path ending in `/*` matches by prefix.

@@ -14,9 +14,10 @@ use crate::storage::db::Db;
 use crate::storage::log_store::LogStore;
 use crate::types::{Fatal, Metrics, Node, Raft};
 use openraft::error::{InitializeError, RaftError};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, Once, PoisonError};
+use std::sync::{Arc, Once};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -140,7 +141,7 @@ impl RaftEngine {
     }
 
     fn running(&self) -> std::sync::MutexGuard<'_, Option<EngineTasks>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
+        self.running.lock()
     }
 }
 

@@ -8,11 +8,11 @@ use crate::space::free_space::{Ballast, DiskSpace};
 use crate::space::reservations::SpaceReservations;
 use crate::types::{Metrics, NodeId};
 use openraft::ServerState;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -105,19 +105,19 @@ impl NodeState {
     }
 
     pub(crate) fn record_leader_contact(&self) {
-        *self.last_leader_contact.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
+        *self.last_leader_contact.lock() = Instant::now();
     }
 
     pub(crate) fn since_leader_contact(&self) -> Duration {
-        self.last_leader_contact.lock().unwrap_or_else(PoisonError::into_inner).elapsed()
+        self.last_leader_contact.lock().elapsed()
     }
 
     pub(crate) fn candidacy(&self) -> MutexGuard<'_, Candidacy> {
-        self.candidacy.lock().unwrap_or_else(PoisonError::into_inner)
+        self.candidacy.lock()
     }
 
     pub(crate) fn snapshot_transfer(&self) -> MutexGuard<'_, TransferLog> {
-        self.snapshot_transfer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.snapshot_transfer.lock()
     }
 
     pub(crate) fn peer_progress(&self) -> &PeerProgress {
@@ -164,7 +164,7 @@ impl NodeState {
     }
 
     fn reports(&self) -> MutexGuard<'_, BTreeMap<NodeId, (MemberReport, Instant)>> {
-        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reports.lock()
     }
 
     /// Records that a peer rejected this member's identity.
@@ -188,7 +188,7 @@ impl NodeState {
     }
 
     fn rejections(&self) -> MutexGuard<'_, BTreeMap<NodeId, IdentityRejection>> {
-        self.rejections.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rejections.lock()
     }
 
     /// Records that all reachable peers have been contacted.
@@ -262,8 +262,7 @@ impl NodeState {
     pub(crate) fn decide_on_snapshot(&self, bytes: u64) -> bool {
         // It may use half of the reserve, since the old snapshot and the log are removed afterwards.
         let fits = self.check_disk_space().is_none_or(|space| bytes + space.reserve() / 2 <= space.free);
-        *self.snapshot_rejected_at.lock().unwrap_or_else(PoisonError::into_inner) =
-            (!fits).then(Instant::now);
+        *self.snapshot_rejected_at.lock() = (!fits).then(Instant::now);
         fits
     }
 
@@ -277,7 +276,7 @@ impl NodeState {
         if self.spare_bytes() > file_bytes {
             return Ok(true);
         }
-        let rejected = *self.snapshot_rejected_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let rejected = *self.snapshot_rejected_at.lock();
         if rejected.is_some_and(|at| at.elapsed() < REMEASURE_INTERVAL) {
             return Ok(false);
         }

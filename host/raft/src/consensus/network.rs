@@ -25,10 +25,11 @@ use openraft::raft::{
     SnapshotResponse, VoteRequest, VoteResponse,
 };
 use openraft::{RaftNetwork, RaftNetworkFactory};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
@@ -288,7 +289,7 @@ impl PeerClient {
         request: AppendEntriesRequest<TypeConfig>,
     ) -> RpcResult<AppendEntriesResponse<NodeId>> {
         let request_last = request.entries.last().map(|entry| entry.log_id);
-        let inflight = self.inflight.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let inflight = self.inflight.get_mut();
         if !inflight.as_ref().is_some_and(|inflight| inflight.is_prefix_of(&request)) {
             let Some(last) = request_last else { return self.unexpected_response() };
             let (vote, prev_log_id) = (request.vote, request.prev_log_id);

@@ -2,8 +2,8 @@
 
 use crate::consensus::snapshot_progress::Chunk;
 use muster_core::cluster::lag::{Observation, SnapshotProgress};
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// A member's report on its durable data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +37,6 @@ impl PeerProgress {
     }
 
     fn seen(&self) -> MutexGuard<'_, Observation> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -25,13 +25,14 @@ use super::group::RaftGroupId;
 use crate::schema::tables::meta;
 use crate::storage::db::{Db, DbError, blocking, get_meta, put_meta};
 use crate::types::NodeId;
+use parking_lot::{Mutex, MutexGuard};
 use redb::{Durability, WriteTransaction};
 use retirement::retired;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -354,11 +355,11 @@ impl IdentityRegistry {
     }
 
     fn incarnations(&self) -> MutexGuard<'_, IncarnationRecord> {
-        self.incarnations.lock().unwrap_or_else(PoisonError::into_inner)
+        self.incarnations.lock()
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerState>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.peers.lock()
     }
 }
 

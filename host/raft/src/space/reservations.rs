@@ -1,7 +1,7 @@
 //! Reserves disk space for writes in flight.
 
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -38,12 +38,12 @@ impl SpaceReservations {
     }
 
     pub(crate) fn record_rejection(&self, bytes: u64) {
-        *self.last_rejection.lock().unwrap_or_else(PoisonError::into_inner) = Some((bytes, Instant::now()));
+        *self.last_rejection.lock() = Some((bytes, Instant::now()));
     }
 
     /// Returns whether a recently rejected write still would not fit into `spare`.
     pub(crate) fn has_unmet_demand(&self, spare: u64) -> bool {
-        let rejected = *self.last_rejection.lock().unwrap_or_else(PoisonError::into_inner);
+        let rejected = *self.last_rejection.lock();
         rejected.is_some_and(|(bytes, at)| bytes > spare && at.elapsed() < REJECTION_TTL)
     }
 }

@@ -1,8 +1,8 @@
 //! Refuses a snapshot that would not fit on the disk, before its installation can fail.
 
 use crate::space::free_space::DiskSpace;
+use parking_lot::Mutex;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -26,7 +26,7 @@ impl InstallSpace {
         if space.free >= needed {
             return true;
         }
-        let mut logged_at = self.logged_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged_at = self.logged_at.lock();
         if logged_at.is_none_or(|at| at.elapsed() >= LOG_INTERVAL) {
             *logged_at = Some(Instant::now());
             tracing::error!(

@@ -15,12 +15,13 @@ use crate::storage::file::CommitCounter;
 pub(crate) use crate::storage::json_values::{Txn, decode, encode, get_meta, put_meta};
 use crate::storage::snapshot_files::SnapshotFiles;
 use crate::storage::write_back::WriteBackCache;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use redb::{Database, Durability, ReadTransaction, ReadableDatabase, WriteTransaction};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 /// Size of redb's page cache, which uses nearly twice as much memory. Rows are read only at startup and when
 /// they change, never by queries, so redb's default of 1 GiB would just grow with the file. A transaction can
@@ -61,12 +62,12 @@ impl Db {
     }
 
     fn commit_counter(&self) -> MutexGuard<'_, Option<CommitCounter>> {
-        self.commit_counter.lock().unwrap_or_else(PoisonError::into_inner)
+        self.commit_counter.lock()
     }
 
     /// Returns whether the path still names the open file. Writes to a deleted file are lost on exit.
     pub(crate) fn is_in_place(&self) -> bool {
-        let file = *self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let file = *self.file.lock();
         let Some(file) = file else { return true };
         match FileId::from_path(&self.path) {
             Ok(found) => found == file,
@@ -134,7 +135,7 @@ impl Db {
         &self,
         work: impl FnOnce(&mut Database) -> Result<T, TxnError>,
     ) -> Result<T, DbError> {
-        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        let mut database = self.database.write();
         match &mut *database {
             Some(database) => work(database).map_err(|error| self.annotate(error)),
             None => Err(DbError::Closed { path: self.path_text() }),
@@ -150,7 +151,7 @@ impl Db {
     pub(crate) fn close(&self) -> Result<(), DbError> {
         let flushed = self.flush();
         self.write_back.clear(&self.lock_apply());
-        let database = self.database.write().unwrap_or_else(PoisonError::into_inner).take();
+        let database = self.database.write().take();
         let closed = database.map_or(Ok(()), Database::close).map_err(|error| self.annotate(error.into()));
         self.commit_counter().take();
         // Writes to a corrupt file fail, and the corruption is already reported.
@@ -171,7 +172,7 @@ impl Db {
 
     fn with_database<T>(&self, work: impl FnOnce(&Database) -> Result<T, TxnError>) -> Result<T, DbError> {
         self.ensure_intact()?;
-        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        let database = self.database.read();
         match &*database {
             Some(database) => work(database).map_err(|error| self.annotate(error)),
             None => Err(DbError::Closed { path: self.path_text() }),

@@ -1,9 +1,9 @@
 //! Cache of the newest log entries, which are applied and replicated right after they are written.
 
 use crate::types::Entry;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::ops::Bound;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Holds a few of the largest entries.
 const MAX_CACHED_BYTES: usize = 1 << 20;
@@ -20,7 +20,7 @@ struct CachedEntries {
 
 impl LogCache {
     fn entries(&self) -> MutexGuard<'_, CachedEntries> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Adds entries, replacing any from the first new index on.

@@ -16,12 +16,13 @@ use crate::storage::log_cache::LogCache;
 use crate::types::{Entry, LogId, StorageError, StorageIOError, TypeConfig, Vote};
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, LogState, OptionalSend, RaftLogReader};
+use parking_lot::{Mutex, MutexGuard};
 use redb::{Durability, ReadTransaction, ReadableTable, WriteTransaction};
 use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -86,7 +87,7 @@ impl LogStore {
     }
 
     pub(crate) fn current_write_duration(&self) -> Option<Duration> {
-        self.write_started.lock().unwrap_or_else(PoisonError::into_inner).map(|since| since.elapsed())
+        self.write_started.lock().map(|since| since.elapsed())
     }
 
     /// Runs `work` in a durable transaction, tracking how long it blocks Raft.
@@ -94,7 +95,7 @@ impl LogStore {
         &self,
         work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError> + Send + 'static,
     ) -> Result<T, DbError> {
-        let set = |since| *self.write_started.lock().unwrap_or_else(PoisonError::into_inner) = since;
+        let set = |since| *self.write_started.lock() = since;
         set(Some(Instant::now()));
         let written = blocking(&self.db, move |db| db.write_file(Durability::Immediate, work)).await;
         set(None);
@@ -102,11 +103,11 @@ impl LogStore {
     }
 
     fn unwritten_commit(&self) -> Option<LogIdRecord> {
-        *self.committed.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.committed.lock()
     }
 
     fn purged(&self) -> MutexGuard<'_, Option<LogId>> {
-        self.purged.lock().unwrap_or_else(PoisonError::into_inner)
+        self.purged.lock()
     }
 
     async fn read_range(
@@ -168,7 +169,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        *self.committed.lock().unwrap_or_else(PoisonError::into_inner) = committed.map(Into::into);
+        *self.committed.lock() = committed.map(Into::into);
         Ok(())
     }
 
@@ -231,7 +232,7 @@ pub(crate) struct EntrySizes(Mutex<VecDeque<(u64, usize)>>);
 
 impl EntrySizes {
     fn lock(&self) -> MutexGuard<'_, VecDeque<(u64, usize)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Adds the entries of `found` that precede all appended ones.

@@ -11,9 +11,9 @@ use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{meta, sequential_tag};
 use crate::storage::db_error::TxnError;
 use crate::storage::json_values::{Txn, get_meta};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 /// Flushing this many takes tens of milliseconds and blocks other writes.
 const MAX_DIRTY_PAGES: usize = 4_096;
@@ -79,11 +79,11 @@ impl WriteBackCache {
     }
 
     pub(crate) fn apply_lock(&self) -> ApplyGuard<'_> {
-        ApplyGuard(self.apply_lock.lock().unwrap_or_else(PoisonError::into_inner))
+        ApplyGuard(self.apply_lock.lock())
     }
 
     pub(crate) fn dirty(&self) -> RwLockReadGuard<'_, DirtyRows> {
-        self.dirty.read().unwrap_or_else(PoisonError::into_inner)
+        self.dirty.read()
     }
 
     /// Caches `new`, or returns it if it must be written now.
@@ -91,7 +91,7 @@ impl WriteBackCache {
         let size =
             |(key, value): (&Vec<u8>, &Option<Vec<u8>>)| key.len() + value.as_ref().map_or(0, Vec::len);
         let bytes: usize = new.rows.iter().map(size).sum();
-        let mut dirty = self.dirty.write().unwrap_or_else(PoisonError::into_inner);
+        let mut dirty = self.dirty.write();
         let bytes = dirty.bytes + bytes;
         let pages = dirty.scattered + new.rows.len() + bytes / PAGE;
         if pages > self.max_pages || bytes > MAX_DIRTY_BYTES || self.write_through.load(Ordering::Acquire) {
@@ -109,7 +109,7 @@ impl WriteBackCache {
     }
 
     pub(crate) fn clear(&self, _: &ApplyGuard<'_>) {
-        let cleared = std::mem::take(&mut *self.dirty.write().unwrap_or_else(PoisonError::into_inner));
+        let cleared = std::mem::take(&mut *self.dirty.write());
         // Free outside the lock.
         drop(cleared);
     }

@@ -1,7 +1,8 @@
 //! Global and per-caller concurrency limits for work that runs outside the serving threads.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -47,7 +48,7 @@ impl SlotPool {
     }
 
     fn semaphore_for(&self, caller: &str) -> Arc<Semaphore> {
-        let mut callers = self.callers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut callers = self.callers.lock();
         if let Some(semaphore) = callers.get(caller).and_then(Weak::upgrade) {
             return semaphore;
         }

@@ -3,8 +3,9 @@
 
 use muster_core::{Instance, ServiceKey};
 use muster_wasm::{Candidate, CandidateColumn, Candidates};
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 /// Maximum number of cached metadata columns per list. Filters typically read one or two; further ones are
 /// rebuilt each time.
@@ -51,7 +52,7 @@ impl Candidates for SnapshotCandidates {
     }
 
     fn metadata(&self, key: &str) -> Arc<CandidateColumn> {
-        let mut cache = self.metadata.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cache = self.metadata.lock();
         if let Some(column) = cache.get(key) {
             return column.clone();
         }

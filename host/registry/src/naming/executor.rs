@@ -9,7 +9,8 @@ use muster_base::tasks::TaskError;
 use muster_core::Millis;
 use muster_core::naming::Naming;
 use muster_raft::CommittedChanges;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use tokio::sync::{Notify, mpsc};
 
@@ -147,7 +148,7 @@ impl NamingExecutor {
 
     /// Drops the state, also after a panic, which fails all queued steps.
     pub(super) fn finish(&self) {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let state = self.state.lock().take();
         drop(state);
     }
 }

@@ -11,10 +11,11 @@ use muster_core::ServiceKey;
 use muster_core::health::CheckRules;
 use muster_core::ids::PassThroughHasher;
 use muster_core::naming::ServiceSnapshot;
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 
 /// All services of this node.
 #[derive(Debug, Default)]
@@ -143,12 +144,12 @@ impl PublishedServices {
     /// Looks up the lower-case labels below the DNS zone.
     pub(crate) fn find_dns_name(&self, labels: &[String]) -> NameMatch {
         let Some(names) = self.dns_names.get() else { return NameMatch::Missing };
-        names.read().unwrap_or_else(PoisonError::into_inner).find(labels)
+        names.read().find(labels)
     }
 
     fn update_dns_names(&self, key: &ServiceKey, before: Option<bool>, after: Option<bool>) {
         if let Some(names) = self.dns_names.get() {
-            names.write().unwrap_or_else(PoisonError::into_inner).update(key, before, after);
+            names.write().update(key, before, after);
         }
     }
 
@@ -163,6 +164,6 @@ impl PublishedServices {
     }
 
     fn lock_index(&self) -> MutexGuard<'_, BTreeMap<String, NamespaceIndex>> {
-        self.namespaces.lock().unwrap_or_else(PoisonError::into_inner)
+        self.namespaces.lock()
     }
 }

@@ -8,9 +8,10 @@ use muster_core::ids::PassThroughHasher;
 use muster_core::instance::Cause;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::{Instance, ServiceKey};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
 use std::hash::BuildHasherDefault;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Updates by service.
 pub type UpdateBatch = HashMap<ServiceKey, ServiceUpdate, BuildHasherDefault<PassThroughHasher>>;
@@ -40,6 +41,6 @@ impl ServiceUpdates {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<UpdateBatch>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

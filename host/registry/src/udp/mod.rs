@@ -23,14 +23,15 @@ use muster_core::switches::Switches;
 use muster_core::{Millis, ServiceKey};
 use muster_protocols::access::Authenticator;
 use packet::Packet;
+use parking_lot::Mutex;
 use pending::{PendingPackets, TimeoutAction};
 pub(crate) use queue::{PushBatch, PushQueue};
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroUsize;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::net::UdpSocket;
 use tokio::sync::Notify;
@@ -310,7 +311,7 @@ impl UdpPushInner {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock()
 }
 
 #[cfg(test)]

@@ -4,8 +4,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use muster_core::naming::{ServiceSnapshot, Subscription};
 use muster_core::{ClientId, Millis, ServiceKey};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{HashMap, HashSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -68,7 +69,7 @@ impl PushQueue {
     }
 
     fn state(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -10,8 +10,9 @@ use muster_core::Millis;
 use muster_raft::Store;
 use muster_registry::http::NamingApi;
 use muster_registry::lookup::LookupHandle;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -179,6 +180,6 @@ impl ActivityMonitor {
     }
 
     fn timeline(&self) -> MutexGuard<'_, Timeline> {
-        self.timeline.lock().unwrap_or_else(PoisonError::into_inner)
+        self.timeline.lock()
     }
 }

@@ -18,8 +18,9 @@ use muster_raft::Store;
 use muster_registry::naming::NamingHandle;
 use muster_registry::rollout::RolloutHandle;
 use muster_settings::CurrentSettings;
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
@@ -93,7 +94,7 @@ impl AgreementMonitor {
             Sample { member: member.address, answer }
         });
         let samples = join_all(samples).await;
-        let mut tracker = self.tracker.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tracker = self.tracker.lock();
         let (comparison, changes) = tracker.observe(self.sources.clock.now(), &samples);
         let comparison = Arc::new(comparison);
         self.latest.store(comparison.clone());

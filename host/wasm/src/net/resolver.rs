@@ -5,9 +5,10 @@
 //! nothing. Unresponsive names get at most half of the threads.
 
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType, getaddrinfo};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use tokio::sync::watch;
 
@@ -118,7 +119,7 @@ impl PendingLookups {
 }
 
 fn lookups() -> MutexGuard<'static, PendingLookups> {
-    LOOKUPS.lock().unwrap_or_else(PoisonError::into_inner)
+    LOOKUPS.lock()
 }
 
 fn look_up(name: &str) -> ResolveResult {

@@ -14,7 +14,6 @@ use crate::sandbox::linker;
 use crate::sandbox::world::PluginWorld;
 use crate::{ComponentInfo, LoadError, PluginManifest};
 use muster_core::plugin::Descriptor;
-use std::sync::PoisonError;
 use wasmtime::component::Component;
 
 /// Runs all checks that do not require compiling.
@@ -76,7 +75,7 @@ fn load_or_compile(
     if let Some(component) = cached() {
         return Ok(component);
     }
-    let _turn_guard = shared.compiling.lock().unwrap_or_else(PoisonError::into_inner);
+    let _turn_guard = shared.compiling.lock();
     // Another node sharing the cache may have compiled it in the meantime.
     if let Some(component) = cached() {
         return Ok(component);

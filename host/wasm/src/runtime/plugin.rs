@@ -16,11 +16,12 @@ use crate::sandbox::probe_replay::ProbeReplayCache;
 use crate::sandbox::world::PluginWorld;
 use crate::{FaultKind, PluginError};
 use muster_core::{Millis, plugin::Descriptor};
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -309,7 +310,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     }
 
     fn idle(&self) -> MutexGuard<'_, Vec<Box<GuestInstance<W>>>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+        self.idle.lock()
     }
 
     /// Admits a call unless the plugin is disabled or quarantined, globally or for this caller.
@@ -344,7 +345,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     }
 
     fn breakers(&self) -> MutexGuard<'_, CircuitBreakers> {
-        self.breakers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.breakers.lock()
     }
 }
 
@@ -369,7 +370,7 @@ impl AdmittedCall<'_> {
     }
 
     fn record(&self, outcome: CallOutcome, now: Instant) -> bool {
-        let mut breakers = self.breakers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut breakers = self.breakers.lock();
         let now = millis_since(self.epoch, now);
         let opened = breakers.record(now, self.caller, outcome);
         let serves_none = opened.is_some() && breakers.quarantined(now).is_some();

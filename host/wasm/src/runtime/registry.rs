@@ -8,11 +8,8 @@ use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld, PluginWorld};
 use arc_swap::ArcSwap;
 use muster_core::plugin::{Descriptor, PluginKind};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, PoisonError, RwLock},
-    time::Duration,
-};
+use parking_lot::RwLock;
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use tokio::{
     runtime::{Handle, Runtime},
     sync::Semaphore,
@@ -135,8 +132,7 @@ pub(crate) fn for_each_plugin<W: PluginWorld>(
     registry: &PluginRegistry<W>,
     mut visit: impl FnMut(&Arc<LoadedPlugin<W>>),
 ) {
-    let plugins: Vec<_> =
-        registry.read().unwrap_or_else(PoisonError::into_inner).values().map(|slot| slot.current()).collect();
+    let plugins: Vec<_> = registry.read().values().map(|slot| slot.current()).collect();
     plugins.iter().for_each(&mut visit);
 }
 
@@ -145,7 +141,7 @@ pub(crate) fn register<W: PluginWorld>(
     registry: &PluginRegistry<W>,
     plugin: Arc<LoadedPlugin<W>>,
 ) -> Option<Arc<LoadedPlugin<W>>> {
-    let mut slots = registry.write().unwrap_or_else(PoisonError::into_inner);
+    let mut slots = registry.write();
     plugin.reactivate();
     let Some(slot) = slots.get(&*plugin.name) else {
         let name = plugin.name.to_string();
@@ -164,11 +160,11 @@ pub(crate) fn register<W: PluginWorld>(
 }
 
 pub(crate) fn slot<W: PluginWorld>(registry: &PluginRegistry<W>, name: &str) -> Option<Arc<PluginSlot<W>>> {
-    registry.read().unwrap_or_else(PoisonError::into_inner).get(name).cloned()
+    registry.read().get(name).cloned()
 }
 
 pub(crate) fn names<W: PluginWorld>(registry: &PluginRegistry<W>) -> Vec<String> {
-    registry.read().unwrap_or_else(PoisonError::into_inner).keys().cloned().collect()
+    registry.read().keys().cloned().collect()
 }
 
 pub(crate) fn infos<W: PluginWorld>(registry: &PluginRegistry<W>) -> Vec<PluginInfo> {

@@ -4,12 +4,13 @@
 use crate::input::requests::CheckCall;
 use crate::net::connection::TargetConnection;
 use muster_core::plugin::{Settings, Target};
+use parking_lot::{Mutex, MutexGuard};
 use rustix::process::{Resource, getrlimit};
 use std::{
     collections::HashMap,
     net::SocketAddr,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -140,7 +141,7 @@ impl ProbeConnectionPool {
     /// Closes expired connections if a sweep is due. Probes trigger this themselves, because the host's
     /// sweeper does not see candidate versions.
     pub(crate) fn sweep(&self, now: Instant) {
-        let mut last_sweep = self.last_sweep.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_sweep = self.last_sweep.lock();
         if now.saturating_duration_since(*last_sweep) < SWEEP_INTERVAL {
             return;
         }
@@ -163,7 +164,7 @@ impl ProbeConnectionPool {
     }
 
     fn entries(&self) -> MutexGuard<'_, HashMap<SocketAddr, Vec<PoolEntry>>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 

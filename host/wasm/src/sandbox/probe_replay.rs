@@ -16,10 +16,11 @@ use crate::net::connection::TargetConnection;
 use crate::net::tls::GuestTlsOptions;
 use crate::sandbox::connection_pool::PooledConnection;
 use muster_core::plugin::{Settings, Verdict};
+use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::{HashMap, VecDeque},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
@@ -345,7 +346,7 @@ impl ReplayEntry {
     }
 
     fn verdicts(&self) -> MutexGuard<'_, VecDeque<(TargetResponse, CachedVerdict)>> {
-        self.verdicts.lock().unwrap_or_else(PoisonError::into_inner)
+        self.verdicts.lock()
     }
 }
 
@@ -422,7 +423,7 @@ impl ProbeReplayCache {
     }
 
     fn entries(&self) -> MutexGuard<'_, HashMap<Arc<Settings>, ReplayEntryPair>> {
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 

@@ -10,11 +10,8 @@ use crate::policy::manifest::PluginManifest;
 use crate::sandbox::stderr::StderrCapture;
 use crate::trace::{TraceTape, install_taped_sources};
 use muster_core::plugin::PluginKind;
-use std::{
-    net::SocketAddr,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use parking_lot::{Mutex, MutexGuard};
+use std::{net::SocketAddr, sync::Arc, time::Duration};
 use wasmtime_wasi::{WasiCtx, WasiCtxBuilder, random::Deterministic, sockets::SocketAddrUse};
 
 /// Maximum number of random bytes per request.
@@ -117,7 +114,7 @@ impl SocketPolicy {
     }
 
     fn state(&self) -> MutexGuard<'_, SocketState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Wasmtime checks the implicit bind first (pitfall 2). The wildcard address with port 0 is harmless.

@@ -3,13 +3,10 @@
 use super::format::TraceStep;
 use super::json::{TraceBytes, TraceValue};
 use crate::input::redaction::SecretRedactor;
+use parking_lot::{Mutex, MutexGuard};
 use rand::{RngCore, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Maximum number of host calls per trace.
 const MAX_STEPS: usize = 20_000;
@@ -252,7 +249,7 @@ impl TraceTape {
     }
 
     fn lock(&self) -> MutexGuard<'_, TapeState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -8,10 +8,10 @@ use crate::storage::corruption_marker::{self, CorruptionFlag};
 use crate::storage::file::{CommitCounter, DataFile, sync_parent, truncate_unfinished};
 use crate::storage::snapshot_files::SnapshotFiles;
 use crate::storage::write_back::WriteBackCache;
+use parking_lot::{Mutex, RwLock};
 use redb::{Database, Durability, StorageBackend, TableHandle};
 use std::path::Path;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Mutex, PoisonError, RwLock};
 
 /// Size above which verifying a file takes long enough (about 50 ms) to log its progress.
 const LOG_PROGRESS_ABOVE: u64 = 16 << 20;
@@ -59,7 +59,7 @@ impl Db {
         let guard = self.lock_apply();
         // The file may have lost the rows that the cached ones build on.
         self.write_back.clear(&guard);
-        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        let mut database = self.database.write();
         // Drop first: it holds the file lock.
         drop(database.take());
         let opened = open_database(&self.path, &self.corruption).map(|opened| *database = Some(opened));
@@ -69,7 +69,7 @@ impl Db {
                 self.corruption.raise(reason);
             }
         })?;
-        *self.file.lock().unwrap_or_else(PoisonError::into_inner) = FileId::from_path(&self.path).ok();
+        *self.file.lock() = FileId::from_path(&self.path).ok();
         self.snapshot_files.discard_incoming();
         Ok(())
     }

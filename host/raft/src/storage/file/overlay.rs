@@ -2,13 +2,13 @@
 
 use super::{PAGE, page_spans};
 use crate::error::OpenError;
+use parking_lot::{Mutex, MutexGuard};
 use redb::StorageBackend;
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// 1 GiB. Repair and log replay change far fewer pages.
 const MAX_CHANGED_PAGES: usize = (1 << 30) / PAGE;
@@ -45,7 +45,7 @@ impl OverlayFile {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Reads the underlying file, with zeros past its end.

@@ -6,8 +6,8 @@
 //! it. This takes 1 MiB of memory per GiB of data file.
 
 use super::{PAGE, page_spans};
+use parking_lot::{Mutex, MutexGuard};
 use std::num::NonZeroU32;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Progress is logged each time this many pages (256 MiB) have been read for the first time.
 const LOG_EVERY_PAGES: usize = (256 << 20) / PAGE;
@@ -57,7 +57,7 @@ impl PageChecksums {
     }
 
     fn pages(&self) -> MutexGuard<'_, Pages> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

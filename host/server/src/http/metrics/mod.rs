@@ -157,7 +157,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
             udp: app.pushes.counters(),
             plugins: app.plugins.list(),
         };
-        let mut daily = app.daily.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut daily = app.daily.lock();
         daily.advance(app.clock.date());
         nacos::write(&mut scrape, &sources, &mut daily);
     }

@@ -2,10 +2,8 @@
 
 use super::HostRule;
 use arc_swap::ArcSwap;
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use parking_lot::Mutex;
+use std::{collections::BTreeMap, sync::Arc};
 
 /// Hosts currently granted to one plugin. All its versions and instances read this on every dial.
 #[derive(Clone, Debug, Default)]
@@ -34,7 +32,7 @@ impl HostGrants {
 
     /// Returns a live handle to the plugin's grants.
     pub(crate) fn for_plugin(&self, plugin: &str) -> GrantedHosts {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.entry(plugin.to_owned()).or_default().clone()
     }
 

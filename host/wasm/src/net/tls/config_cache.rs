@@ -3,13 +3,9 @@
 
 use super::{GuestTlsOptions, pem, setting_value, verifier};
 use muster_core::plugin::{SettingError, Settings};
+use parking_lot::{Mutex, MutexGuard};
 use rustls::{ClientConfig, Error, crypto::ring};
-use std::{
-    borrow::Cow,
-    collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{borrow::Cow, collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 /// Maximum number of cached configurations. The oldest is evicted first.
@@ -109,7 +105,7 @@ impl TlsConfigCache {
     }
 
     fn entries(&self) -> MutexGuard<'_, VecDeque<CachedTlsConfig>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

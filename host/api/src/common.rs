@@ -1,0 +1,93 @@
+//! Types that several families of routes share.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+types! {
+    /// The body of an error response. A rejected login has the shape of `AccessDenial` instead.
+    pub struct ErrorBody {
+        /// Nacos's error code.
+        pub code: u32,
+        /// The name of the code, or the cause of a server error.
+        pub message: String,
+        /// The cause, if it is in the request.
+        pub data: Option<String>,
+    }
+
+    /// The body of a response with status 403.
+    pub struct AccessDenial {
+        pub status: u16,
+        pub error: String,
+        pub message: String,
+        pub path: String,
+        /// `unauthenticated`, `expired`, `forbidden` or another code. Only on v3.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub reason: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub permission: Option<RequiredPermission>,
+    }
+
+    /// The permission that a denied caller lacks.
+    pub struct RequiredPermission {
+        pub action: String,
+        pub resource: String,
+    }
+
+    /// One page of a list.
+    #[schemars(inline)]
+    pub struct Page<T> {
+        pub total_count: usize,
+        pub page_number: usize,
+        pub pages_available: usize,
+        pub page_items: Vec<T>,
+    }
+
+    /// Identifies a service.
+    #[derive(Default)]
+    pub struct ServiceParams {
+        /// Default: `public`.
+        pub namespace_id: Option<String>,
+        /// Default: `DEFAULT_GROUP`.
+        pub group_name: Option<String>,
+        pub service_name: String,
+    }
+
+    /// Identifies a configuration.
+    #[derive(Default)]
+    pub struct ConfigParams {
+        /// Default: `public`.
+        pub namespace_id: Option<String>,
+        pub group_name: String,
+        pub data_id: String,
+    }
+
+    /// A member whose part of a cluster-wide result is missing.
+    pub struct MissingMember {
+        pub member: String,
+        pub reason: String,
+        /// `unreachable`, `older-release` or `incomplete`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub code: Option<String>,
+    }
+}
+
+/// A parameter whose surrounding white space is kept, such as a password. `Debug` does not show it.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline, description = "")]
+pub struct Verbatim(pub String);
+
+impl Verbatim {
+    /// The name by which a deserializer recognizes this type.
+    pub const NAME: &str = "Verbatim";
+}
+
+impl std::fmt::Debug for Verbatim {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Verbatim(..)")
+    }
+}
+
+/// For `skip_serializing_if`.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,0 +1,44 @@
+//! The admin API: every route below `/v3/admin` and `/v3/auth` is a type that implements [`Route`].
+//!
+//! The node's handlers, the CLI, the OpenAPI document, the console's types and the reference all use these types.
+//! Doc comments become descriptions in the document and the reference.
+#![expect(missing_docs, reason = "a field is documented only if its name does not explain it")]
+
+#[macro_use]
+mod route;
+
+pub mod access;
+pub mod common;
+pub mod configs;
+pub mod events;
+pub mod explain;
+pub mod form;
+pub mod import;
+pub mod lookup;
+pub mod members;
+pub mod namespaces;
+pub mod naming;
+pub mod openapi;
+pub mod overview;
+pub mod plugins;
+#[cfg(test)]
+mod reference;
+pub mod views;
+
+pub use route::{Input, Method, Output, Route};
+
+/// The routes, by their tag in the OpenAPI document.
+const FAMILIES: &[(&str, &[openapi::Describe])] = &[
+    ("Overview", overview::ROUTES),
+    ("Members", members::ROUTES),
+    ("Member lookup", lookup::ROUTES),
+    ("Namespaces", namespaces::ROUTES),
+    ("Services", naming::ROUTES),
+    ("Cluster-wide views", views::ROUTES),
+    ("Explanations", explain::ROUTES),
+    ("Configurations", configs::ROUTES),
+    ("Events", events::ROUTES),
+    ("Plugins", plugins::ROUTES),
+    ("Access", access::ROUTES),
+    ("Import", import::ROUTES),
+];

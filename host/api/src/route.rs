@@ -1,0 +1,115 @@
+//! The trait of routes, and the macros that declare them.
+
+use muster_core::access::AccessRequirement;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// A route. The fields of the type are its parameters, and its doc comment is its description.
+pub trait Route: Serialize + DeserializeOwned + JsonSchema {
+    const METHOD: Method;
+    /// The path below the context path.
+    const PATH: &'static str;
+    /// Checked before the handler runs. The handler checks each object that the request names.
+    const ACCESS: AccessRequirement;
+    const INPUT: Input = Input::Form;
+    const OUTPUT: Output = Output::Envelope;
+    /// The content of a successful response.
+    type Response: Serialize + DeserializeOwned + JsonSchema;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Method {
+    Get,
+    Post,
+    Put,
+    Delete,
+}
+
+impl Method {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Get => "GET",
+            Self::Post => "POST",
+            Self::Put => "PUT",
+            Self::Delete => "DELETE",
+        }
+    }
+
+    /// Returns whether clients send the parameters as a form. The node also accepts them in the query.
+    pub const fn has_form(self) -> bool {
+        matches!(self, Self::Post | Self::Put)
+    }
+}
+
+/// How a request is encoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Input {
+    /// As parameters in the query or in a form.
+    Form,
+    /// As a JSON body.
+    Json,
+    /// As parameters in the query. The body is a file with this media type.
+    Upload(&'static str),
+}
+
+/// How a successful response is encoded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Output {
+    /// As the `data` of Nacos's envelope.
+    Envelope,
+    /// As JSON without an envelope.
+    Json,
+    /// As a stream or a file with this media type. The response type describes one item, or is `()`.
+    Stream(&'static str),
+}
+
+/// Derives the traits of requests and responses for each item, with keys in camel case.
+macro_rules! types {
+    ($($item:item)*) => {$(
+        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+        #[serde(rename_all = "camelCase")]
+        $item
+    )*};
+}
+
+/// Derives the traits of enums without data, with values in kebab case.
+macro_rules! codes {
+    ($($item:item)*) => {$(
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+        #[serde(rename_all = "kebab-case")]
+        $item
+    )*};
+}
+
+/// Implements [`Route`] for each type, and lists them in the module's `ROUTES`.
+macro_rules! routes {
+    ($(
+        $route:ident: $method:ident $path:literal, $access:ident $($kind:ident)? => $response:ty
+        $(, input = $input:expr)? $(, output = $output:expr)?;
+    )*) => {
+        $(impl $crate::Route for $route {
+            const METHOD: $crate::Method = $crate::Method::$method;
+            const PATH: &'static str = $path;
+            const ACCESS: muster_core::access::AccessRequirement = requirement!($access $($kind)?);
+            $(const INPUT: $crate::Input = $input;)?
+            $(const OUTPUT: $crate::Output = $output;)?
+            type Response = $response;
+        })*
+
+        pub(crate) const ROUTES: &[$crate::openapi::Describe] = &[$($crate::openapi::describe::<$route>),*];
+    };
+}
+
+macro_rules! requirement {
+    ($level:ident) => {
+        muster_core::access::AccessRequirement::$level
+    };
+    ($action:ident $kind:ident) => {
+        muster_core::access::AccessRequirement::Permission(
+            muster_core::access::Action::$action,
+            muster_core::access::ResourceKind::$kind,
+        )
+    };
+}
