@@ -69,7 +69,7 @@ pub fn document(context_path: &str) -> Value {
         for describe in *routes {
             let operation = describe(&mut generators);
             let (path, method) = (operation.path, operation.method.as_str().to_lowercase());
-            paths[path][method] = operation.into_json(tag);
+            paths[path][method] = operation.to_json(tag);
         }
     }
     let mut schemas = generators.responses;
@@ -115,7 +115,7 @@ impl Operation {
         properties.map(|(name, schema)| (name, schema, is_required(&self.request["required"], name)))
     }
 
-    fn into_json(self, tag: &str) -> Value {
+    fn to_json(&self, tag: &str) -> Value {
         let (summary, details) = self.summary_and_details();
         let mut operation = json!({
             "tags": [tag],
@@ -140,7 +140,7 @@ impl Operation {
                 operation["requestBody"] = body(kind, &json!({}));
             }
         }
-        let data = tidy(self.response);
+        let data = tidy(self.response.clone());
         let mut success = match self.output {
             Output::Envelope => {
                 let properties =

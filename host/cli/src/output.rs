@@ -1,7 +1,7 @@
 //! Output formats: table, JSON and YAML.
 
 use crate::columns::table;
-use crate::{eprint_line, print_line};
+use crate::{Failure, eprint_line, print_line};
 use http::Uri;
 use muster_base::date::format_utc;
 use muster_core::Millis;
@@ -55,7 +55,7 @@ impl OutputArgs {
     }
 
     /// Prints `value` as JSON or YAML. Returns `false` without printing if neither was requested.
-    pub(crate) fn print(self, value: &Value) -> Result<bool, String> {
+    pub(crate) fn print(self, value: &Value) -> Result<bool, Failure> {
         match self.output {
             _ if self.json => print_line(&format!("{value:#}")),
             Some(OutputFormat::Json) => print_line(&format!("{value:#}")),
@@ -67,11 +67,11 @@ impl OutputArgs {
 }
 
 /// Converts JSON to block-style YAML.
-fn yaml(value: &Value) -> Result<String, String> {
-    let documents = Yaml::load_from_str(&value.to_string()).map_err(|error| error.to_string())?;
+fn yaml(value: &Value) -> Result<String, Failure> {
+    let documents = Yaml::load_from_str(&value.to_string()).map_err(Failure::failed)?;
     let mut text = String::new();
     let mut emitter = YamlEmitter::new(&mut text);
-    documents.iter().try_for_each(|document| emitter.dump(document)).map_err(|error| error.to_string())?;
+    documents.iter().try_for_each(|document| emitter.dump(document)).map_err(Failure::failed)?;
     Ok(text.trim_start_matches("---").trim_start().to_owned())
 }
 
@@ -89,16 +89,17 @@ pub(crate) fn announce_server(url: &Uri) {
 }
 
 /// Writes `text` byte for byte to a file or pipe, and with control characters escaped to a terminal.
-pub(crate) fn print_raw(text: &str) -> Result<(), String> {
+pub(crate) fn print_raw(text: &str) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     let text = if out.is_terminal() { muster_base::escape::lines(text) } else { text.into() };
     let written = out.write_all(text.as_bytes()).and_then(|()| out.flush());
-    written.map_err(|error| format!("cannot write: {error}"))
+    written.map_err(|error| Failure::Failed(format!("cannot write: {error}")))
 }
 
 /// Formats milliseconds since the Unix epoch as a UTC date.
-pub(crate) fn date(millis: &Value) -> String {
-    format_utc(Millis(millis.as_u64().unwrap_or_default()), "%a, %d %b %Y %T GMT")
+pub(crate) fn date(millis: impl serde::Serialize) -> String {
+    // TRANSITIONAL: pass a `u64`.
+    format_utc(Millis(serde_json::json!(millis).as_u64().unwrap_or_default()), "%a, %d %b %Y %T GMT")
 }
 
 #[cfg(test)]

@@ -318,11 +318,11 @@ impl MemberLinks {
         self.0.changed.notify_one();
     }
 
-    fn pending(&self) -> std::sync::MutexGuard<'_, HashMap<u64, (NodeId, oneshot::Sender<CallBody>)>> {
+    fn pending(&self) -> parking_lot::MutexGuard<'_, HashMap<u64, (NodeId, oneshot::Sender<CallBody>)>> {
         self.0.pending.lock()
     }
 
-    fn lock_links(&self) -> std::sync::MutexGuard<'_, HashMap<NodeId, MemberLink>> {
+    fn lock_links(&self) -> parking_lot::MutexGuard<'_, HashMap<NodeId, MemberLink>> {
         self.0.links.lock()
     }
 }

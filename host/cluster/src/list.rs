@@ -167,11 +167,11 @@ impl MemberList {
         }
     }
 
-    fn lock_listing(&self) -> std::sync::MutexGuard<'_, Listing> {
+    fn lock_listing(&self) -> parking_lot::MutexGuard<'_, Listing> {
         self.listing.lock()
     }
 
-    fn lock_own_member(&self) -> std::sync::MutexGuard<'_, Member> {
+    fn lock_own_member(&self) -> parking_lot::MutexGuard<'_, Member> {
         self.own_member.lock()
     }
 }

@@ -411,7 +411,7 @@ impl Store {
         voters.iter().any(|voters| voters.iter().filter(|id| is_low(id)).count() * 2 >= voters.len().max(1))
     }
 
-    fn tasks(&self) -> std::sync::MutexGuard<'_, Vec<JoinHandle<()>>> {
+    fn tasks(&self) -> parking_lot::MutexGuard<'_, Vec<JoinHandle<()>>> {
         self.0.tasks.lock()
     }
 

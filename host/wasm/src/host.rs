@@ -21,12 +21,13 @@ use crate::version::PluginVersion;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_core::plugin::{Descriptor, PluginKind};
+use parking_lot::Mutex;
 use rustix::process::setpriority_process;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
     path::PathBuf,
-    sync::{Arc, Mutex, Weak},
+    sync::{Arc, Weak},
     time::Duration,
 };
 use tokio::{

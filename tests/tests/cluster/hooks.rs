@@ -110,7 +110,7 @@ fn one_member_delivers_each_event_and_another_takes_over() {
     });
     let published = receiver.events().into_iter().filter(|event| event["kind"] == "config.published");
     let ids: BTreeSet<_> = published.map(|event| event["id"].to_string()).collect();
-    assert_eq!(ids.len(), 2, "a repeated event has the same id");
+    assert_eq!(ids.len(), 2, "a repeated event has the same id: {:#?}", receiver.requests());
 }
 
 #[test]

@@ -140,7 +140,7 @@ impl RaftEngine {
         StopOutcome { drained, exited: stopped && exited }
     }
 
-    fn running(&self) -> std::sync::MutexGuard<'_, Option<EngineTasks>> {
+    fn running(&self) -> parking_lot::MutexGuard<'_, Option<EngineTasks>> {
         self.running.lock()
     }
 }

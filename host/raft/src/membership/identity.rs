@@ -446,7 +446,7 @@ mod tests {
         let killed = Mutex::new(Some(verify(&identity, &claim(5, &[], 7), false).await.unwrap()));
         let pings = AtomicU64::new(0);
         let ping = |_| {
-            let mut killed = killed.lock().unwrap();
+            let mut killed = killed.lock();
             killed.iter().for_each(|peer_guard| peer_guard.record_applied(Some(7)));
             if pings.fetch_add(1, Ordering::Relaxed) == 1 {
                 // The connection closes, and the new process responds.

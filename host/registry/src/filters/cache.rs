@@ -8,7 +8,8 @@ use crate::encoded::InstanceIndices;
 use muster_core::ServiceKey;
 use muster_core::naming::{InstanceQuery, ServiceSnapshot};
 use muster_wasm::{FilterSubscriber, SubscriberReads};
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 
 /// Maximum number of lists with cached columns and results. When it is reached, the cache is cleared.
 const MAX_CACHED_LISTS: usize = 1_024;

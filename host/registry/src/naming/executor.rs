@@ -9,8 +9,7 @@ use muster_base::tasks::TaskError;
 use muster_core::Millis;
 use muster_core::naming::Naming;
 use muster_raft::CommittedChanges;
-use parking_lot::{Mutex, MutexGuard};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use tokio::sync::{Notify, mpsc};
 
@@ -148,7 +147,7 @@ impl NamingExecutor {
 
     /// Drops the state, also after a panic, which fails all queued steps.
     pub(super) fn finish(&self) {
-        let state = self.state.lock().take();
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner).take();
         drop(state);
     }
 }

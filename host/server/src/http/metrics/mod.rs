@@ -74,7 +74,7 @@ pub(crate) struct MetricsApi {
     pub(crate) clock: Clock,
     /// Not shared with other routes, so that it measures from scrape to scrape.
     pub(crate) machine: Arc<LoadSampler>,
-    pub(crate) daily: std::sync::Mutex<DailyCounts>,
+    pub(crate) daily: parking_lot::Mutex<DailyCounts>,
     /// Whether scrapes need no credentials.
     pub(crate) is_public: bool,
 }
