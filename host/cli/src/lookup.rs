@@ -51,7 +51,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     let report = runtime()?.block_on(server.send_form(Method::POST, &path, form.finish())).map_err(failed)?;
     let shown = escaped(&report);
     let members = shown["members"].as_array().map_or(&[][..], Vec::as_slice);
-    if !output.print(&report).map_err(failed)? {
+    if !output.print(&report)? {
         print_members(members, kind.as_deref());
     }
     warn_of_missing_files(members);

@@ -100,7 +100,7 @@ fn format_field(name: &Value, value: &Value) -> String {
     let text = value.as_str().unwrap_or_default();
     let is_time = name == "created" || name == "until";
     match text.parse::<u64>() {
-        Ok(millis) if is_time => date(&millis.into()),
+        Ok(millis) if is_time => date(millis),
         _ => text.to_owned(),
     }
 }

@@ -84,7 +84,7 @@ pub(super) async fn get(config: &ConfigKeyArgs, output: OutputArgs) -> Result<()
     if output.print(&response)? {
         Ok(())
     } else {
-        print_raw(response["content"].as_str().unwrap_or_default())
+        Ok(print_raw(response["content"].as_str().unwrap_or_default())?)
     }
 }
 
@@ -172,7 +172,11 @@ pub(super) async fn record_content(config: &ConfigKeyArgs, number: u64) -> Resul
 
 pub(super) async fn record(config: &ConfigKeyArgs, number: u64, output: OutputArgs) -> Result<(), String> {
     let record = fetch_record(config, number).await?;
-    if output.print(&record)? { Ok(()) } else { print_raw(record["content"].as_str().unwrap_or_default()) }
+    if output.print(&record)? {
+        Ok(())
+    } else {
+        Ok(print_raw(record["content"].as_str().unwrap_or_default())?)
+    }
 }
 
 /// Republishes the content and metadata from before change `number`, or deletes what it created.

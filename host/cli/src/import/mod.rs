@@ -129,7 +129,7 @@ fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&String>
         print_line(&value.to_string());
         return Ok(());
     }
-    arguments.output.print(&value).map(drop)
+    Ok(arguments.output.print(&value).map(drop)?)
 }
 
 async fn follow(
