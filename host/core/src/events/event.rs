@@ -57,6 +57,8 @@ pub enum Subject {
         md5: Option<Md5>,
         /// The publisher.
         user: Option<Box<str>>,
+        /// Identifies the change. It depends only on replicated data, so every member has the same value.
+        change: u64,
     },
     /// A namespace, by id.
     Namespace(Box<str>),
@@ -197,7 +199,7 @@ impl Event {
                 put("pluginKind", plugin.kind.world().into());
                 put("version", plugin.version.as_deref().into());
             }
-            Subject::Config { key, gray, md5, user } => {
+            Subject::Config { key, gray, md5, user, .. } => {
                 put("groupName", key.group().into());
                 put("dataId", key.data_id().into());
                 put("beta", gray.as_deref().into());
@@ -217,6 +219,12 @@ impl Event {
     pub(super) fn has_subject_of(&self, other: &Self) -> bool {
         match (&self.subject, &other.subject) {
             (Subject::Instance(a), Subject::Instance(b)) => a.instance.sort_key() == b.instance.sort_key(),
+            (
+                Subject::Config { key, gray, md5, user, .. },
+                Subject::Config {
+                    key: other_key, gray: other_gray, md5: other_md5, user: other_user, ..
+                },
+            ) => (key, gray, md5, user) == (other_key, other_gray, other_md5, other_user),
             (a, b) => a == b,
         }
     }

@@ -1,10 +1,10 @@
 //! The form in which hooks receive events, and the pairing of an event with another member's copy of it.
 //!
-//! Every member derives the events itself, with its own id and time. Two copies are taken for the same event if
+//! Every member derives the events itself, with its own time and, except for [`shared_id`], its own id. Two copies are taken for the same event if
 //! they have the same fingerprint and appear within seconds of each other.
 
 use muster_core::Millis;
-use muster_core::events::{Event, EventKind};
+use muster_core::events::{Event, EventKind, Subject};
 use muster_wasm::HookEvent;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,12 @@ const LOCAL_FIELDS: [&str; 6] = ["healthy", "total", "cause", "code", "message",
 
 /// Randomly keyed, so that a client cannot choose a name that collides with another.
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+
+/// Returns the id that all members give the event, however late they derive it.
+pub(super) fn shared_id(event: &Event) -> Option<String> {
+    let Subject::Config { change, .. } = &event.subject else { return None };
+    Some(format!("{change:016x}-0"))
+}
 
 pub(super) fn hook_event(id: String, event: &Event) -> HookEvent {
     let text = |value| match value {

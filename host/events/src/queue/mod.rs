@@ -44,7 +44,7 @@ impl HookQueue {
     pub(crate) fn offer(&self, id: impl FnOnce() -> String, event: &Event) {
         let mut state = self.lock();
         let Some(event) = state.settings().filter.select(event) else { return };
-        state.offer(identity::hook_event(id(), &event));
+        state.offer(identity::hook_event(identity::shared_id(&event).unwrap_or_else(id), &event));
         if state.is_batch_begun_or_full() {
             self.batch_changed.notify_one();
         }

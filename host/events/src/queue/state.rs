@@ -347,8 +347,11 @@ impl QueueState {
         let (mut duplicates, mut withdrawn) = (Vec::new(), BTreeSet::new());
         for theirs in unpaired {
             match own.take(&theirs.event) {
-                // If both were announced, both members keep the one with the higher id.
-                Some(ours) if ours.number < self.announced && ours.event.id > theirs.event.id => {
+                // If both were announced, both members keep the one with the higher event id, then member id.
+                Some(ours)
+                    if ours.number < self.announced
+                        && (&ours.event.id, self.own_id) > (&theirs.event.id, Some(from)) =>
+                {
                     duplicates.push(theirs.number);
                 }
                 Some(ours) => _ = withdrawn.insert(ours.number),

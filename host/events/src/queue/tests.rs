@@ -293,11 +293,15 @@ fn crash_is_noticed_when_the_member_returns_at_once() {
 
 #[test]
 fn members_that_do_not_know_each_others_hook_keep_one_copy() {
-    for is_crossing in [false, true] {
+    for (is_crossing, has_shared_id) in [(false, false), (true, false), (false, true), (true, true)] {
         let mut trio = Trio::new();
         trio.members.iter_mut().for_each(|member| _ = member.extend_info.remove(HOOKS_INFO));
         trio.pass(0);
-        trio.derive("a", &[0, 1, 2]);
+        if has_shared_id {
+            trio.nodes.iter_mut().for_each(|node| node.offer(event("a0", "a", START)));
+        } else {
+            trio.derive("a", &[0, 1, 2]);
+        }
         if is_crossing {
             // Each has announced its copy, and no update has arrived yet.
             for node in 0..3 {
