@@ -19,7 +19,7 @@ fn the_document_has_every_admin_route_and_no_other() {
     let routes = routes.filter(|[_, path]| path.starts_with("/v3/admin/") || path.starts_with("/v3/auth/"));
     let served: BTreeSet<_> = routes.map(|route| route.join(" ")).collect();
     let differences = (served.difference(&described).collect(), described.difference(&served).collect());
-    assert_eq!(differences, (Vec::new(), Vec::new()), "(missing from host/server/openapi, without a route)");
+    assert_eq!(differences, (Vec::new(), Vec::new()), "(missing from host/api, without a handler)");
     assert_eq!(document["servers"][0]["url"], "/nacos");
 }
 
