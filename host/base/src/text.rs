@@ -1,22 +1,18 @@
 //! Decodes text with a byte-order mark, as Windows editors and shells write it in UTF-8 or UTF-16.
 
+use encoding_rs::{Encoding, UTF_8};
 use std::borrow::Cow;
 
 /// Converts `bytes` to UTF-8 without a byte-order mark if they start with one. Other input, including
 /// malformed UTF-16, is returned unchanged.
 pub fn decode_bom(bytes: &[u8]) -> Cow<'_, [u8]> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, []) = rest.as_chunks() else { return None };
-        let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-        text.ok().map(String::into_bytes)
-    };
-    let decoded = match bytes {
-        [0xEF, 0xBB, 0xBF, rest @ ..] => return Cow::Borrowed(rest),
-        [0xFF, 0xFE, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xFE, 0xFF, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        _ => None,
-    };
-    decoded.map_or(Cow::Borrowed(bytes), Cow::Owned)
+    match Encoding::for_bom(bytes) {
+        None => Cow::Borrowed(bytes),
+        Some((encoding, bom)) if encoding == UTF_8 => Cow::Borrowed(&bytes[bom..]),
+        Some((encoding, bom)) => encoding
+            .decode_without_bom_handling_and_without_replacement(&bytes[bom..])
+            .map_or(Cow::Borrowed(bytes), |text| Cow::Owned(text.into_owned().into_bytes())),
+    }
 }
 
 #[cfg(test)]

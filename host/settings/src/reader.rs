@@ -255,28 +255,9 @@ impl<'a> SectionReader<'a> {
 pub fn nearest<'k>(word: &str, known: &[&'k str]) -> Option<&'k str> {
     let normalize = |text: &str| text.to_lowercase().replace(['_', '.'], "-");
     let word = normalize(word);
-    let scored = known.iter().map(|known| (edit_distance(&word, known), *known));
+    let scored = known.iter().map(|known| (strsim::osa_distance(&word, known), *known));
     let limit = (word.chars().count() / 3).max(1);
     scored.filter(|(distance, _)| *distance <= limit).min().map(|(_, known)| known)
-}
-
-/// Returns the number of insertions, deletions, substitutions and adjacent transpositions between two words.
-fn edit_distance(a: &str, b: &str) -> usize {
-    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    let mut rows: Vec<Vec<usize>> = vec![(0..=b.len()).collect()];
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let replace = rows[i - 1][j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut best = replace.min(rows[i - 1][j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(rows[i - 2][j - 2] + 1);
-            }
-            row.push(best);
-        }
-        rows.push(row);
-    }
-    rows[a.len()][b.len()]
 }
 
 #[cfg(test)]

@@ -1,10 +1,13 @@
 //! Opens a dump as UTF-8, whether it is compressed or saved as UTF-16.
 
 use crate::error::Error;
+use encoding_rs::{Decoder, DecoderResult, UTF_16BE, UTF_16LE};
 use flate2::read::MultiGzDecoder;
 use std::fs::File;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
+
+const UTF16_CHUNK_BYTES: usize = 1 << 16;
 
 /// Signatures of files that are mistaken for dumps, and what to do about them.
 const OTHER_FORMATS: [(&[u8], &str); 6] = [
@@ -35,14 +38,14 @@ pub(super) fn open<'a>(path: &Path, progress: &'a mut dyn FnMut(u64)) -> Result<
     if let Some((_, advice)) = OTHER_FORMATS.iter().find(|(signature, _)| head.starts_with(signature)) {
         return Err(Error::File(format!("{} is {advice}", path.display())));
     }
-    let from_bytes: fn([u8; 2]) -> u16 = match head[..] {
-        [0xff, 0xfe, ..] | [1..=255, 0, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] | [0, 1..=255, ..] => u16::from_be_bytes,
+    let encoding = match head[..] {
+        [0xff, 0xfe, ..] | [1..=255, 0, ..] => UTF_16LE,
+        [0xfe, 0xff, ..] | [0, 1..=255, ..] => UTF_16BE,
         _ => return Ok(Input { text: Box::new(Cursor::new(head).chain(rest)), is_utf16: false }),
     };
     let input = Cursor::new(head).chain(rest);
-    let text =
-        Utf16 { input, from_bytes, undecoded: Vec::new(), decoded: Cursor::default(), is_invalid: false };
+    let decoder = Some(encoding.new_decoder_without_bom_handling());
+    let text = Utf16 { input, decoder, decoded: Cursor::default(), is_invalid: false };
     Ok(Input { text: Box::new(text), is_utf16: true })
 }
 
@@ -70,8 +73,8 @@ impl Read for Counted<'_> {
 /// Converts UTF-16 to UTF-8. Fails only after the valid text has been read, so that the line is known.
 struct Utf16<R> {
     input: R,
-    from_bytes: fn([u8; 2]) -> u16,
-    undecoded: Vec<u8>,
+    /// `None` after the end of the input.
+    decoder: Option<Decoder>,
     decoded: Cursor<Vec<u8>>,
     is_invalid: bool,
 }
@@ -86,26 +89,14 @@ impl<R: Read> Read for Utf16<R> {
             if self.is_invalid {
                 return Err(io::Error::new(io::ErrorKind::InvalidData, "invalid UTF-16"));
             }
-            if self.input.by_ref().take(1 << 16).read_to_end(&mut self.undecoded)? == 0 {
-                if self.undecoded.is_empty() {
-                    return Ok(0);
-                }
-                self.is_invalid = true;
-                continue;
-            }
-            let pairs = self.undecoded.as_chunks().0;
-            let mut units: Vec<u16> = pairs.iter().map(|pair| (self.from_bytes)(*pair)).collect();
-            // The second half of a surrogate pair may be in the next chunk.
-            units.pop_if(|unit| (0xd800..0xdc00).contains(unit));
-            self.undecoded.drain(..units.len() * 2);
-            let mut text = String::with_capacity(units.len());
-            for character in char::decode_utf16(units) {
-                let Ok(character) = character else {
-                    self.is_invalid = true;
-                    break;
-                };
-                text.push(character);
-            }
+            let Some(decoder) = &mut self.decoder else { return Ok(0) };
+            let mut chunk = Vec::new();
+            let is_last = self.input.by_ref().take(UTF16_CHUNK_BYTES as u64).read_to_end(&mut chunk)? == 0;
+            // Two bytes become at most three, so the output is never full.
+            let mut text = String::with_capacity(2 * UTF16_CHUNK_BYTES);
+            let (result, _) = decoder.decode_to_string_without_replacement(&chunk, &mut text, is_last);
+            self.is_invalid = result != DecoderResult::InputEmpty;
+            self.decoder.take_if(|_| is_last);
             self.decoded = Cursor::new(text.into_bytes());
         }
     }

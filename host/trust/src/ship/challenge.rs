@@ -1,4 +1,6 @@
-//! Parser for `WWW-Authenticate` challenges.
+//! Selects a `WWW-Authenticate` challenge.
+
+use http_auth::{ChallengeParser, ChallengeRef};
 
 /// A supported authentication challenge (RFC 9110, section 11.6.1).
 #[derive(Debug, PartialEq, Eq)]
@@ -7,26 +9,21 @@ pub(super) enum AuthChallenge {
     Bearer { realm: String, service: Option<String>, scope: Option<String> },
 }
 
-/// The scheme and parameters of one challenge.
-#[derive(Default)]
-struct RawChallenge {
-    scheme: String,
-    parameters: Vec<(String, String)>,
-}
-
 impl AuthChallenge {
-    /// Selects a challenge from the headers. Prefers `Bearer`, which may not need a password.
+    /// Selects a challenge from the headers. Prefers `Bearer`, which may not need a password. The rest of a
+    /// header is ignored after a syntax error.
     pub(super) fn choose<'a>(headers: impl Iterator<Item = &'a str>) -> Option<Self> {
-        let mut supported: Vec<Self> = headers.flat_map(parse_header).filter_map(Self::from_raw).collect();
+        let parsed = headers.flat_map(ChallengeParser::new).flatten();
+        let mut supported: Vec<Self> = parsed.filter_map(Self::from_parsed).collect();
         let index =
             supported.iter().position(|challenge| matches!(challenge, Self::Bearer { .. })).unwrap_or(0);
         (!supported.is_empty()).then(|| supported.swap_remove(index))
     }
 
-    fn from_raw(RawChallenge { scheme, parameters }: RawChallenge) -> Option<Self> {
+    fn from_parsed(ChallengeRef { scheme, params }: ChallengeRef<'_>) -> Option<Self> {
         let parameter = |name: &str| {
-            let found = parameters.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
-            found.map(|(_, value)| value.clone())
+            let found = params.iter().find(|(key, _)| key.eq_ignore_ascii_case(name));
+            found.map(|(_, value)| value.to_unescaped())
         };
         match scheme.to_ascii_lowercase().as_str() {
             "basic" => Some(Self::Basic),
@@ -36,70 +33,6 @@ impl AuthChallenge {
                 scope: parameter("scope"),
             }),
             _ => None,
-        }
-    }
-}
-
-/// Parses one header. Commas separate both challenges and parameters, so an element that is not a parameter
-/// starts a new challenge.
-fn parse_header(header: &str) -> Vec<RawChallenge> {
-    let mut all: Vec<RawChallenge> = Vec::new();
-    for element in elements(header) {
-        let (word, rest) = token(element);
-        let parameter = if rest.trim_start().starts_with('=') {
-            element
-        } else {
-            all.push(RawChallenge { scheme: word.to_owned(), ..RawChallenge::default() });
-            rest
-        };
-        if let (Some(challenge), Some(parameter)) = (all.last_mut(), parse_parameter(parameter.trim_start()))
-        {
-            challenge.parameters.push(parameter);
-        }
-    }
-    all
-}
-
-/// Splits at commas outside quoted strings.
-fn elements(header: &str) -> impl Iterator<Item = &str> {
-    let (mut quoted, mut escaped) = (false, false);
-    let parts = header.split(move |c: char| {
-        match c {
-            _ if std::mem::take(&mut escaped) => {}
-            '\\' if quoted => escaped = true,
-            '"' => quoted = !quoted,
-            _ => {}
-        }
-        c == ',' && !quoted
-    });
-    parts.map(str::trim).filter(|part| !part.is_empty())
-}
-
-/// Splits off the leading token.
-fn token(text: &str) -> (&str, &str) {
-    let end = text.find(|c: char| c.is_ascii_whitespace() || matches!(c, '=' | '"')).unwrap_or(text.len());
-    text.split_at(end)
-}
-
-/// `token BWS "=" BWS ( token / quoted-string )`. Source: RFC 9110, section 11.2.
-fn parse_parameter(text: &str) -> Option<(String, String)> {
-    let (key, rest) = token(text);
-    let value = rest.trim_start().strip_prefix('=')?.trim_start();
-    let value = match value.strip_prefix('"') {
-        Some(quoted) => unquote(quoted)?,
-        None => token(value).0.to_owned(),
-    };
-    (!key.is_empty()).then(|| (key.to_owned(), value))
-}
-
-/// Unescapes the text up to the closing quote. Returns `None` if that is missing.
-fn unquote(text: &str) -> Option<String> {
-    let (mut value, mut chars) = (String::new(), text.chars());
-    loop {
-        match chars.next()? {
-            '"' => return Some(value),
-            '\\' => value.push(chars.next()?),
-            c => value.push(c),
         }
     }
 }
