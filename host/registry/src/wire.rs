@@ -5,7 +5,6 @@
 
 use bytes::Bytes;
 use muster_core::instance::{Instance, KEY_ID_GENERATOR, Metadata};
-use muster_core::naming::{InstanceQuery, ServiceSnapshot};
 use muster_core::{Millis, ServiceKey};
 use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
@@ -103,12 +102,6 @@ pub fn hosts(service: &ServiceKey, instances: &[Arc<Instance>], all_healthy: boo
 /// `[]}`
 pub fn no_hosts() -> Bytes {
     Bytes::from_static(b"[]}")
-}
-
-/// Encodes the result of `query` like [`hosts`], and returns whether the protection threshold was reached.
-pub fn query_hosts(snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> (Bytes, bool) {
-    let selected = snapshot.select(query);
-    (hosts(&snapshot.key, &selected.instances, selected.protected), selected.protected)
 }
 
 /// The fields of a ServiceInfo other than its hosts.
