@@ -81,7 +81,7 @@ pub fn start(tasks: &Tasks, path: PathBuf, published: Arc<PublishedServices>, cl
         touched_at: None,
         failing: false,
     };
-    tasks.spawn("remember", |stop| run(writer, stop));
+    tasks.spawn("last-known", |stop| run(writer, stop));
 }
 
 async fn run(mut writer: ListWriter, stop: CancellationToken) -> TaskResult {
