@@ -1,5 +1,6 @@
 //! `HTTP`: an instance is healthy if a request returns an expected status and body.
 
+#[path = "../../tcp-check/src/certificate.rs"]
 mod certificate;
 mod codes;
 mod matcher;
@@ -98,7 +99,8 @@ impl HealthCheck for Http {
             Ok((status, verdict)) => verdict.fact("status", status.to_string()),
             Err(error) => return Ok(error_verdict(error)),
         };
-        Ok(certificate::check_expiry(verdict, tls.and_then(|_| net.peer_certificate()), settings)?)
+        let certificate = tls.and_then(|_| net.peer_certificate());
+        Ok(certificate::check_expiry(verdict, certificate, settings, "http.certificate-expiring")?)
     }
 }
 

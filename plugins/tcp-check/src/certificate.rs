@@ -1,4 +1,4 @@
-//! Warns of a server certificate that expires soon.
+//! Warns of a server certificate that expires soon. `http-check` includes this file too.
 
 use muster_sdk::health_check::*;
 
@@ -9,11 +9,13 @@ pub(crate) fn setting() -> Setting {
         .default("14")
 }
 
-/// Adds the days left as a fact, and turns a passed verdict into a warning if they are too few.
+/// Adds the days left as a fact, and turns a passed verdict into a warning if they are too few. `code` is the
+/// code of that warning.
 pub(crate) fn check_expiry(
     verdict: Verdict,
     certificate: Option<Certificate>,
     settings: &Settings,
+    code: &str,
 ) -> Result<Verdict, Problem> {
     let Some(Certificate { days_left, .. }) = certificate else { return Ok(verdict) };
     let verdict = verdict.fact("certificate-days", days_left.to_string());
@@ -26,5 +28,5 @@ pub(crate) fn check_expiry(
         0 => "the certificate expires within a day".to_owned(),
         _ => format!("the certificate expires within {} days", days_left + 1),
     };
-    Ok(Verdict { facts: verdict.facts, ..Verdict::warning("tcp.certificate-expiring", message) })
+    Ok(Verdict { facts: verdict.facts, ..Verdict::warning(code, message) })
 }

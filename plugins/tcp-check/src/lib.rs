@@ -41,7 +41,7 @@ impl HealthCheck for Tcp {
         let certificate = tls.and_then(|_| connection.peer_certificate());
         let verdict = converse(&mut connection, settings.text("send"), settings.text("expect"));
         let verdict = verdict.unwrap_or_else(|error| error.verdict("tcp"));
-        Ok(certificate::check_expiry(verdict, certificate, settings)?)
+        Ok(certificate::check_expiry(verdict, certificate, settings, "tcp.certificate-expiring")?)
     }
 }
 
