@@ -3,8 +3,8 @@
 use super::*;
 use crate::cluster::{MemberView, NodeId};
 use crate::health::{CheckOverrides, CheckRule, CheckRules};
-use crate::instance::{KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, Metadata};
-use crate::persist::{Command, MemoryRows};
+use crate::instance::{Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, KEY_ID_GENERATOR, Metadata, Overlay};
+use crate::persist::{Command, MemoryRows, Row, RowChange};
 use crate::plugin::{Outcome, Verdict};
 use crate::service::ServiceMetadata;
 use arcstr::ArcStr;

@@ -1,0 +1,147 @@
+//! Applies committed rows: switches, service metadata, persistent instances and overlays.
+
+use super::registry::{OptionalDeadline, Publication};
+use super::{Effect, Naming, Timer};
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{Instance, KEY_WARNING, Overlay};
+use crate::persist::{Row, RowChange, RowKey};
+use crate::switches::Switches;
+use crate::time::Millis;
+use std::sync::Arc;
+
+impl Naming {
+    /// Sets the switches on this node only (`debug=true`).
+    pub fn override_switches(&mut self, now: Millis, switches: Switches) {
+        self.switches = Arc::new(switches);
+        self.checks.clear();
+        self.wake_all(now, None);
+        self.effects.push(Effect::Switches(self.switches.clone()));
+    }
+
+    /// Returns the effective switches.
+    pub fn switches(&self) -> &Arc<Switches> {
+        &self.switches
+    }
+
+    /// Applies a committed change.
+    pub fn apply_committed(&mut self, now: Millis, change: RowChange) {
+        match (change.key, change.row) {
+            (RowKey::Switches, Some(Row::Switches(switches))) => self.override_switches(now, *switches),
+            (RowKey::Switches, _) => self.override_switches(now, Switches::default()),
+            (RowKey::Service(service), Some(Row::Service(metadata))) => {
+                self.registry.service(now, &service, metadata.ephemeral);
+                self.registry.metadata.insert(service.clone(), Arc::new(metadata));
+                self.orphans.remove(&RowKey::Service(service.clone()));
+                self.checks.remove(&service);
+                self.wake_all(now, Some(&service));
+                self.sync_targets(now, &service);
+                self.mark_changed(now, &service);
+            }
+            (RowKey::Service(service), _) => self.metadata_removed(now, &service),
+            (RowKey::Instance(service, address), Some(Row::Instance(instance))) => {
+                self.put_persistent(now, &service, &address, instance);
+            }
+            (RowKey::Instance(service, address), _) => {
+                let client = persistent_client(&address);
+                self.deregister(now, &client, &service);
+                self.drop_empty_client(&client);
+            }
+            (RowKey::Overlay(service, id), row) => self.put_overlay(now, &service, id, row),
+            (RowKey::Plugin(kind, name), Some(Row::Plugin(desired))) => {
+                self.effects.push(Effect::Plugin(kind, name, desired));
+            }
+            (RowKey::Labels, Some(Row::Labels(labels))) => self.effects.push(Effect::Labels(labels)),
+            // Such rows are never removed.
+            (RowKey::Plugin(..) | RowKey::Labels, _) => {}
+            // The other rows do not concern naming.
+            _ => {}
+        }
+    }
+
+    fn put_persistent(&mut self, now: Millis, service: &ServiceKey, address: &str, instance: Instance) {
+        let service = &self.registry.intern(service);
+        let client = persistent_client(address);
+        let instance = Arc::new(instance);
+        let previous = self.registry.publication(&client, service);
+        let moved = previous
+            .as_ref()
+            .and_then(|p| p.instances.first().filter(|old| old.cluster != instance.cluster).cloned());
+        let (target, is_unchanged) =
+            previous.map_or((None, false), |p| (p.target, *p.instances == [instance.clone()]));
+        if is_unchanged {
+            return;
+        }
+        let target = target.unwrap_or_else(|| self.add_target(now, &client, service, &instance));
+        self.wake(now, target); // Its service cluster may have changed.
+        let mut publication = Publication::new(now, vec![instance]);
+        publication.target = Some(target);
+        self.registry.publish(now, &client, service, false, publication);
+        if let Some(moved) = moved {
+            self.end_facts_of(now, service, &moved);
+        }
+        self.mark_changed(now, service);
+    }
+
+    fn put_overlay(&mut self, now: Millis, service: &ServiceKey, id: String, row: Option<Row>) {
+        self.orphans.remove(&RowKey::Overlay(service.clone(), id.clone()));
+        let old = self.registry.overlays.get(service).and_then(|all| all.get(&id));
+        if !matches!((old, &row), (Some(old), Some(Row::Overlay(new))) if old.facts == new.facts) {
+            self.facts_replaced(now, service, &id);
+        }
+        match row {
+            Some(Row::Overlay(overlay)) => {
+                self.rearm_heartbeat_timer(&overlay, service, &id);
+                if overlay.metadata.get(KEY_WARNING).is_some() || !overlay.facts.is_empty() {
+                    self.wake_all(now, Some(service));
+                }
+                self.registry.overlays.entry(service.clone()).or_default().insert(id, overlay);
+            }
+            _ => {
+                if let Some(all) = self.registry.overlays.get_mut(service) {
+                    all.remove(&id);
+                    if all.is_empty() {
+                        self.registry.overlays.remove(service);
+                    }
+                }
+            }
+        }
+        self.registry.invalidate_draft(service);
+        if self.registry.services.contains_key(service) {
+            self.mark_changed(now, service);
+        } else {
+            self.find_orphan_overlays(now, service);
+        }
+    }
+
+    /// Re-arms the heartbeat timer, since an overlay may shorten the timeouts.
+    fn rearm_heartbeat_timer(&mut self, overlay: &Overlay, service: &ServiceKey, metadata_id: &str) {
+        if overlay.metadata.iter().any(|(key, _)| key.starts_with("preserved.")) {
+            let Some((address, _)) = metadata_id.rsplit_once(':') else { return };
+            let client = ClientId::Address { address: address.into(), ephemeral: true };
+            if let Some(publication) = self.registry.publication(&client, service) {
+                let at = publication.beat.at();
+                publication.beat_due = OptionalDeadline::at(at);
+                self.wheel.insert(at, Timer::Heartbeat(client, service.clone()));
+            }
+        }
+    }
+
+    fn metadata_removed(&mut self, now: Millis, service: &ServiceKey) {
+        self.registry.metadata.remove(service);
+        self.orphans.remove(&RowKey::Service(service.clone()));
+        self.checks.remove(service);
+        self.wake_all(now, Some(service));
+        match self.registry.services.get(service) {
+            Some(entry) if entry.publications.is_empty() => self.drop_service(service),
+            Some(_) => {
+                self.sync_targets(now, service);
+                self.mark_changed(now, service);
+            }
+            None => {}
+        }
+    }
+}
+
+fn persistent_client(address: &str) -> ClientId {
+    ClientId::Address { address: address.into(), ephemeral: false }
+}

@@ -1,0 +1,62 @@
+//! Settings of the naming state.
+
+use super::{PUSH_DELAY, ProbeLimits, Quotas, RECONNECT_GRACE};
+use crate::health::CheckRules;
+use crate::targets::TargetAllowList;
+use crate::time::Millis;
+
+/// Default time for providers to register again after a start. SDKs reconnect after at most 5 s of silence
+/// and redo registrations every 3 s; 1.x clients send a heartbeat every 5 s.
+pub const RESTART_HOLD: Millis = Millis::from_secs(60);
+
+/// Settings of the naming state.
+#[derive(Clone, Debug)]
+pub struct NamingOptions {
+    /// Minimum time between two pushes of a service to all subscribers. A single change is not delayed.
+    pub push_delay: Millis,
+    /// Interval of the scan for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
+    pub empty_service_interval: Millis,
+    /// How long an empty service is kept. Source: Nacos `…clean.empty-service.expired-time`.
+    pub empty_service_expiry: Millis,
+    /// How long metadata outlives its service or instance. Source: Nacos
+    /// `…clean.expired-metadata.expired-time`.
+    pub metadata_expiry: Millis,
+    /// Whether instances without heartbeats are removed. Source: Nacos `nacos.naming.expireInstance`.
+    pub expire_instance: bool,
+    /// Concurrency limits of probes.
+    pub probe_limits: ProbeLimits,
+    /// Limits on what clients accumulate.
+    pub quotas: Quotas,
+    /// Parameters of health checks.
+    pub rules: CheckRules,
+    /// Allow-list of check targets.
+    pub targets: TargetAllowList,
+    /// Start time of this node.
+    pub started: Millis,
+    /// How long after the start last-known instances are served and empty lists are held back.
+    pub restart_hold: Millis,
+    /// How long the instances of a member's connections stay listed after it shuts down or restarts.
+    pub reconnect_grace: Millis,
+    /// Seed for first delays and jitter.
+    pub seed: u64,
+}
+
+impl Default for NamingOptions {
+    fn default() -> Self {
+        Self {
+            push_delay: PUSH_DELAY,
+            empty_service_interval: Millis::from_secs(60),
+            empty_service_expiry: Millis::from_secs(60),
+            metadata_expiry: Millis::from_secs(60),
+            expire_instance: true,
+            probe_limits: ProbeLimits::default(),
+            quotas: Quotas::default(),
+            rules: CheckRules::default(),
+            targets: TargetAllowList::default(),
+            started: Millis(0),
+            restart_hold: RESTART_HOLD,
+            reconnect_grace: RECONNECT_GRACE,
+            seed: 1,
+        }
+    }
+}

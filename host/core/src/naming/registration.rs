@@ -1,0 +1,256 @@
+//! Registration and deregistration of instances, and the connections of their clients.
+
+use super::distro::WriteOrigin;
+use super::quota::QuotaResource;
+use super::registry::Publication;
+use super::{Naming, QuotaExceeded};
+use crate::facts::KEY_REJECTED_ROLE;
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{Instance, KEY_ID_GENERATOR};
+use crate::targets::TargetDenied;
+use crate::time::Millis;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+/// Why a registration was rejected.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RegisterError {
+    /// An ephemeral instance for a persistent service.
+    #[error("Current service {0} is persistent service, can't register ephemeral instance.")]
+    ServiceIsPersistent(String),
+    /// A persistent instance for an ephemeral service.
+    #[error("Current service {0} is ephemeral service, can't register persistent instance.")]
+    ServiceIsEphemeral(String),
+    /// `preserved.instance.id.generator` names an unknown generator.
+    #[error("unknown instance id generator '{0}'; use simple or snowflake")]
+    UnknownIdGenerator(String),
+    /// A persistent instance whose address this node may not probe.
+    #[error(transparent)]
+    TargetDenied(#[from] TargetDenied),
+    /// The request would exceed a limit.
+    #[error(transparent)]
+    Quota(#[from] QuotaExceeded),
+}
+
+impl Naming {
+    /// Registers the ephemeral `instance` for `client`, or renews it if nothing changed.
+    ///
+    /// # Errors
+    /// Returns a [`RegisterError`] without changing anything.
+    pub fn register(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        instance: Instance,
+    ) -> Result<(), RegisterError> {
+        self.batch_register(now, client, service, vec![instance])
+    }
+
+    /// Replaces the ephemeral instances of `client` in `service`.
+    ///
+    /// # Errors
+    /// Returns a [`RegisterError`] without changing anything.
+    pub fn batch_register(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        instances: Vec<Instance>,
+    ) -> Result<(), RegisterError> {
+        self.register_from(now, None, client, service, instances)
+    }
+
+    /// Registers like [`Naming::batch_register`], within the quotas of the `address` that the request came
+    /// from.
+    ///
+    /// # Errors
+    /// Returns a [`RegisterError`] without changing anything.
+    pub fn register_from(
+        &mut self,
+        now: Millis,
+        address: Option<&str>,
+        client: &ClientId,
+        service: &ServiceKey,
+        instances: Vec<Instance>,
+    ) -> Result<(), RegisterError> {
+        let service = &self.registry.intern(service);
+        self.admit(service, true)?;
+        let previous = self.registry.publication(client, service).cloned();
+        if previous.is_none() {
+            self.check_service_quota(service)?;
+        }
+        let additional =
+            instances.len().max(1).saturating_sub(previous.as_ref().map_or(0, Publication::weight));
+        let usage = self.check_client_quota(address, client, QuotaResource::Instances, additional)?;
+        let current = previous.as_ref().map_or(&[][..], |previous| &previous.instances);
+        let ids = current.iter().rev().filter(|existing_instance| existing_instance.id.is_some());
+        let ids: BTreeMap<_, _> = ids
+            .map(|existing_instance| {
+                ((existing_instance.ip.as_str(), existing_instance.port), existing_instance)
+            })
+            .collect();
+        let mut with_ids = Vec::with_capacity(instances.len());
+        for instance in instances {
+            let existing = ids
+                .get(&(instance.ip.as_str(), instance.port))
+                .map(|existing_instance| Arc::clone(existing_instance));
+            let instance = Instance { ephemeral: true, ..instance };
+            with_ids.push(Arc::new(self.with_id(now, service, instance, existing.as_ref())?));
+        }
+        self.touch_client(now, client);
+        let heartbeat_state = if with_ids == current {
+            self.registry.publication(client, service).and_then(|unchanged| {
+                unchanged.touch(now);
+                unchanged.heartbeat_state()
+            })
+        } else {
+            let (beat_due, target) =
+                previous.map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();
+            let publication = Publication { beat_due, target, usage, ..Publication::new(now, with_ids) };
+            let heartbeat_state = self.registry.publish(now, client, service, true, publication);
+            if target.is_some() || self.may_have_check(service) {
+                self.sync_target(now, client, service);
+            }
+            self.mark_changed(now, service);
+            heartbeat_state
+        };
+        // Record the write even if nothing changed: a deregistration from another member may be in flight.
+        self.record_write(now, client, service, WriteOrigin::Client);
+        self.expect_beat_with(now, client, service, heartbeat_state);
+        Ok(())
+    }
+
+    /// Removes the instances of `client` from `service`, if any.
+    pub fn deregister(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
+        let (ip, port) = client.ip_and_port();
+        let port = port.parse().ok().filter(|_| matches!(client, ClientId::Address { ephemeral: true, .. }));
+        self.deregister_at(now, client, service, port.map(|port| (ip, port)));
+    }
+
+    /// Deregisters like [`Naming::deregister`], and removes what is left at `address` from before a restart or a failover: the
+    /// client may have registered it over a connection that no longer exists.
+    pub fn deregister_at(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        address: Option<(&str, u16)>,
+    ) {
+        let previous = self.registry.unpublish(now, client, service);
+        if let Some(previous) = &previous {
+            self.touch_client(now, client);
+            self.remove_target(now, previous);
+            self.mark_changed(now, service);
+        }
+        if let Some((ip, port)) = address {
+            self.remove_last_known(now, service, ip, port);
+        }
+        // Record the write even if there was nothing: a registration from another member may be in flight.
+        self.record_write(now, client, service, WriteOrigin::Client);
+        if self.distro.is_some() && client.is_ephemeral() {
+            let published = previous.iter().flat_map(|previous| previous.instances.iter());
+            let addresses: HashSet<_> =
+                published.map(|instance| (&*instance.ip, instance.port)).chain(address).collect();
+            self.remove_deregistered_copies(now, client, service, &addresses);
+        }
+    }
+
+    /// Adds the client of a new connection.
+    pub fn connect(&mut self, now: Millis, client: &ClientId) {
+        self.touch_client(now, client);
+    }
+
+    /// Removes a client with its publications and subscriptions.
+    pub fn disconnect(&mut self, now: Millis, id: &ClientId) {
+        let origin =
+            if matches!(id, ClientId::Connection(_)) { WriteOrigin::Disconnect } else { WriteOrigin::Node };
+        let Some(client) = self.registry.clients.get(id) else { return };
+        let services: Vec<ServiceKey> = client.services.iter().cloned().collect();
+        let subscriptions: Vec<ServiceKey> =
+            client.subscriptions().map(|subscription| subscription.service.clone()).collect();
+        for service in services {
+            if let Some(previous) = self.registry.unpublish(now, id, &service) {
+                self.remove_target(now, &previous);
+                self.report_lost(id, &service, &previous);
+                self.mark_changed(now, &service);
+                self.record_write(now, id, &service, origin);
+            }
+        }
+        for service in subscriptions {
+            self.unsubscribe(id, &service);
+        }
+        self.registry.clients.remove(id);
+    }
+
+    /// Checks that `service` accepts ephemeral or persistent instances.
+    ///
+    /// # Errors
+    /// Returns a [`RegisterError`] if it holds the other kind.
+    pub fn admit(&self, service: &ServiceKey, ephemeral: bool) -> Result<(), RegisterError> {
+        match self.registry.services.get(service) {
+            Some(entry) if entry.ephemeral && !ephemeral => {
+                Err(RegisterError::ServiceIsEphemeral(service.grouped()))
+            }
+            Some(entry) if !entry.ephemeral && ephemeral => {
+                Err(RegisterError::ServiceIsPersistent(service.grouped()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Validates a persistent `instance` and assigns its id, so that it can be proposed.
+    ///
+    /// # Errors
+    /// Returns a [`RegisterError`] if it is rejected.
+    pub fn prepare_persistent(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        instance: Instance,
+    ) -> Result<Instance, RegisterError> {
+        self.admit(service, false)?;
+        self.admit_target(service, &instance.cluster, &instance.ip)?;
+        let client = ClientId::address(&instance.ip, instance.port, false);
+        let known = self.registry.publication(&client, service).and_then(|p| p.instances.first().cloned());
+        if known.is_none() {
+            self.check_persistent_quota(service)?;
+        }
+        if known.as_ref().is_none_or(|known| known.cluster != instance.cluster) {
+            self.end_facts(now, service, &instance.metadata_id());
+        }
+        // Registering a replica again does not make it the primary.
+        let healthy =
+            instance.healthy && self.published_facts(service, &instance).get(KEY_REJECTED_ROLE).is_none();
+        self.with_id(now, service, Instance { ephemeral: false, healthy, ..instance }, known.as_ref())
+    }
+
+    /// Assigns the id that the instance's metadata selects. An unchanged generator keeps the existing id.
+    fn with_id(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        instance: Instance,
+        known: Option<&Arc<Instance>>,
+    ) -> Result<Instance, RegisterError> {
+        if instance.id.is_some() {
+            return Ok(instance);
+        }
+        match instance.metadata.get(KEY_ID_GENERATOR).unwrap_or("simple") {
+            "simple" => Ok(instance),
+            "snowflake" => {
+                let suffix = format!("#{}#{}", instance.cluster, service.grouped());
+                let existing = known.and_then(|k| k.id.clone()).filter(|id| id.ends_with(&suffix));
+                let id = existing.unwrap_or_else(|| format!("{}{suffix}", self.snowflake(now)).into());
+                Ok(Instance { id: Some(id), ..instance })
+            }
+            other => Err(RegisterError::UnknownIdGenerator(other.to_owned())),
+        }
+    }
+
+    /// Returns an id that is unique on this node: 41 bits of milliseconds and a 22-bit counter.
+    fn snowflake(&mut self, now: Millis) -> u64 {
+        self.revision += 1;
+        ((now.0 & ((1 << 41) - 1)) << 22) | (self.revision & ((1 << 22) - 1))
+    }
+}
