@@ -19,7 +19,7 @@ use muster_registry::dns::DnsResponder;
 use muster_registry::filters::{FilterBinder, PushFilters};
 use muster_registry::grants::PluginGrants;
 use muster_registry::lists::ListBuilder;
-use muster_registry::lookup::{ActiveLookup, LookupAdmin, LookupPreviewer};
+use muster_registry::lookup::{ActiveLookup, LookupAdmin, LookupHandle, LookupPreviewer};
 use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingSender, PublishedServices, Pusher};
 use muster_registry::plugins::PluginsError;
 use muster_registry::rollout::{self, PluginFiles, RolloutHandle, VersionReporter};
@@ -60,33 +60,99 @@ pub(super) struct RunningRegistry {
     pub(super) activity: Arc<ActivityMonitor>,
 }
 
+/// The components that are created before any task of the registry runs.
+struct RegistryParts {
+    plugins: PluginHost,
+    naming: NamingHandle,
+    switches: Arc<ArcSwap<Switches>>,
+    lists: ListBuilder,
+    push: UdpPush,
+    server: Arc<GrpcServer>,
+    grpc_naming: Arc<grpc::GrpcNaming>,
+    rollouts: RolloutHandle,
+    binder: FilterBinder,
+    grants: PluginGrants,
+    members: MemberList,
+}
+
 pub(super) async fn start(
     context: &StartContext<'_>,
     plugins: LoadedPlugins,
-    inbox: RegistryInputs,
+    inputs: RegistryInputs,
     configs: &ConfigService,
     tls: ReloadableTls,
 ) -> Result<RunningRegistry, StartError> {
-    let StartContext { settings, stages, clock, secrets, store, links, .. } = context;
+    let StartContext { settings, stages, clock, store, .. } = context;
     let LoadedPlugins { host: plugins, granted, installed } = plugins;
+    let (rollouts, rollout_requests) = RolloutHandle::new();
+    let parts = create_parts(context, plugins, rollouts, inputs.requests, tls).await?;
+    let dns = dns_responder(context, &parts);
+    let active_lookup = ActiveLookup::new(parts.members.clone(), parts.rollouts.trials().clone());
+    let rollout_context = rollout_context(context, &parts, active_lookup.clone());
+    let files = installed.files();
+    start_tasks(context, &parts, inputs.rows, inputs.inbox, &rollout_context, configs).await?;
+
+    let RegistryParts { plugins, rollouts, members, .. } = &parts;
+    let lookup =
+        setup::start_lookup(context, plugins, granted, rollouts.clone(), members.clone(), active_lookup)
+            .await?;
+    // Record new plugin files as active only now that the filters and the lookup work.
+    installed.save().map_err(PluginsError::from)?;
+    rollouts.start(&stages.work, rollout_requests, rollout_context.clone(), installed, settings);
+    let plugin_status =
+        VersionReporter::new(plugins.clone(), rollouts.clone(), members.list(), clock.clone());
+    members.set_id(NodeId(store.node_id()));
+    members.set_info("raftMetaData", muster_cluster::raft_info(&store.status()));
+    let roster = MemberRoster::new(members.list(), Arc::clone(&context.status), clock.clone());
+    let lookup = lookup_admin(context, &parts, lookup, &roster);
+    let services = naming_api(context, &parts, &roster);
+    let loader = loader_api(context, &services);
+    let activity = ActivityMonitor::start(
+        &stages.work,
+        services.clone(),
+        store.clone(),
+        lookup.handle.clone(),
+        configs.index().clone(),
+        context.ports,
+    );
+    Ok(RunningRegistry {
+        naming: parts.naming,
+        push: parts.push,
+        dns,
+        grpc: parts.server,
+        plugins: parts.plugins,
+        grants: parts.grants,
+        binder: parts.binder,
+        rollouts: parts.rollouts,
+        rollout_context,
+        files,
+        plugin_status,
+        members: parts.members,
+        roster,
+        lookup,
+        services,
+        loader,
+        activity,
+    })
+}
+
+/// Validates the filters and named checks, binds the UDP port, and creates the components.
+async fn create_parts(
+    context: &StartContext<'_>,
+    plugins: PluginHost,
+    rollouts: RolloutHandle,
+    requests: NamingSender,
+    tls: ReloadableTls,
+) -> Result<RegistryParts, StartError> {
+    let StartContext { settings, clock, secrets, store, .. } = context;
     let filters = PushFilters::load(&plugins, secrets, &settings.filters, &settings.subscribers).await?;
     filters.report_failures(context.status.plugin_failures.clone(), clock.clone());
     named_checks::validate(settings, &plugins, secrets).await?;
     let published = Arc::new(PublishedServices::new(settings.health.rules.clone()));
     let switches = Arc::<ArcSwap<Switches>>::default();
-    let naming =
-        NamingHandle::new(inbox.requests, store.clone(), Arc::clone(&published), Arc::clone(&switches));
-    let lists = ListBuilder::new(Arc::clone(&published), filters.clone(), settings.naming.protection);
+    let naming = NamingHandle::new(requests, store.clone(), Arc::clone(&published), Arc::clone(&switches));
+    let lists = ListBuilder::new(published, filters.clone(), settings.naming.protection);
     let lists = lists.with_status(Arc::clone(&context.status));
-    let dns = settings.dns.bind.map(|_| {
-        Arc::new(DnsResponder::new(
-            settings,
-            published.clone(),
-            lists.clone(),
-            context.status.clone(),
-            clock.clone(),
-        ))
-    });
     let options = UdpOptions {
         ack_timeout: settings.udp.ack_timeout,
         max_pending: settings.udp.max_pending,
@@ -98,7 +164,7 @@ pub(super) async fn start(
     let push = setup::bind_udp(settings, options).await?;
     let server =
         GrpcServer::new(Arc::clone(&context.status), clock.clone(), setup::grpc_options(settings), tls);
-    let services = grpc::GrpcNaming::new(
+    let grpc_naming = grpc::GrpcNaming::new(
         naming.clone(),
         lists.clone(),
         Arc::clone(&switches),
@@ -106,67 +172,91 @@ pub(super) async fn start(
         setup::push_options(settings),
         server.clone(),
     );
-    let (rollouts, rollout_requests) = RolloutHandle::new();
     filters.follow_trials(rollouts.trials().clone());
-    let desired = DesiredPlugins::default();
     let binder = FilterBinder {
         filters,
         plugins: plugins.clone(),
         secrets: secrets.clone(),
-        desired: desired.clone(),
+        desired: DesiredPlugins::default(),
         naming: naming.clone(),
         sync_lock: Arc::default(),
     };
     let members = MemberList::new(&context.host, context.port);
-    let active_lookup = ActiveLookup::new(members.clone(), rollouts.trials().clone());
-    let rollout_context = rollout::RolloutContext {
-        settings: context.current_settings.clone(),
-        plugins: plugins.clone(),
-        secrets: secrets.clone(),
-        desired: desired.clone(),
-        store: store.clone(),
-        links: links.clone(),
-        registry: Arc::new(RolloutTarget {
-            published: Arc::clone(&published),
-            binder: binder.clone(),
-            grpc: server.clone(),
-            lookup: active_lookup.clone(),
-        }),
-        clock: clock.clone(),
-    };
-    let files = installed.files();
     let grants = PluginGrants::new(settings, plugins.clone(), secrets.clone());
+    Ok(RegistryParts {
+        plugins,
+        naming,
+        switches,
+        lists,
+        push,
+        server,
+        grpc_naming,
+        rollouts,
+        binder,
+        grants,
+        members,
+    })
+}
+
+fn rollout_context(
+    context: &StartContext<'_>,
+    parts: &RegistryParts,
+    lookup: ActiveLookup,
+) -> rollout::RolloutContext {
+    rollout::RolloutContext {
+        settings: context.current_settings.clone(),
+        plugins: parts.plugins.clone(),
+        secrets: context.secrets.clone(),
+        desired: parts.binder.desired.clone(),
+        store: context.store.clone(),
+        links: context.links.clone(),
+        registry: Arc::new(RolloutTarget {
+            published: Arc::clone(parts.naming.published()),
+            binder: parts.binder.clone(),
+            grpc: parts.server.clone(),
+            lookup,
+        }),
+        clock: context.clock.clone(),
+    }
+}
+
+/// Starts the naming loop, and then the tasks that execute its effects.
+async fn start_tasks(
+    context: &StartContext<'_>,
+    parts: &RegistryParts,
+    rows: InitialRows,
+    inbox: naming::NamingInbox,
+    rollout_context: &rollout::RolloutContext,
+    configs: &ConfigService,
+) -> Result<(), StartError> {
+    let StartContext { settings, stages, clock, secrets, store, links, .. } = context;
+    let RegistryParts { naming, push, grpc_naming, binder, .. } = parts;
     let (probes, probe_jobs) = mpsc::channel(settings.health.max_in_flight.get());
     let (proposals, commands) = mpsc::channel(MAX_QUEUED_PROPOSALS);
     let (opinion_requests, opinion_receiver) = mpsc::channel(opinions::OPINION_QUEUE_CAPACITY);
-    let pushers: Vec<Arc<dyn Pusher>> = vec![Arc::new(push.clone()), services.clone()];
+    let pushers: Vec<Arc<dyn Pusher>> = vec![Arc::new(push.clone()), grpc_naming.clone()];
     let executors = EffectExecutors {
-        published,
-        switches,
-        desired,
-        grants: Some(grants.clone()),
+        published: Arc::clone(naming.published()),
+        switches: Arc::clone(&parts.switches),
+        desired: binder.desired.clone(),
+        grants: Some(parts.grants.clone()),
         pushers,
         probes,
         links: links.clone(),
         opinion_requests,
         proposals,
     };
-    let id = NodeId(store.node_id());
-    let inputs = setup::NamingInputs {
-        rows: inbox.rows,
-        inbox: inbox.inbox,
-        executors,
-        member: links.is_some().then_some(id),
-    };
+    let member = links.is_some().then_some(NodeId(store.node_id()));
+    let inputs = setup::NamingInputs { rows, inbox, executors, member };
     setup::start_naming(settings, stages, context.data_dir, clock, inputs).await?;
     rollout_context.compile_checks(settings).await;
     push.start(&stages.push);
-    services.start(&stages.push);
-    serve_grpc(&server, &services, configs, context);
+    grpc_naming.start(&stages.push);
+    serve_grpc(&parts.server, grpc_naming, configs, context);
     let prober = probe::ProbeContext {
-        plugins: plugins.clone(),
+        plugins: parts.plugins.clone(),
         secrets: secrets.clone(),
-        trials: rollouts.trials().clone(),
+        trials: parts.rollouts.trials().clone(),
         targets: Arc::new(settings.health.targets.clone()),
     };
     let failures = CheckFailures { failures: context.status.plugin_failures.clone(), clock: clock.clone() };
@@ -177,35 +267,40 @@ pub(super) async fn start(
         opinions::start(&stages.work, links.clone(), naming.clone(), opinion_receiver);
     }
     probe::start_proposals(&stages.work, naming.clone(), clock.clone(), commands);
+    Ok(())
+}
 
-    let lookup =
-        setup::start_lookup(context, &plugins, granted, rollouts.clone(), members.clone(), active_lookup)
-            .await?;
-    // Record new plugin files as active only now that the filters and the lookup work.
-    installed.save().map_err(PluginsError::from)?;
-    rollouts.start(&stages.work, rollout_requests, rollout_context.clone(), installed, settings);
-    let plugin_status =
-        VersionReporter::new(plugins.clone(), rollouts.clone(), members.list(), clock.clone());
-    members.set_id(id);
-    members.set_info("raftMetaData", muster_cluster::raft_info(&store.status()));
-    let roster = MemberRoster::new(members.list(), Arc::clone(&context.status), clock.clone());
+fn lookup_admin(
+    context: &StartContext<'_>,
+    parts: &RegistryParts,
+    handle: LookupHandle,
+    roster: &MemberRoster,
+) -> Arc<LookupAdmin> {
     let previewer = LookupPreviewer::new(
-        plugins.clone(),
-        settings,
+        parts.plugins.clone(),
+        context.settings,
         (&context.host, context.port),
-        members.clone(),
-        links.is_some(),
+        parts.members.clone(),
+        context.links.is_some(),
     );
-    let lookup =
-        Arc::new(LookupAdmin { handle: lookup, previewer, members: roster.clone(), links: links.clone() });
-    let services = Arc::new(http::NamingApi {
+    Arc::new(LookupAdmin { handle, previewer, members: roster.clone(), links: context.links.clone() })
+}
+
+fn naming_api(
+    context: &StartContext<'_>,
+    parts: &RegistryParts,
+    roster: &MemberRoster,
+) -> Arc<http::NamingApi> {
+    let StartContext { settings, clock, secrets, store, links, .. } = context;
+    let RegistryParts { naming, lists, push, plugins, grants, server, .. } = parts;
+    Arc::new(http::NamingApi {
         naming: naming.clone(),
-        lists,
+        lists: lists.clone(),
         pushes: push.clone(),
         plugins: plugins.clone(),
         grants: grants.clone(),
         members: roster.clone(),
-        peers: MemberClient::new(id, roster.clone(), links.clone()),
+        peers: MemberClient::new(NodeId(store.node_id()), roster.clone(), links.clone()),
         grpc: server.clone(),
         status: context.status.clone(),
         machine: Arc::default(),
@@ -218,41 +313,25 @@ pub(super) async fn start(
             Arc::new(settings.health.targets.clone()),
         ),
         subscriber_counts: http::survey::SubscriberCountCache::default(),
-    });
-    let loader = Arc::new(LoaderApi {
-        grpc: server.clone(),
-        grpc_enabled: settings.grpc.enabled,
+    })
+}
+
+fn loader_api(context: &StartContext<'_>, services: &http::NamingApi) -> Arc<LoaderApi> {
+    Arc::new(LoaderApi {
+        grpc: services.grpc.clone(),
+        grpc_enabled: context.settings.grpc.enabled,
         peers: services.peers.clone(),
         status: context.status.clone(),
         machine: services.machine.clone(),
-        clock: clock.clone(),
-    });
-    let activity = ActivityMonitor::start(
-        &stages.work,
-        services.clone(),
-        store.clone(),
-        lookup.handle.clone(),
-        configs.index().clone(),
-        context.ports,
-    );
-    Ok(RunningRegistry {
-        naming,
-        push,
-        dns,
-        grpc: server,
-        plugins,
-        grants,
-        binder,
-        rollouts,
-        rollout_context,
-        files,
-        plugin_status,
-        members,
-        roster,
-        lookup,
-        services,
-        loader,
-        activity,
+        clock: context.clock.clone(),
+    })
+}
+
+fn dns_responder(context: &StartContext<'_>, parts: &RegistryParts) -> Option<Arc<DnsResponder>> {
+    let StartContext { settings, status, clock, .. } = context;
+    settings.dns.bind.map(|_| {
+        let published = Arc::clone(parts.naming.published());
+        Arc::new(DnsResponder::new(settings, published, parts.lists.clone(), status.clone(), clock.clone()))
     })
 }
 
