@@ -1,5 +1,6 @@
 //! Argument parsers shared by several commands.
 
+use crate::Failure;
 use muster_core::plugin;
 use muster_settings::parse_duration;
 use serde_json::Value;
@@ -19,10 +20,10 @@ pub(super) fn parse_host_port(text: &str) -> Option<(String, u16)> {
 }
 
 /// Flattens a JSON object into plugin settings. Values other than strings become compact JSON.
-pub(super) fn parse_plugin_settings(text: &str) -> Result<plugin::Settings, String> {
-    let value: Value =
-        serde_json::from_str(text).map_err(|error| format!("--settings is not valid JSON: {error}"))?;
-    let Value::Object(object) = value else { return Err("--settings must be a JSON object".into()) };
+pub(super) fn parse_plugin_settings(text: &str) -> Result<plugin::Settings, Failure> {
+    let value: Value = serde_json::from_str(text)
+        .map_err(|error| Failure::usage(format!("--settings is not valid JSON: {error}")))?;
+    let Value::Object(object) = value else { return Err(Failure::usage("--settings must be a JSON object")) };
     let flat = |value: Value| match value {
         Value::String(text) => text,
         other => other.to_string(),

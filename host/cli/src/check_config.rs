@@ -47,7 +47,7 @@ pub(super) fn run(file: Option<&Path>, output: OutputArgs) -> Result<u8, Failure
     hints.iter().for_each(|hint| print_line(&format!("{file}: hint: {hint}")));
     warnings.iter().for_each(|warning| print_line(&format!("{file}: warning: {warning}")));
     if !errors.is_empty() {
-        return Err(Failure::new(exit::USAGE, errors.join("\n")));
+        return Err(Failure::usage(errors.join("\n")));
     }
     print_line(&format!("{file}: valid"));
     Ok(exit::OK)

@@ -13,7 +13,7 @@ pub(super) fn print_completion(
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "muster", &mut script);
     match io::stdout().write_all(&script) {
-        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::new(exit::FAILED, error)),
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::failed(error)),
         _ => Ok(exit::OK),
     }
 }
@@ -22,7 +22,7 @@ pub(super) fn write_man_pages(directory: &Path, command: clap::Command) -> Resul
     let mut command = command.disable_help_subcommand(true);
     command.build();
     let written = fs::create_dir_all(directory).and_then(|()| write_pages(directory, &command));
-    written.map_err(|error| Failure::new(exit::FAILED, format!("{}: {error}", directory.display())))?;
+    written.map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
     Ok(exit::OK)
 }
 

@@ -86,17 +86,16 @@ pub(super) fn run(init: &InitArgs) -> Result<u8, Failure> {
         print_line(REFERENCE.trim_end());
         return Ok(exit::OK);
     }
-    let plan = if init.members.is_empty() { init.single_node() } else { init.cluster() };
-    let (files, next_steps) = plan.map_err(|reason| Failure::new(exit::USAGE, reason))?;
+    let (files, next_steps) = if init.members.is_empty() { init.single_node()? } else { init.cluster()? };
     if let Some(file) = files.iter().find(|file| file.path.symlink_metadata().is_ok()) {
         let reason = format!("{} exists; remove it, or choose another directory", file.path.display());
-        return Err(Failure::new(exit::FAILED, reason));
+        return Err(Failure::failed(reason));
     }
     for (index, file) in files.iter().enumerate() {
         if let Err(error) = create(file) {
             // A second attempt generates another secret, so leave no part of this one.
             files[..index].iter().for_each(|written| drop(fs::remove_file(&written.path)));
-            return Err(Failure::new(exit::FAILED, format!("cannot write {}: {error}", file.path.display())));
+            return Err(Failure::file("write", &file.path)(error));
         }
     }
     files.iter().for_each(|file| print_line(&format!("wrote {}", file.path.display())));
@@ -112,9 +111,10 @@ fn create(NewFile { path, text, mode }: &NewFile) -> io::Result<()> {
 
 impl InitArgs {
     /// Returns the files and the next steps.
-    fn single_node(&self) -> Result<(Vec<NewFile>, String), String> {
+    fn single_node(&self) -> Result<(Vec<NewFile>, String), Failure> {
         let port = self.bind.port();
-        port.checked_add(GRPC_OFFSET).ok_or(format!("port {port} leaves no room for gRPC, 1000 above it"))?;
+        port.checked_add(GRPC_OFFSET)
+            .ok_or_else(|| Failure::usage(format!("port {port} leaves no room for gRPC, 1000 above it")))?;
         let path = self.directory.join(SETTINGS_FILE);
         let steps = format!(
             "Start the node:\n  muster serve --config {}\n\nThen, in another shell, create the administrator:\n  \
@@ -126,7 +126,7 @@ impl InitArgs {
     }
 
     /// Returns the files and the next steps.
-    fn cluster(&self) -> Result<(Vec<NewFile>, String), String> {
+    fn cluster(&self) -> Result<(Vec<NewFile>, String), Failure> {
         validate(&self.members)?;
         let secret = URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
         let list: String = self.members.iter().map(|member| format!("{member}\n")).collect();
@@ -169,27 +169,30 @@ impl InitArgs {
     }
 }
 
-fn validate(members: &[Member]) -> Result<(), String> {
+fn validate(members: &[Member]) -> Result<(), Failure> {
     if members.len() < 2 {
-        return Err("a cluster needs at least two members; for a single node, leave out --member".into());
+        return Err(Failure::usage(
+            "a cluster needs at least two members; for a single node, leave out --member",
+        ));
     }
     if members.iter().any(Member::is_local) && !members.iter().all(Member::is_local) {
-        return Err(
-            "other machines cannot reach a loopback address; use it for all members or for none".into()
-        );
+        return Err(Failure::usage(
+            "other machines cannot reach a loopback address; use it for all members or for none",
+        ));
     }
     let mut used = BTreeMap::new();
     for member in members {
         let host = if member.host == "localhost" { "127.0.0.1" } else { &member.host };
         for offset in [0, GRPC_OFFSET, PORT_OFFSET] {
             let port = member.port.checked_add(offset);
-            let port =
-                port.ok_or(format!("{member}: there is no port {offset} above it; choose a lower one"))?;
+            let port = port.ok_or_else(|| {
+                Failure::usage(format!("{member}: there is no port {offset} above it; choose a lower one"))
+            })?;
             if let Some(other) = used.insert((host, port), member) {
-                return Err(format!(
+                return Err(Failure::usage(format!(
                     "{other} and {member} both need port {port}. A member also uses its port plus 1000 and plus \
                      1001, so on one machine choose ports such as 8848, 8858 and 8868"
-                ));
+                )));
             }
         }
     }
@@ -258,7 +261,8 @@ mod tests {
             ("a,b\"", "expected"),
         ] {
             let members: Result<Vec<_>, _> = list.split(',').map(Member::parse).collect();
-            let error = members.and_then(|members| validate(&members)).unwrap_err();
+            let error =
+                members.map_or_else(|error| error, |members| validate(&members).unwrap_err().to_string());
             assert!(error.contains(expected), "{list}: {error}");
         }
     }

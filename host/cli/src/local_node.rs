@@ -2,6 +2,7 @@
 //!
 //! A running node records its endpoint in its data directory, because its settings file may change at any time.
 
+use crate::Failure;
 use muster_base::atomic_file::{self, Fsync};
 use muster_settings::{Settings, discover_data_dir, is_container};
 use serde::{Deserialize, Serialize};
@@ -47,13 +48,13 @@ impl Endpoint {
     }
 
     /// Returns what the node has recorded, or else what its settings say. `config` is as for `muster serve`.
-    pub(super) fn discover(config: Option<&Path>) -> Result<Self, String> {
+    pub(super) fn discover(config: Option<&Path>) -> Result<Self, Failure> {
         let recorded =
             discover_data_dir(config).and_then(|directory| fs::read(directory.join(ENDPOINT_FILE)).ok());
         if let Some(endpoint) = recorded.and_then(|bytes| serde_json::from_slice(&bytes).ok()) {
             return Ok(endpoint);
         }
-        let settings = Settings::discover(config).map_err(|error| error.to_string())?;
+        let settings = Settings::discover(config).map_err(Failure::failed)?;
         Ok(Self::new(&settings, bound_address(&settings)?))
     }
 
@@ -111,14 +112,15 @@ impl Drop for EndpointFile {
 }
 
 /// Returns the address of the HTTP port.
-fn bound_address(settings: &Settings) -> Result<SocketAddr, String> {
+fn bound_address(settings: &Settings) -> Result<SocketAddr, Failure> {
     if settings.http.bind.port() != 0 {
         return Ok(settings.http.bind);
     }
     let file = settings.node.data_dir.join("muster.ready");
-    let line = fs::read_to_string(&file).map_err(|error| format!("{}: {error}", file.display()))?;
+    let line =
+        fs::read_to_string(&file).map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
     let bound = line.split_whitespace().find_map(|field| field.strip_prefix("http=")?.parse().ok());
-    bound.ok_or_else(|| format!("{}: no HTTP address", file.display()))
+    bound.ok_or_else(|| Failure::failed(format!("{}: no HTTP address", file.display())))
 }
 
 /// Replaces a wildcard address with loopback.

@@ -2,7 +2,7 @@
 
 mod escaping;
 
-use super::{Failure, exit};
+use super::Failure;
 use escaping::{EscapedFields, EscapedJson};
 use muster_base::log_dedup::LogDedupLayer;
 use muster_base::request_trace::{ACCESS_LOG_TARGET, SPAN_TARGET};
@@ -24,7 +24,7 @@ pub(super) struct LogControl {
 impl LogControl {
     /// Installs the global subscriber.
     pub(super) fn start(settings: &LogSettings) -> Result<Self, Failure> {
-        let invalid = |error| Failure::new(exit::USAGE, format!("log.level: {error}"));
+        let invalid = |error| Failure::usage(format!("log.level: {error}"));
         let (filter, handle) = reload::Layer::new(filter(settings).map_err(invalid)?);
         // If the reader has gone away, drop the lines and keep running.
         let layer =
@@ -34,15 +34,18 @@ impl LogControl {
             LogFormat::Json => layer.json().flatten_event(true).with_writer(|| EscapedJson(stderr())).boxed(),
         };
         let result = tracing_subscriber::registry().with(filter).with(LogDedupLayer).with(layer).try_init();
-        result.map_err(|error| Failure::new(exit::FAILED, format!("cannot initialize logging: {error}")))?;
+        result.map_err(|error| Failure::failed(format!("cannot initialize logging: {error}")))?;
         Ok(Self { filter: handle })
     }
 
     pub(super) fn reload(&self, settings: &LogSettings) {
-        let result = filter(settings).map_err(|error| error.to_string());
-        let result = result.and_then(|filter| self.filter.reload(filter).map_err(|error| error.to_string()));
+        let result = filter(settings).map_err(Failure::usage);
+        let result = result.and_then(|filter| self.filter.reload(filter).map_err(Failure::failed));
         if let Err(error) = result {
-            tracing::error!(error, "failed to change the log level; keeping the previous one");
+            tracing::error!(
+                error = error.to_string(),
+                "failed to change the log level; keeping the previous one"
+            );
         }
     }
 }

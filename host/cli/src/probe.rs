@@ -43,24 +43,27 @@ pub(super) struct ProbeRunArgs {
 }
 
 pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
-    let usage = |error: &dyn std::fmt::Display| Failure::new(exit::USAGE, error);
-    let (address, port) = parse_host_port(&run.target).ok_or_else(|| usage(&"--target must be HOST:PORT"))?;
-    let plugin_settings = parse_plugin_settings(&run.settings).map_err(|error| usage(&error))?;
+    let (address, port) =
+        parse_host_port(&run.target).ok_or_else(|| Failure::usage("--target must be HOST:PORT"))?;
+    let plugin_settings = parse_plugin_settings(&run.settings)?;
     let secrets = match &run.config {
         None => SecretStore::default(),
         Some(file) => {
-            let settings = Settings::load(file).map_err(|error| usage(&error))?;
-            SecretStore::load(&settings.secrets).map_err(|error| usage(&error))?
+            let settings = Settings::load(file).map_err(Failure::usage)?;
+            SecretStore::load(&settings.secrets).map_err(Failure::usage)?
         }
     };
     let check_run = runtime()?.block_on(async {
         let (host, info) = load(&run.plugin).await?;
         let Some(check) = host.health_check(&info.name) else {
-            return Err(usage(&format!("{} is a {}, not a health check", run.plugin, info.kind.world())));
+            return Err(Failure::usage(format!(
+                "{} is a {}, not a health check",
+                run.plugin,
+                info.kind.world()
+            )));
         };
         validate_settings(&check, &plugin_settings).await?;
-        let settings =
-            secrets.resolve(&check.descriptor(), &plugin_settings).map_err(|error| usage(&error))?;
+        let settings = secrets.resolve(&check.descriptor(), &plugin_settings).map_err(Failure::usage)?;
         Ok(probe_once(&check, &address, port, settings, run.deadline).await)
     })?;
     print_line(&if run.output.is_structured() {
@@ -68,17 +71,16 @@ pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
     } else {
         as_text(&check_run)
     });
-    check_run.result.map(|verdict| code(verdict.outcome)).map_err(|error| Failure::new(exit::FAILED, error))
+    check_run.result.map(|verdict| code(verdict.outcome)).map_err(Failure::failed)
 }
 
 async fn validate_settings(check: &HealthCheck, plugin_settings: &plugin::Settings) -> Result<(), Failure> {
-    let problems =
-        check.validate(plugin_settings).await.map_err(|error| Failure::new(exit::FAILED, error))?;
+    let problems = check.validate(plugin_settings).await.map_err(Failure::failed)?;
     if problems.is_empty() {
         return Ok(());
     }
     let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
-    Err(Failure::new(exit::USAGE, format!("--settings: {}", lines.join("; "))))
+    Err(Failure::usage(format!("--settings: {}", lines.join("; "))))
 }
 
 async fn probe_once(

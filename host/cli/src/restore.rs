@@ -1,6 +1,6 @@
 //! `muster restore`.
 
-use super::backup::{describe_backup, path_error};
+use super::backup::describe_backup;
 use super::raft::{DataDirArgs, lock_failure};
 use super::{Failure, eprint_line, exit, print_line};
 use muster_raft::backup::{BackupReader, FileChunk};
@@ -28,12 +28,10 @@ pub(super) struct RestoreArgs {
 
 pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     let (data_dir, node) = restore.data_dir.settings()?;
-    let usage =
-        |path: &Path, error: &io::Error| Failure::new(exit::USAGE, format!("{}: {error}", path.display()));
     let input: Box<dyn BufRead> = if restore.backup == Path::new("-") {
         Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, io::stdin().lock()))
     } else {
-        let file = File::open(&restore.backup).map_err(|error| usage(&restore.backup, &error))?;
+        let file = File::open(&restore.backup).map_err(unusable(&restore.backup))?;
         Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, file))
     };
     let lock = DataDir::open(&data_dir).map_err(lock_failure)?;
@@ -45,12 +43,17 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     let restored = restored.map_err(|error| {
         // Report the original error. The next attempt removes any leftovers.
         let _ = target.clear();
-        Failure::new(exit::FAILED, error)
+        Failure::failed(error)
     })?;
-    target.finish().map_err(|error| usage(&data_dir, &error))?;
+    target.finish().map_err(unusable(&data_dir))?;
     drop(lock);
     print_line(&as_text(&data_dir, &restored, progress.plugins.files));
     Ok(exit::OK)
+}
+
+/// Returns a function for `map_err` that reports an I/O error as a wrong argument.
+fn unusable(path: &Path) -> impl Fn(io::Error) -> Failure + Copy {
+    move |error| Failure::usage(format!("{}: {error}", path.display()))
 }
 
 fn as_text(data_dir: &Path, restored: &RestoreSummary, files: u64) -> String {
@@ -99,7 +102,7 @@ struct RestoreDirectory<'a> {
 impl RestoreDirectory<'_> {
     /// Removes the leftovers of a failed attempt and checks that the directory is empty.
     fn begin(&self) -> Result<(), Failure> {
-        let failed = |error| Failure::new(exit::USAGE, path_error(self.data_dir, &error));
+        let failed = unusable(self.data_dir);
         if !self.has_data() && self.data_dir.join(UNFINISHED_MARKER).exists() {
             self.clear().map_err(failed)?;
         }
@@ -108,7 +111,7 @@ impl RestoreDirectory<'_> {
                 "{} contains {name}: a backup can only be restored into an empty directory",
                 self.data_dir.display()
             );
-            return Err(Failure::new(exit::USAGE, text));
+            return Err(Failure::usage(text));
         }
         File::create(self.data_dir.join(UNFINISHED_MARKER)).map(drop).map_err(failed)
     }

@@ -17,7 +17,7 @@ use std::time::Duration;
 const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn run(config: Option<&Path>, release_memory: fn()) -> Result<u8, Failure> {
-    let settings = Settings::discover(config).map_err(|error| Failure::new(exit::USAGE, error))?;
+    let settings = Settings::discover(config).map_err(Failure::usage)?;
     let log = LogControl::start(&settings.log)?;
     let data_dir =
         std::path::absolute(&settings.node.data_dir).unwrap_or_else(|_| settings.node.data_dir.clone());
@@ -28,7 +28,7 @@ pub(super) fn run(config: Option<&Path>, release_memory: fn()) -> Result<u8, Fai
     }
     raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread().thread_name("muster").enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::new(exit::FAILED, format!("cannot start: {error}")))?;
+    let runtime = runtime.map_err(|error| Failure::failed(format!("cannot start: {error}")))?;
     let result = runtime.block_on(serve(settings, log, release_memory));
     // Everything important has been drained, so do not wait for stuck tasks.
     runtime.shutdown_background();
@@ -45,17 +45,15 @@ fn raise_open_file_limit() {
 }
 
 async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Result<u8, Failure> {
-    let failed = |error: &dyn std::error::Error| Failure::new(exit::FAILED, error);
-    let mut signals = Signals::new().map_err(|error| failed(&error))?;
+    let mut signals = Signals::new().map_err(Failure::failed)?;
     let systemd = Notifier::from_environment();
     let started = tokio::select! {
         started = Node::start(&settings, muster_console::FILES) => started,
-        () = signals.stop() => return Err(Failure::new(exit::FAILED, "received a stop signal before the node was ready")),
+        () = signals.stop() => return Err(Failure::failed("received a stop signal before the node was ready")),
         never = systemd.extend_start_timeout() => match never {},
     };
     let node = started.map_err(|error| {
-        let code = if error.is_caused_by_settings() { exit::USAGE } else { exit::FAILED };
-        Failure::new(code, error)
+        if error.is_caused_by_settings() { Failure::usage(error) } else { Failure::failed(error) }
     })?;
     let mut endpoint = EndpointFile::create(&settings, node.http());
     print_line(node.ready_line());
@@ -85,7 +83,7 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
         signals.stop_again().await;
     };
     tokio::select! {
-        result = running => result.map(|()| exit::OK).map_err(|error| failed(&error)),
+        result = running => result.map(|()| exit::OK).map_err(Failure::failed),
         () = signalled => Err(Failure::Interrupted),
         never = systemd.feed_watchdog(async || naming.ping().await.is_ok()) => match never {},
         never = log_dedup::report_suppressed() => match never {},

@@ -3,7 +3,7 @@
 use super::call::{LoadedPlugin, filter_call, synthetic_target, this_node};
 use super::check::{SECRET_MARKER, closing_target};
 use super::list::CandidateList;
-use super::{Failure, failed, load_one};
+use super::{Failure, load_one};
 use crate::arguments::parse_plugin_settings;
 use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
@@ -44,7 +44,7 @@ impl Measurement {
 }
 
 pub(super) fn run(bench: &BenchArgs) -> Result<u8, Failure> {
-    let overrides = parse_plugin_settings(&bench.settings).map_err(super::usage)?;
+    let overrides = parse_plugin_settings(&bench.settings)?;
     let (measurements, memory) = runtime()?.block_on(measure(bench, overrides))?;
     if bench.output.is_structured() {
         let line = |line: &Measurement| {
@@ -75,21 +75,23 @@ async fn measure(bench: &BenchArgs, overrides: Settings) -> Result<(Vec<Measurem
     let settings = Arc::new(loaded.descriptor.with_samples(overrides, SECRET_MARKER));
     let mut measurements =
         vec![Measurement { label: "load: compile, link, describe", times: load(&loaded, None).await? }];
-    let cache = tempfile::tempdir().map_err(failed)?;
+    let cache = tempfile::tempdir().map_err(Failure::failed)?;
     load(&loaded, Some(&cache)).await?;
     measurements.push(Measurement {
         label: "load: from the compilation cache",
         times: load(&loaded, Some(&cache)).await?,
     });
-    let target = closing_target().await.map_err(failed)?;
+    let target = closing_target().await.map_err(Failure::failed)?;
     let new_call = || build_call(&loaded, &settings, target);
-    let first = loaded.host.record(loaded.name(), new_call(), false).await.map_err(failed)?;
+    let first = loaded.host.record(loaded.name(), new_call(), false).await.map_err(Failure::failed)?;
     for (label, reuse) in
         [("call in a fresh instance, recorded", false), ("call in a reused instance, recorded", true)]
     {
         let mut times = Vec::new();
         for _ in 0..bench.calls {
-            times.push(loaded.host.record(loaded.name(), new_call(), reuse).await.map_err(failed)?.took);
+            times.push(
+                loaded.host.record(loaded.name(), new_call(), reuse).await.map_err(Failure::failed)?.took,
+            );
         }
         measurements.push(Measurement { label, times });
     }
@@ -104,7 +106,7 @@ async fn measure(bench: &BenchArgs, overrides: Settings) -> Result<(Vec<Measurem
         let mut times = Vec::new();
         for _ in 0..bench.calls {
             let start = Instant::now();
-            tokio::net::TcpStream::connect(target).await.map_err(failed)?;
+            tokio::net::TcpStream::connect(target).await.map_err(Failure::failed)?;
             times.push(start.elapsed());
         }
         measurements.push(Measurement { label: "baseline: a native connect to the same target", times });
@@ -119,7 +121,7 @@ async fn load(loaded: &LoadedPlugin, cache: Option<&tempfile::TempDir>) -> Resul
         let cache_dir = cache.map(|directory| directory.path().join("cache"));
         let options =
             PluginHostOptions { pool: 64, max_in_flight: 32, cache_dir, ..PluginHostOptions::default() };
-        let host = PluginHost::new(options).map_err(failed)?;
+        let host = PluginHost::new(options).map_err(Failure::failed)?;
         let start = Instant::now();
         load_one(&host, loaded.component.clone()).await?;
         times.push(start.elapsed());

@@ -2,7 +2,7 @@
 //! manifest to `dist/`.
 
 use super::project::{MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
-use super::{Failure, carried_traces, failed, first_manifest, load_component};
+use super::{Failure, carried_traces, first_manifest, load_component};
 use crate::{exit, print_line, runtime};
 use muster_wasm::ComponentInfo;
 use serde_json::Value;
@@ -37,21 +37,20 @@ pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
     if !manifest_path.exists() {
         let text = runtime()?.block_on(first_manifest::derive(&built))?;
         fs::write(&manifest_path, &text)
-            .map_err(|error| failed(format!("{}: {error}", manifest_path.display())))?;
+            .map_err(|error| Failure::failed(format!("{}: {error}", manifest_path.display())))?;
         print_line(&format!("wrote {}; review its grants:\n\n{text}", manifest_path.display()));
     }
     let (manifest, component) = (manifest(root)?, component_path(root)?);
-    let wasm = fs::read(&built).map_err(|error| failed(format!("{}: {error}", built.display())))?;
+    let wasm = fs::read(&built).map_err(|error| Failure::failed(format!("{}: {error}", built.display())))?;
     let mut traces = carried_traces::read(root)?;
-    let write =
-        |traces: &[_]| write_dist(root, &carried_traces::append(&wasm, traces), &component).map_err(failed);
+    let write = |traces: &[_]| write_dist(root, &carried_traces::append(&wasm, traces), &component);
     let mut inspection = write(&traces)?;
     // Load it as a node would, to catch a wrong name or a missing grant.
     let path = component.to_string_lossy();
     let has_left_out = runtime()?.block_on(async {
         let (host, ..) = load_component(&path).await?;
         let version = host.active(manifest.plugin.kind, &manifest.plugin.name);
-        let version = version.ok_or_else(|| failed("the component was not loaded"))?;
+        let version = version.ok_or_else(|| Failure::failed("the component was not loaded"))?;
         Ok::<_, Failure>(carried_traces::retain_matching(&version, &mut traces).await)
     })?;
     if has_left_out {
@@ -82,11 +81,13 @@ fn check_target_installed(root: &Path) -> Result<(), Failure> {
     if fs::read_dir(directory).is_ok_and(|entries| entries.flatten().any(is_std)) {
         return Ok(());
     }
-    Err(failed(format!("the Rust toolchain has no target {TARGET}; run: rustup target add {TARGET}")))
+    Err(Failure::failed(format!(
+        "the Rust toolchain has no target {TARGET}; run: rustup target add {TARGET}"
+    )))
 }
 
 fn not_found(program: &str, error: &io::Error) -> Failure {
-    failed(format!("cannot run {program}: {error}; install Rust from https://rustup.rs"))
+    Failure::failed(format!("cannot run {program}: {error}; install Rust from https://rustup.rs"))
 }
 
 /// Runs cargo and returns the path of the component.
@@ -96,7 +97,7 @@ fn compile(root: &Path) -> Result<PathBuf, Failure> {
     }
     // The crate does not declare the crate type.
     cargo(root, &["rustc", "--lib", "--crate-type=cdylib"])?
-        .ok_or_else(|| failed("cargo produced no component"))
+        .ok_or_else(|| Failure::failed("cargo produced no component"))
 }
 
 /// Runs a cargo command and returns the component that it produced, if any.
@@ -110,7 +111,7 @@ fn cargo(root: &Path, command: &[&str]) -> Result<Option<PathBuf>, Failure> {
         .output()
         .map_err(|error| not_found("cargo", &error))?;
     if !cargo.status.success() {
-        return Err(failed("the project does not compile"));
+        return Err(Failure::failed("the project does not compile"));
     }
     let mut found = None;
     for line in String::from_utf8_lossy(&cargo.stdout).lines() {
@@ -123,22 +124,23 @@ fn cargo(root: &Path, command: &[&str]) -> Result<Option<PathBuf>, Failure> {
 }
 
 /// Writes the component and its manifest, with the component's digest, to `dist/`.
-fn write_dist(root: &Path, wasm: &[u8], component: &Path) -> Result<ComponentInfo, String> {
-    let text = |error: io::Error| format!("{}: {error}", component.display());
-    let inspection =
-        muster_wasm::inspect(wasm).map_err(|error| format!("the result of the build: {error}"))?;
-    let manifest = fs::read_to_string(root.join(MANIFEST)).map_err(text)?;
-    component.parent().map_or(Ok(()), fs::create_dir_all).map_err(text)?;
+fn write_dist(root: &Path, wasm: &[u8], component: &Path) -> Result<ComponentInfo, Failure> {
+    let unwritable = |error: io::Error| Failure::failed(format!("{}: {error}", component.display()));
+    let inspection = muster_wasm::inspect(wasm)
+        .map_err(|error| Failure::failed(format!("the result of the build: {error}")))?;
+    let manifest = fs::read_to_string(root.join(MANIFEST)).map_err(unwritable)?;
+    component.parent().map_or(Ok(()), fs::create_dir_all).map_err(unwritable)?;
     let (manifest_path, manifest) =
         (component.with_extension("toml"), with_digest(&manifest, &inspection.sha256));
     let holds = |path: &Path, bytes: &[u8]| fs::read(path).is_ok_and(|old| old == bytes);
     let signature = component.with_extension("sig");
     if signature.exists() && !(holds(component, wasm) && holds(&manifest_path, manifest.as_bytes())) {
-        fs::remove_file(&signature).map_err(|error| format!("{}: {error}", signature.display()))?;
+        fs::remove_file(&signature)
+            .map_err(|error| Failure::failed(format!("{}: {error}", signature.display())))?;
         print_line(&format!("removed {}, which signed the previous build; sign again", signature.display()));
     }
-    fs::write(component, wasm).map_err(text)?;
-    fs::write(manifest_path, manifest).map_err(text)?;
+    fs::write(component, wasm).map_err(unwritable)?;
+    fs::write(manifest_path, manifest).map_err(unwritable)?;
     Ok(inspection)
 }
 

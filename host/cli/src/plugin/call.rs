@@ -1,6 +1,6 @@
 //! Builds a plugin call from command-line arguments and formats its result.
 
-use super::{Failure, events, failed, load_with_grants, usage};
+use super::{Failure, events, load_with_grants};
 use crate::arguments::{deadline, parse_host_port, parse_plugin_settings};
 use crate::exit;
 use muster_core::ServiceKey;
@@ -114,17 +114,18 @@ impl LoadedPlugin {
 impl PluginCallArgs {
     /// Loads the plugin, calls it and records a trace.
     pub(super) async fn record(&self) -> Result<(LoadedPlugin, TestCallReport), Failure> {
-        let settings = self.config.as_ref().map(|file| Settings::load(file)).transpose().map_err(usage)?;
+        let settings =
+            self.config.as_ref().map(|file| Settings::load(file)).transpose().map_err(Failure::usage)?;
         let secrets = match &settings {
             None => SecretStore::default(),
             Some(settings) => SecretStore::load(&settings.secrets)
-                .map_err(usage)?
+                .map_err(Failure::usage)?
                 .with_grants(settings.plugins.granted_secrets()),
         };
         let settings = settings.unwrap_or_default();
         let loaded = LoadedPlugin::with_grants(&self.plugin, &settings).await?;
         let call = self.call(&loaded, &settings, &secrets).await?;
-        let report = loaded.host.record(loaded.name(), call, false).await.map_err(failed)?;
+        let report = loaded.host.record(loaded.name(), call, false).await.map_err(Failure::failed)?;
         Ok((loaded, report))
     }
 
@@ -138,13 +139,16 @@ impl PluginCallArgs {
         let deadline = self.deadline;
         Ok(match loaded.kind {
             PluginKind::HealthCheck => {
-                let target =
-                    self.target.as_deref().ok_or_else(|| usage("a health check needs --target HOST:PORT"))?;
-                let (address, port) =
-                    self::parse_host_port(target).ok_or_else(|| usage("--target must be HOST:PORT"))?;
-                let resolved = muster_registry::probe::resolve_target(&address, port, deadline, None)
-                    .await
-                    .map_err(|verdict| failed(format!("{target}: {}", verdict.message)))?;
+                let target = self
+                    .target
+                    .as_deref()
+                    .ok_or_else(|| Failure::usage("a health check needs --target HOST:PORT"))?;
+                let (address, port) = self::parse_host_port(target)
+                    .ok_or_else(|| Failure::usage("--target must be HOST:PORT"))?;
+                let resolved =
+                    muster_registry::probe::resolve_target(&address, port, deadline, None)
+                        .await
+                        .map_err(|verdict| Failure::failed(format!("{target}: {}", verdict.message)))?;
                 LiveCall::Check(CheckCall {
                     target: synthetic_target(&address, port),
                     address: resolved,
@@ -174,12 +178,14 @@ impl PluginCallArgs {
                 })
             }
             PluginKind::PushFilter => {
-                let file =
-                    self.instances.as_ref().ok_or_else(|| usage("a push filter needs --instances FILE"))?;
+                let file = self
+                    .instances
+                    .as_ref()
+                    .ok_or_else(|| Failure::usage("a push filter needs --instances FILE"))?;
                 let text = std::fs::read_to_string(file)
-                    .map_err(|error| usage(format!("{}: {error}", file.display())))?;
+                    .map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
                 let list = super::list::read(&text)
-                    .map_err(|error| usage(format!("{}: {error}", file.display())))?;
+                    .map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
                 let labels = self.label.iter().cloned().collect();
                 LiveCall::Select(filter_call(list, labels, settings, deadline))
             }
@@ -202,21 +208,21 @@ impl PluginCallArgs {
         lookup: &settings::LookupSettings,
         secrets: &SecretStore,
     ) -> Result<plugin::Settings, Failure> {
-        let mut plugin_settings = parse_plugin_settings(&self.settings).map_err(usage)?;
+        let mut plugin_settings = parse_plugin_settings(&self.settings)?;
         let is_configured_lookup = loaded.kind == PluginKind::MemberLookup && loaded.name() == lookup.kind;
         if plugin_settings.is_empty() && self.config.is_some() && is_configured_lookup {
             plugin_settings.clone_from(&lookup.settings);
         }
-        let problems = loaded.validate_settings(&plugin_settings).await.map_err(failed)?;
+        let problems = loaded.validate_settings(&plugin_settings).await.map_err(Failure::failed)?;
         if !problems.is_empty() {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
-            return Err(usage(format!("--settings: {}", lines.join("; "))));
+            return Err(Failure::usage(format!("--settings: {}", lines.join("; "))));
         }
         // As on a node, only a health check needs a grant for its secrets.
         if loaded.kind == PluginKind::HealthCheck && self.config.is_some() {
-            return secrets.resolve_granted(&loaded.descriptor, &plugin_settings).map_err(usage);
+            return secrets.resolve_granted(&loaded.descriptor, &plugin_settings).map_err(Failure::usage);
         }
-        secrets.resolve(&loaded.descriptor, &plugin_settings).map_err(usage)
+        secrets.resolve(&loaded.descriptor, &plugin_settings).map_err(Failure::usage)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Selects the traces of a project that its component carries.
 
-use super::{Failure, failed};
+use super::Failure;
 use crate::print_line;
 use muster_wasm::{CallTrace, MAX_CARRIED_TRACE_BYTES, MAX_CARRIED_TRACES, PluginVersion, append_trace};
 use std::path::Path;
@@ -14,7 +14,7 @@ type NamedTrace = (String, CallTrace);
 /// Reads `traces/*.trace`, and reports those that cannot be carried.
 pub(super) fn read(project: &Path) -> Result<Vec<NamedTrace>, Failure> {
     let directory = project.join(DIRECTORY);
-    let unreadable = |error: io::Error| failed(format!("{}: {error}", directory.display()));
+    let unreadable = |error: io::Error| Failure::failed(format!("{}: {error}", directory.display()));
     let mut paths = match fs::read_dir(&directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries
@@ -26,10 +26,7 @@ pub(super) fn read(project: &Path) -> Result<Vec<NamedTrace>, Failure> {
     let mut traces = Vec::new();
     for path in paths {
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let text = fs::read_to_string(&path).map_err(|error| error.to_string());
-        match text.and_then(|text| {
-            CallTrace::parse(text.trim_start_matches('\u{feff}')).map_err(|error| error.to_string())
-        }) {
+        match read_trace(&path) {
             Ok(trace)
                 if traces.len() < MAX_CARRIED_TRACES && trace.to_text().len() <= MAX_CARRIED_TRACE_BYTES =>
             {
@@ -39,10 +36,15 @@ pub(super) fn read(project: &Path) -> Result<Vec<NamedTrace>, Failure> {
                 &name,
                 &format!("the limit is {MAX_CARRIED_TRACES} traces of {} KiB", MAX_CARRIED_TRACE_BYTES >> 10),
             ),
-            Err(error) => leave_out(&name, &error),
+            Err(error) => leave_out(&name, &error.to_string()),
         }
     }
     Ok(traces)
+}
+
+fn read_trace(path: &Path) -> Result<CallTrace, Failure> {
+    let text = fs::read_to_string(path).map_err(Failure::failed)?;
+    CallTrace::parse(text.trim_start_matches('\u{feff}')).map_err(Failure::failed)
 }
 
 /// Returns `component` with the traces.

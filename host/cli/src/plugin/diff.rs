@@ -1,6 +1,6 @@
 //! `muster plugin diff`: compares the capabilities of two versions.
 
-use super::{Failure, PluginLocation, failed, load_component, locate};
+use super::{Failure, PluginLocation, load_component, locate};
 use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_registry::plugins::PluginComponent;
@@ -42,7 +42,7 @@ fn capabilities<'a>(component: &'a PluginComponent, info: &'a PluginInfo) -> Cap
 fn digest(plugin: &str) -> Result<Option<String>, Failure> {
     match locate(plugin)? {
         PluginLocation::File(path) if path.with_extension("toml").is_file() => {
-            Ok(Some(Package::read(&path).map_err(failed)?.statement().digest()))
+            Ok(Some(Package::read(&path).map_err(Failure::failed)?.statement().digest()))
         }
         _ => Ok(None),
     }

@@ -1,6 +1,6 @@
 //! Events for trying an event hook.
 
-use super::{Failure, usage};
+use super::Failure;
 use muster_core::events::EventKind;
 use muster_wasm::HookEvent;
 use std::path::Path;
@@ -30,7 +30,7 @@ pub(super) fn one_of_each_kind() -> Arc<[HookEvent]> {
 
 /// Reads a JSON array of events.
 pub(super) fn read(file: &Path) -> Result<Arc<[HookEvent]>, Failure> {
-    let invalid = |error: &dyn std::fmt::Display| usage(format!("{}: {error}", file.display()));
+    let invalid = |error: &dyn std::fmt::Display| Failure::usage(format!("{}: {error}", file.display()));
     let text = std::fs::read_to_string(file).map_err(|error| invalid(&error))?;
     let events: Vec<HookEvent> =
         serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| invalid(&error))?;

@@ -1,6 +1,6 @@
 //! Derives the manifest of a project that has none from its component.
 
-use super::{Failure, failed, host, load_one};
+use super::{Failure, host, load_one};
 use muster_core::plugin::{Descriptor, PluginKind};
 use muster_registry::plugins::{self, PluginComponent};
 use muster_wasm::{ComponentInfo, PluginManifest};
@@ -8,15 +8,16 @@ use std::path::Path;
 
 /// Returns a manifest with the grants that the component's imports need.
 pub(super) async fn derive(built: &Path) -> Result<String, Failure> {
-    let wasm = plugins::read_component(built).map_err(failed)?;
+    let wasm = plugins::read_component(built).map_err(Failure::failed)?;
     let inspection = muster_wasm::inspect(&wasm).map_err(|error| {
-        failed(format!(
+        Failure::failed(format!(
             "{}: {error}; implement a trait of muster-sdk, or a world from `muster plugin wit DIR`",
             built.display()
         ))
     })?;
     // Only the component knows its name and settings.
-    let mut manifest = PluginManifest::parse(&render("unnamed", &inspection, None)).map_err(failed)?;
+    let mut manifest =
+        PluginManifest::parse(&render("unnamed", &inspection, None)).map_err(Failure::failed)?;
     manifest.plugin.name.clear();
     let info = load_one(&host()?, PluginComponent { origin: built.to_owned(), wasm, manifest }).await?;
     Ok(render(&info.descriptor.name, &inspection, Some(&info.descriptor)))

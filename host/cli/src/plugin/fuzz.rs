@@ -9,9 +9,9 @@
 //! Other mutations (bit flips, truncation, repetition) may legitimately pass, so their outcomes are only
 //! counted.
 
+use super::Failure;
 use super::call::LoadedPlugin;
 use super::run::read;
-use super::{Failure, failed, usage};
 use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -93,7 +93,7 @@ pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
     let trace = read(&fuzz.trace)?;
     let passed = |end: &TraceEnd| matches!(end, TraceEnd::Answer(output) if output["outcome"] == "passed" || output["outcome"] == "warning");
     if !matches!(trace.header.input, TraceInput::Check(_)) || !passed(&trace.end) {
-        return Err(usage(format!(
+        return Err(Failure::usage(format!(
             "{}: must be a trace of a health check that passed",
             fuzz.trace.display()
         )));
@@ -115,7 +115,8 @@ pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
     let (outcomes, violations) = runtime()?.block_on(run_cases(fuzz, trace, cases, passed))?;
     if let (Some(file), Some(first)) = (&fuzz.keep, violations.first()) {
         let text = first.trace.to_text();
-        std::fs::write(file, text).map_err(|error| failed(format!("{}: {error}", file.display())))?;
+        std::fs::write(file, text)
+            .map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
     }
     print_line(&if fuzz.output.is_structured() {
         as_json(&outcomes, &violations, fuzz)
@@ -135,14 +136,15 @@ async fn run_cases(
 ) -> Result<(OutcomeCounts, Vec<Violation>), Failure> {
     let loaded = LoadedPlugin::new(&fuzz.plugin).await?;
     let (mut outcomes, mut violations) = (OutcomeCounts::new(), Vec::new());
-    let baseline = loaded.host.replay_lenient(loaded.name(), &original).await.map_err(failed)?.trace.end;
+    let baseline =
+        loaded.host.replay_lenient(loaded.name(), &original).await.map_err(Failure::failed)?.trace.end;
     if !passed(&baseline) {
         let reason = format!("its healthy target no longer passes: {}", describe_end(&baseline));
         violations.push(Violation { case: UNMODIFIED_TRACE.into(), reason, trace: original });
         return Ok((outcomes, violations));
     }
     for (case, may_pass, trace) in cases {
-        let report = loaded.host.replay_lenient(loaded.name(), &trace).await.map_err(failed)?;
+        let report = loaded.host.replay_lenient(loaded.name(), &trace).await.map_err(Failure::failed)?;
         let (outcome, reason) = match &report.trace.end {
             TraceEnd::Error { code, message } => (code.clone(), Some(message.clone())),
             TraceEnd::TimedOut => ("timed-out".to_owned(), None),

@@ -1,6 +1,6 @@
 //! `muster plugin inspect` and `list`: describe plugins without running them.
 
-use super::{Failure, PluginLocation, failed, host, load_component, locate};
+use super::{Failure, PluginLocation, host, load_component, locate};
 use crate::output::OutputArgs;
 use crate::{eprint_line, exit, print_line, runtime};
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec};
@@ -30,17 +30,18 @@ pub(super) fn inspect(plugin: &str, config: Option<PathBuf>, output: OutputArgs)
 
 pub(super) fn list(config: Option<PathBuf>, output: OutputArgs) -> Result<u8, Failure> {
     let components = if config.is_some() {
-        let selection = PluginSelection::from_settings(&settings(config)?).map_err(failed)?;
+        let selection = PluginSelection::from_settings(&settings(config)?).map_err(Failure::failed)?;
         for skipped in &selection.skipped {
             eprint_line(&format!("warning: the node will skip this file: {}", skipped.error));
         }
         selection.components
     } else {
-        plugins::bundled().map_err(failed)?
+        plugins::bundled().map_err(Failure::failed)?
     };
     let listed: Vec<_> = components.clone();
-    let infos = runtime()?
-        .block_on(async { plugins::load_deferring_bundled(&host()?, components).await.map_err(failed) })?;
+    let infos = runtime()?.block_on(async {
+        plugins::load_deferring_bundled(&host()?, components).await.map_err(Failure::failed)
+    })?;
     let pairs = || listed.iter().zip(&infos);
     print_line(&if output.is_structured() {
         output.format(&pairs().map(|(component, info)| describe_json(component, info)).collect())
@@ -51,7 +52,7 @@ pub(super) fn list(config: Option<PathBuf>, output: OutputArgs) -> Result<u8, Fa
 }
 
 fn settings(config: Option<PathBuf>) -> Result<Settings, Failure> {
-    let load = |file: PathBuf| Settings::load(&file).map_err(|error| Failure::new(exit::USAGE, error));
+    let load = |file: PathBuf| Settings::load(&file).map_err(Failure::usage);
     config.map_or_else(|| Ok(Settings::default()), load)
 }
 
@@ -76,7 +77,7 @@ impl SignatureSummary {
             }
             PluginLocation::File(path) => path,
         };
-        let package = Package::read(&path).map_err(failed)?;
+        let package = Package::read(&path).map_err(Failure::failed)?;
         let statement = package.statement();
         let digest = Some(statement.digest());
         let Some(text) = &package.signature else { return Ok(none(digest, "none")) };

@@ -1,11 +1,10 @@
 //! `muster plugin new`: creates a plugin project.
 
 use super::embedded::{self, EmbeddedFile, RustTemplate};
-use super::{Failure, failed, languages, usage};
+use super::{Failure, languages};
 use crate::{exit, print_line};
 use muster_core::plugin::PluginKind;
 use std::fs;
-use std::io;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -87,22 +86,24 @@ fn name(text: &str) -> Result<String, String> {
 pub(super) fn run(new: &NewProjectArgs) -> Result<u8, Failure> {
     let language_template = new.lang.template();
     if let Some(template) = language_template.filter(|_| new.sdk.is_some()) {
-        return Err(usage(format!("--sdk applies only to Rust; there is no SDK for {}", template.title)));
+        return Err(Failure::usage(format!(
+            "--sdk applies only to Rust; there is no SDK for {}",
+            template.title
+        )));
     }
     if let Some(reason) = language_template.and_then(|template| template.unsupported_reason(new.kind.kind()))
     {
-        return Err(usage(reason));
+        return Err(Failure::usage(reason));
     }
     let root = PathBuf::from(&new.name);
     if root.exists() {
-        return Err(usage(format!("{} already exists; choose another name", root.display())));
+        return Err(Failure::usage(format!("{} already exists; choose another name", root.display())));
     }
     let sdk = new.sdk.as_deref().map(resolve_sdk).transpose()?;
-    let written = match language_template {
-        None => write(new, &root, sdk.as_deref()),
-        Some(template) => write_script_project(&template.project(&new.name, new.kind.kind()), &root),
-    };
-    written.map_err(|(path, error)| failed(format!("cannot write {}: {error}", path.display())))?;
+    match language_template {
+        None => write(new, &root, sdk.as_deref())?,
+        Some(template) => write_script_project(&template.project(&new.name, new.kind.kind()), &root)?,
+    }
     print_line(&next_steps(new));
     Ok(exit::OK)
 }
@@ -125,12 +126,10 @@ fn next_steps(new: &NewProjectArgs) -> String {
 /// Returns the absolute path of the SDK directory.
 fn resolve_sdk(directory: &Path) -> Result<PathBuf, Failure> {
     let absolute = directory.canonicalize().ok().filter(|directory| directory.join("Cargo.toml").is_file());
-    absolute.ok_or_else(|| usage(format!("--sdk {}: no Cargo.toml found", directory.display())))
+    absolute.ok_or_else(|| Failure::usage(format!("--sdk {}: no Cargo.toml found", directory.display())))
 }
 
-type FileWriteError = (PathBuf, io::Error);
-
-fn write(new: &NewProjectArgs, root: &Path, sdk: Option<&Path>) -> Result<(), FileWriteError> {
+fn write(new: &NewProjectArgs, root: &Path, sdk: Option<&Path>) -> Result<(), Failure> {
     let RustTemplate { manifest, source, run } = new.kind.template();
     let fill = |text: &str| substitute(text, new, sdk);
     let readme = fill(&embedded::README.replace("{{run}}", run));
@@ -177,21 +176,23 @@ fn without_external_links(page: &str) -> String {
 }
 
 /// Writes a non-Rust project and makes its scripts executable.
-fn write_script_project(files: &[(String, String)], root: &Path) -> Result<(), FileWriteError> {
+fn write_script_project(files: &[(String, String)], root: &Path) -> Result<(), Failure> {
     for (path, text) in files {
         let path = root.join(path);
         write_file(&path, text)?;
         if text.starts_with("#!") {
-            fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).map_err(|error| (path, error))?;
+            fs::set_permissions(&path, fs::Permissions::from_mode(0o755))
+                .map_err(Failure::file("write", &path))?;
         }
     }
     Ok(())
 }
 
-fn write_file(path: &Path, text: &str) -> Result<(), FileWriteError> {
-    let with_path = |error| (path.to_owned(), error);
-    path.parent().map_or(Ok(()), fs::create_dir_all).map_err(with_path)?;
-    fs::write(path, text).map_err(with_path)
+fn write_file(path: &Path, text: &str) -> Result<(), Failure> {
+    path.parent()
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| fs::write(path, text))
+        .map_err(Failure::file("write", path))
 }
 
 fn substitute(text: &str, new: &NewProjectArgs, sdk: Option<&Path>) -> String {
@@ -319,7 +320,7 @@ mod tests {
     #[test]
     fn sdk_option_requires_rust() {
         let error = run(&parse_args("new mine --kind health-check --lang go --sdk x")).unwrap_err();
-        assert!(error.message().contains("--sdk applies only to Rust; there is no SDK for Go"));
+        assert!(error.to_string().contains("--sdk applies only to Rust; there is no SDK for Go"));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Layout of a plugin project.
 
-use super::{Failure, failed, usage};
+use super::Failure;
 use muster_base::secret::env_var;
 use muster_wasm::PluginManifest;
 use std::fs;
@@ -26,12 +26,13 @@ pub(super) fn toolchain(root: &Path) -> Result<Toolchain, Failure> {
     if root.join("Cargo.toml").is_file() {
         return Ok(Toolchain::Cargo);
     }
-    let absolute = root.canonicalize().map_err(|error| usage(format!("{}: {error}", root.display())))?;
+    let absolute =
+        root.canonicalize().map_err(|error| Failure::usage(format!("{}: {error}", root.display())))?;
     let script = absolute.join(SCRIPT);
     if script.is_file() {
         return Ok(Toolchain::Script { script, output: absolute.join(SCRIPT_OUTPUT) });
     }
-    Err(usage(format!(
+    Err(Failure::usage(format!(
         "{}: a project needs either Cargo.toml or a script `{SCRIPT}` that writes {SCRIPT_OUTPUT}; create one \
          with `muster plugin new NAME --kind … --lang …`",
         root.display()
@@ -42,16 +43,21 @@ pub(super) fn toolchain(root: &Path) -> Result<Toolchain, Failure> {
 pub(super) fn manifest(root: &Path) -> Result<PluginManifest, Failure> {
     let path = root.join(MANIFEST);
     let text = fs::read_to_string(&path).map_err(|error| {
-        usage(format!("{}: {error}; create a project with `muster plugin new NAME --kind …`", path.display()))
+        Failure::usage(format!(
+            "{}: {error}; create a project with `muster plugin new NAME --kind …`",
+            path.display()
+        ))
     })?;
-    PluginManifest::parse(&text).map_err(|error| usage(format!("{}: {error}", path.display())))
+    PluginManifest::parse(&text).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 
 /// Returns the path of the project's built component.
 pub(super) fn component_path(root: &Path) -> Result<PathBuf, Failure> {
     let name = manifest(root)?.plugin.name;
     if name.contains(['/', '\\']) {
-        return Err(usage(format!("{MANIFEST}: plugin.name {name:?} cannot be used as a file name")));
+        return Err(Failure::usage(format!(
+            "{MANIFEST}: plugin.name {name:?} cannot be used as a file name"
+        )));
     }
     Ok(root.join("dist").join(format!("{name}.wasm")))
 }
@@ -61,7 +67,7 @@ pub(super) fn run_script(script: &Path, output: PathBuf) -> Result<PathBuf, Fail
     // Remove stale output from an earlier run.
     match fs::remove_file(&output) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(failed(format!("{}: {error}", output.display())));
+            return Err(Failure::failed(format!("{}: {error}", output.display())));
         }
         _ => {}
     }
@@ -72,17 +78,17 @@ pub(super) fn run_script(script: &Path, output: PathBuf) -> Result<PathBuf, Fail
         .status()
         .map_err(|error| spawn_error(script, &error))?;
     if !status.success() {
-        return Err(failed(format!("the project does not build: {}: {status}", script.display())));
+        return Err(Failure::failed(format!("the project does not build: {}: {status}", script.display())));
     }
     if !output.is_file() {
-        return Err(failed(format!("{} did not produce {SCRIPT_OUTPUT}", script.display())));
+        return Err(Failure::failed(format!("{} did not produce {SCRIPT_OUTPUT}", script.display())));
     }
     Ok(output)
 }
 
 fn spawn_error(script: &Path, error: &io::Error) -> Failure {
     let shown = script.display();
-    failed(match error.kind() {
+    Failure::failed(match error.kind() {
         io::ErrorKind::PermissionDenied => format!("cannot run {shown}: {error}; run: chmod +x {shown}"),
         // The script exists, so its interpreter is missing.
         io::ErrorKind::NotFound => {
@@ -124,14 +130,12 @@ mod tests {
         directory
     }
 
-    fn built(text: &str) -> Result<Vec<u8>, String> {
+    fn built(text: &str) -> Result<Vec<u8>, Failure> {
         let project = project_with(&[("build", text), (SCRIPT_OUTPUT, "of yesterday")]);
         let Toolchain::Script { script, output } = toolchain(project.path()).unwrap() else {
             panic!("no script")
         };
-        run_script(&script, output)
-            .map(|output| fs::read(output).unwrap())
-            .map_err(|failure| failure.message().to_owned())
+        run_script(&script, output).map(|output| fs::read(output).unwrap())
     }
 
     #[test]
@@ -139,24 +143,26 @@ mod tests {
         let rust = project_with(&[("Cargo.toml", ""), ("build", "")]);
         assert_eq!(toolchain(rust.path()).unwrap(), Toolchain::Cargo);
         let error = toolchain(project_with(&[]).path()).unwrap_err();
-        assert!(error.message().contains("either Cargo.toml or a script `build`"), "{}", error.message());
+        assert!(error.to_string().contains("either Cargo.toml or a script `build`"), "{error}");
     }
 
     #[test]
     fn stale_script_output_is_ignored() {
         assert_eq!(built("#!/bin/sh\nprintf new > target/component.wasm\n").unwrap(), b"new");
-        assert!(built("#!/bin/sh\n").unwrap_err().contains("did not produce target/component.wasm"));
-        assert!(built("#!/bin/sh\nexit 3\n").unwrap_err().contains("exit status: 3"));
+        assert!(
+            built("#!/bin/sh\n").unwrap_err().to_string().contains("did not produce target/component.wasm")
+        );
+        assert!(built("#!/bin/sh\nexit 3\n").unwrap_err().to_string().contains("exit status: 3"));
     }
 
     #[test]
     fn script_spawn_errors_include_a_hint() {
-        assert!(built("#!/nowhere/bash\n").unwrap_err().contains("install bash"));
+        assert!(built("#!/nowhere/bash\n").unwrap_err().to_string().contains("install bash"));
         let project = project_with(&[("build", "#!/bin/sh\n")]);
         let script = project.path().join("build");
         fs::set_permissions(&script, fs::Permissions::from_mode(0o644)).unwrap();
         let error = run_script(&script, project.path().join(SCRIPT_OUTPUT)).unwrap_err();
-        assert!(error.message().contains("chmod +x"), "{}", error.message());
+        assert!(error.to_string().contains("chmod +x"), "{error}");
     }
 
     #[test]

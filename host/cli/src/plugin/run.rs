@@ -1,7 +1,7 @@
 //! `muster plugin run`, `record` and `replay`: one call, live or from a trace.
 
+use super::Failure;
 use super::call::{LoadedPlugin, PluginCallArgs, as_json, as_text, code};
-use super::{Failure, failed, usage};
 use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, TraceEnd};
@@ -55,13 +55,16 @@ pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
     let (loaded, report) = runtime()?.block_on(record.call.record())?;
     if !loaded.is_replayable() {
         let plugin = loaded.name().to_owned();
-        return Err(failed(format!("{}, or `muster plugin run`", TestCallError::Sockets { plugin })));
+        return Err(Failure::failed(format!(
+            "{}, or `muster plugin run`",
+            TestCallError::Sockets { plugin }
+        )));
     }
     let out = &record.out;
     out.parent()
         .map_or(Ok(()), std::fs::create_dir_all)
         .and_then(|()| std::fs::write(out, report.trace.to_text()))
-        .map_err(|error| failed(format!("{}: {error}", out.display())))?;
+        .map_err(|error| Failure::failed(format!("{}: {error}", out.display())))?;
     print_line(&as_text(&report));
     print_line(&format!("{:<9} {}", "trace", out.display()));
     if !report.trace.header.withheld.is_empty() {
@@ -91,7 +94,7 @@ fn replay_files(plugin: &str, files: &[PathBuf], output: OutputArgs) -> Result<u
         let loaded = LoadedPlugin::new(plugin).await?;
         let mut results = Vec::new();
         for (file, trace) in traces {
-            let report = loaded.host.replay(loaded.name(), &trace).await.map_err(failed)?;
+            let report = loaded.host.replay(loaded.name(), &trace).await.map_err(Failure::failed)?;
             results.push(ReplayResult { file, trace, report });
         }
         Ok::<_, Failure>((loaded, results))
@@ -104,7 +107,7 @@ fn replay_files(plugin: &str, files: &[PathBuf], output: OutputArgs) -> Result<u
         several => several.iter().for_each(|result| print_line(&result.line())),
     }
     let diverged: Vec<_> = results.iter().filter_map(ReplayResult::diverged).collect();
-    if diverged.is_empty() { Ok(exit::OK) } else { Err(failed(diverged.join("\n"))) }
+    if diverged.is_empty() { Ok(exit::OK) } else { Err(Failure::failed(diverged.join("\n"))) }
 }
 
 fn show(result: &ReplayResult<'_>, name: &str, output: OutputArgs) {
@@ -150,7 +153,7 @@ impl ReplayResult<'_> {
 
 /// Reads and parses a trace file.
 pub(super) fn read(file: &Path) -> Result<CallTrace, Failure> {
-    let invalid = |error: &dyn std::fmt::Display| usage(format!("{}: {error}", file.display()));
+    let invalid = |error: &dyn std::fmt::Display| Failure::usage(format!("{}: {error}", file.display()));
     let size = std::fs::metadata(file).map_err(|error| invalid(&error))?.len();
     if size > MAX_TRACE_BYTES as u64 {
         return Err(invalid(&format!("the trace exceeds the limit of {MAX_TRACE_BYTES} bytes")));

@@ -1,7 +1,7 @@
 //! `muster plugin pack`, `unpack`, `push` and `pull`: plugin distribution.
 
 use super::sign::{TrustArgs, component_file, write_atomic};
-use super::{Failure, failed, load_component, usage};
+use super::{Failure, load_component};
 use crate::{exit, print_line, runtime};
 use muster_base::secret::Secret;
 use muster_trust::ship::{
@@ -87,7 +87,7 @@ impl RegistryAccessArgs {
     fn registry(&self, reference: &OciReference) -> Result<RegistryClient, Failure> {
         let password = self.password_file.as_ref().map(|path| {
             let text = fs::read_to_string(path);
-            text.map_err(|error| usage(format!("--password-file {}: {error}", path.display())))
+            text.map_err(|error| Failure::usage(format!("--password-file {}: {error}", path.display())))
         });
         let credentials = match (self.user.clone(), password.transpose()?) {
             (Some(user), Some(text)) => {
@@ -96,14 +96,14 @@ impl RegistryAccessArgs {
             _ => None,
         };
         let options = RegistryOptions { plain_http: self.plain_http, ca_file: self.ca.clone(), credentials };
-        RegistryClient::new(reference, options).map_err(usage)
+        RegistryClient::new(reference, options).map_err(Failure::usage)
     }
 }
 
 pub(super) fn pack(pack: &PackArgs) -> Result<u8, Failure> {
     let plugins = pack.plugins.iter().map(|plugin| load_package(plugin)).collect::<Result<Vec<_>, _>>()?;
     let mut bytes = Vec::new();
-    let digests = ship::write(&plugins, &mut bytes).map_err(failed)?;
+    let digests = ship::write(&plugins, &mut bytes).map_err(Failure::failed)?;
     write_atomic(&pack.out, &bytes)?;
     for ((plugin, _), digest) in plugins.iter().zip(digests) {
         print_line(&format!("{}  {digest}", plugin.name));
@@ -114,7 +114,7 @@ pub(super) fn pack(pack: &PackArgs) -> Result<u8, Failure> {
 
 pub(super) fn unpack(unpack: &UnpackArgs) -> Result<u8, Failure> {
     let bundle_error =
-        |error: &dyn std::fmt::Display| failed(format!("{}: {error}", unpack.bundle.display()));
+        |error: &dyn std::fmt::Display| Failure::failed(format!("{}: {error}", unpack.bundle.display()));
     let file = File::open(&unpack.bundle).map_err(|error| bundle_error(&error))?;
     let plugins = ship::read(BufReader::new(file)).map_err(|error| bundle_error(&error))?;
     unpack.destination.write_all(&plugins)
@@ -123,22 +123,24 @@ pub(super) fn unpack(unpack: &UnpackArgs) -> Result<u8, Failure> {
 pub(super) fn push(push: &PushArgs) -> Result<u8, Failure> {
     let OciReference { tag, digest, .. } = &push.reference;
     if digest.is_some() {
-        return Err(usage("the reference must not contain a digest: push computes it from the files"));
+        return Err(Failure::usage(
+            "the reference must not contain a digest: push computes it from the files",
+        ));
     }
     let (plugin, inspection) = load_package(&push.plugin)?;
-    let artifact = OciArtifact::new(&plugin, &inspection).map_err(failed)?;
+    let artifact = OciArtifact::new(&plugin, &inspection).map_err(Failure::failed)?;
     let mut registry = push.access.registry(&push.reference)?;
-    let pushed = runtime()?.block_on(registry.push(&artifact, tag.as_deref())).map_err(failed)?;
+    let pushed = runtime()?.block_on(registry.push(&artifact, tag.as_deref())).map_err(Failure::failed)?;
     print_line(&OciReference { digest: Some(pushed), ..push.reference.clone() }.to_string());
     Ok(exit::OK)
 }
 
 pub(super) fn pull(pull: &PullArgs) -> Result<u8, Failure> {
     let reference = &pull.reference;
-    let not_pinned = || usage(ship::RegistryError::NotPinned(reference.to_string()));
+    let not_pinned = || Failure::usage(ship::RegistryError::NotPinned(reference.to_string()));
     let digest = reference.digest.as_ref().ok_or_else(not_pinned)?;
     let mut registry = pull.access.registry(reference)?;
-    let plugin = runtime()?.block_on(registry.pull(digest)).map_err(failed)?;
+    let plugin = runtime()?.block_on(registry.pull(digest)).map_err(Failure::failed)?;
     pull.destination.write_all(&[plugin])
 }
 
@@ -146,8 +148,9 @@ pub(super) fn pull(pull: &PullArgs) -> Result<u8, Failure> {
 fn load_package(plugin: &str) -> Result<(NamedPackage, ComponentInfo), Failure> {
     let path = component_file(plugin)?;
     let (_, _, info) = runtime()?.block_on(load_component(&path.to_string_lossy()))?;
-    let package = Package::read(&path).map_err(failed)?;
-    let named = NamedPackage::new(package).map_err(|error| failed(format!("{}: {error}", path.display())))?;
+    let package = Package::read(&path).map_err(Failure::failed)?;
+    let named = NamedPackage::new(package)
+        .map_err(|error| Failure::failed(format!("{}: {error}", path.display())))?;
     // Catch an invalid signature here rather than at the recipient.
     verify_signers(&TrustPolicy::requiring(Vec::new()), &named)?;
     Ok((named, info.inspection))
@@ -156,7 +159,7 @@ fn load_package(plugin: &str) -> Result<(NamedPackage, ComponentInfo), Failure> 
 /// Applies the trust policy and describes the signers.
 fn verify_signers(trust: &TrustPolicy, plugin: &NamedPackage) -> Result<String, Failure> {
     let trust_status = trust.admit(&plugin.package, PluginOrigin::Installed);
-    let rejected = |error| failed(format!("{}: {error}", plugin.name));
+    let rejected = |error| Failure::failed(format!("{}: {error}", plugin.name));
     let list = |signers: Vec<String>| signers.join(", ");
     Ok(match trust_status.map_err(rejected)? {
         TrustStatus::Trusted(keys) => {
@@ -179,7 +182,7 @@ impl DestinationArgs {
         let mut names = BTreeSet::new();
         for plugin in plugins {
             if !names.insert(&plugin.name) {
-                return Err(failed(format!(
+                return Err(Failure::failed(format!(
                     "two plugins are named {}; their files would collide",
                     plugin.name
                 )));
@@ -187,7 +190,7 @@ impl DestinationArgs {
             self.check_overwrite(plugin)?;
         }
         fs::create_dir_all(&self.directory)
-            .map_err(|error| failed(format!("{}: {error}", self.directory.display())))?;
+            .map_err(|error| Failure::failed(format!("{}: {error}", self.directory.display())))?;
         for (plugin, trust_status) in plugins.iter().zip(trust_statuses) {
             let component = self.write(plugin)?;
             let digest = plugin.package.statement().digest();
@@ -209,7 +212,7 @@ impl DestinationArgs {
             return Ok(());
         }
         let path = component.display();
-        Err(usage(format!(
+        Err(Failure::usage(format!(
             "a different version of {} already exists. Review the new version's capabilities (unpack \
              it elsewhere, then run muster plugin diff {path} NEW), and overwrite it with --replace",
             component.display()
@@ -234,7 +237,7 @@ impl DestinationArgs {
 fn remove_if_exists(path: &Path) -> Result<(), Failure> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(failed(format!("{}: {error}", path.display())))
+            Err(Failure::failed(format!("{}: {error}", path.display())))
         }
         _ => Ok(()),
     }

@@ -1,6 +1,6 @@
 //! `muster plugin keygen`, `sign` and `verify`.
 
-use super::{Failure, PluginLocation, failed, load_component, locate, usage};
+use super::{Failure, PluginLocation, load_component, locate};
 use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
 use muster_base::atomic_file::{self, Fsync};
@@ -62,7 +62,7 @@ impl TrustArgs {
     pub(super) fn trust(&self) -> Result<TrustPolicy, Failure> {
         let keys = self.keys()?;
         let Some(config) = &self.config else { return Ok(TrustPolicy::requiring(keys)) };
-        let mut settings = Settings::load(config).map_err(usage)?;
+        let mut settings = Settings::load(config).map_err(Failure::usage)?;
         settings.plugins.trust_keys.extend(keys);
         Ok(TrustPolicy::from_settings(&settings))
     }
@@ -74,14 +74,14 @@ pub(super) fn keygen(keygen: &KeygenArgs) -> Result<u8, Failure> {
     let name = keygen.name.clone().unwrap_or(stem);
     let public_path = with_suffix(path, ".pub");
     if public_path.exists() {
-        return Err(usage(format!("{} already exists; choose another file", public_path.display())));
+        return Err(Failure::usage(format!("{} already exists; choose another file", public_path.display())));
     }
-    let key = SigningKey::create(path).map_err(failed)?;
+    let key = SigningKey::create(path).map_err(Failure::failed)?;
     let public = TrustKey { key: key.public(), name };
     // Validate the name by parsing the printed form.
     let Ok(public) = public.to_string().parse::<TrustKey>() else {
-        std::fs::remove_file(path).map_err(failed)?;
-        return Err(usage("--name must have at most 64 characters, and no control characters"));
+        std::fs::remove_file(path).map_err(Failure::failed)?;
+        return Err(Failure::usage("--name must have at most 64 characters, and no control characters"));
     };
     write_atomic(&public_path, format!("{public}\n").as_bytes())?;
     if keygen.output.is_structured() {
@@ -105,10 +105,10 @@ pub(super) fn keygen(keygen: &KeygenArgs) -> Result<u8, Failure> {
 
 pub(super) fn sign(sign: &SignArgs) -> Result<u8, Failure> {
     let path = component_file(&sign.plugin)?;
-    let key = SigningKey::load(&sign.key).map_err(usage)?;
+    let key = SigningKey::load(&sign.key).map_err(Failure::usage)?;
     // Only sign what a node would load.
     runtime()?.block_on(load_component(&path.to_string_lossy()))?;
-    let package = Package::read(&path).map_err(failed)?;
+    let package = Package::read(&path).map_err(Failure::failed)?;
     let statement = package.statement();
     // Stale signatures and malformed files are replaced.
     let others = package.signature.as_ref().and_then(|text| Signatures::parse(text).ok());
@@ -123,16 +123,16 @@ pub(super) fn verify(verify: &VerifyArgs) -> Result<u8, Failure> {
     let path = component_file(&verify.plugin)?;
     let mut keys = verify.trust_args.keys()?;
     if let Some(config) = &verify.trust_args.config {
-        keys.extend(Settings::load(config).map_err(usage)?.plugins.trust_keys);
+        keys.extend(Settings::load(config).map_err(Failure::usage)?.plugins.trust_keys);
     }
-    let package = Package::read(&path).map_err(failed)?;
+    let package = Package::read(&path).map_err(Failure::failed)?;
     let name =
         |key: &PublicKey| keys.iter().find(|trusted| trusted.key == *key).map(|trusted| trusted.name.clone());
     let trust = TrustPolicy::requiring(keys.clone());
-    let rejected = |error| failed(format!("{}: {error}", path.display()));
+    let rejected = |error| Failure::failed(format!("{}: {error}", path.display()));
     trust.admit(&package, muster_trust::PluginOrigin::Directory).map_err(rejected)?;
     let Some(Ok(signatures)) = package.signature.as_ref().map(|text| Signatures::parse(text)) else {
-        return Err(failed(format!("{}: it is not signed", path.display())));
+        return Err(Failure::failed(format!("{}: it is not signed", path.display())));
     };
     if verify.output.is_structured() {
         let signer = |key: &PublicKey| json!({"key": key.to_string(), "trusted": name(key).is_some(), "name": name(key)});
@@ -168,22 +168,22 @@ fn format_signers(
 pub(super) fn component_file(plugin: &str) -> Result<PathBuf, Failure> {
     match locate(plugin)? {
         PluginLocation::File(path) => Ok(path),
-        PluginLocation::Bundled(_) => {
-            Err(usage(format!("{plugin} is a bundled plugin; it has no files and needs no signature")))
-        }
+        PluginLocation::Bundled(_) => Err(Failure::usage(format!(
+            "{plugin} is a bundled plugin; it has no files and needs no signature"
+        ))),
     }
 }
 
 fn trust_key(text: &str) -> Result<TrustKey, Failure> {
-    let read = || std::fs::read_to_string(text).map_err(|error| usage(format!("{text}: {error}")));
+    let read = || std::fs::read_to_string(text).map_err(|error| Failure::usage(format!("{text}: {error}")));
     let encoded = if text.starts_with("ed25519:") { text.to_owned() } else { read()? };
-    encoded.parse().map_err(|error| usage(format!("{text}: {error}")))
+    encoded.parse().map_err(|error| Failure::usage(format!("{text}: {error}")))
 }
 
 /// Writes a file atomically.
 pub(super) fn write_atomic(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     atomic_file::write(path, bytes, 0o644, Fsync::Never)
-        .map_err(|error| failed(format!("{}: {error}", path.display())))
+        .map_err(|error| Failure::failed(format!("{}: {error}", path.display())))
 }
 
 fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

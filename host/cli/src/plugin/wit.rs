@@ -1,6 +1,6 @@
 //! `muster plugin wit`: writes out the plugin interfaces.
 
-use super::{Failure, embedded, failed};
+use super::{Failure, embedded};
 use crate::{exit, print_line};
 use std::fs;
 use std::path::PathBuf;
@@ -17,7 +17,7 @@ pub(super) fn run(WitArgs { directory }: &WitArgs) -> Result<u8, Failure> {
         fs::create_dir_all(directory)?;
         embedded::WIT.iter().try_for_each(|(name, text)| fs::write(directory.join(name), text))
     };
-    write_all().map_err(|error| failed(format!("cannot write to {}: {error}", directory.display())))?;
+    write_all().map_err(Failure::file("write to", directory))?;
     let package = embedded::WIT.iter().find_map(|(_, text)| text.lines().next()?.strip_prefix("package "));
     let package = package.unwrap_or_default().trim_end_matches(';');
     print_line(&format!("wrote {package} to {}; its worlds are in worlds.wit", directory.display()));

@@ -1,9 +1,9 @@
 //! Conformance checks for push filters.
 
 use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
+use crate::plugin::Failure;
 use crate::plugin::call::{LoadedPlugin, filter_call};
 use crate::plugin::list::CandidateList;
-use crate::plugin::{Failure, failed};
 use muster_core::plugin::Settings;
 use muster_wasm::{LiveCall, TestCallReport, TraceEnd};
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub(super) async fn check(
     let run_filter = async |list: CandidateList, labels: &[(&str, &str)]| {
         let labels: BTreeMap<_, _> = labels.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
         let call = LiveCall::Select(filter_call(list, labels, Arc::clone(&settings), DEADLINE));
-        loaded.host.record(loaded.name(), call, false).await.map_err(failed)
+        loaded.host.record(loaded.name(), call, false).await.map_err(Failure::failed)
     };
     let default_labels: &[(&str, &str)] = &[("zone", "x"), ("cluster", "a"), ("version", "1")];
     let mut leaks = Vec::new();

@@ -4,7 +4,7 @@ use super::settings::{self, SECRET_MARKER};
 use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
 use crate::plugin::call::{LoadedPlugin, synthetic_target};
-use crate::plugin::{Failure, failed, load_one};
+use crate::plugin::{Failure, load_one};
 use muster_core::plugin::Settings;
 use muster_wasm::{CheckCall, LiveCall, TestCallReport, TraceEnd, TraceStep};
 use std::net::SocketAddr;
@@ -39,7 +39,7 @@ pub(super) async fn check(
     let connected = |result: &TestCallReport| {
         skip_unless(result.cost.connections > 0, "it did not connect to the target")
     };
-    let closed = targets::closed().await.map_err(failed)?;
+    let closed = targets::closed().await.map_err(Failure::failed)?;
     let closed_result = harness.call("a closed port", closed, false).await?;
     let rule = "reports failed for a closed port, not passed or a fault";
     report.add("closed-port", rule, check_failed(&closed_result).and(connected(&closed_result)));
@@ -50,7 +50,7 @@ pub(super) async fn check(
         ("noise", "returns a verdict for 64 KiB of random bytes", TargetBehavior::Noise),
         ("echo", "returns a verdict when the target echoes the request", TargetBehavior::Echoes),
     ] {
-        let target = targets::open(behavior).await.map_err(failed)?;
+        let target = targets::open(behavior).await.map_err(Failure::failed)?;
         let result = harness.call(name, target, false).await?;
         report.add(name, rule, check_timely_verdict(&result).and(connected(&result)));
     }
@@ -82,7 +82,8 @@ impl HealthCheckHarness<'_> {
         reuse: bool,
     ) -> Result<TestCallReport, Failure> {
         let call = LiveCall::Check(self.build_call(address));
-        let result = self.loaded.host.record(self.loaded.name(), call, reuse).await.map_err(failed)?;
+        let result =
+            self.loaded.host.record(self.loaded.name(), call, reuse).await.map_err(Failure::failed)?;
         if result.leaks_secret {
             self.leaks.push(label);
         }
@@ -91,7 +92,7 @@ impl HealthCheckHarness<'_> {
 
     /// Removes generated secrets that the plugin rejects, such as one that must be a certificate.
     async fn remove_rejected_secrets(&mut self) -> Result<(), Failure> {
-        let target = targets::open(TargetBehavior::Closes).await.map_err(failed)?;
+        let target = targets::open(TargetBehavior::Closes).await.map_err(Failure::failed)?;
         loop {
             let result = self.call("generated secrets", target, false).await?;
             let TraceEnd::Error { code, message } = &result.trace.end else { return Ok(()) };
@@ -105,7 +106,7 @@ impl HealthCheckHarness<'_> {
     }
 
     async fn check_memory(&mut self) -> Result<CheckOutcome, Failure> {
-        let target = targets::open(TargetBehavior::Noise).await.map_err(failed)?;
+        let target = targets::open(TargetBehavior::Noise).await.map_err(Failure::failed)?;
         let (mut baseline, mut peak) = (0, 0);
         for nth in 1..=MEMORY_TEST_CALLS {
             let result = self.call("many calls", target, true).await?;
@@ -136,7 +137,7 @@ impl HealthCheckHarness<'_> {
         let mut component = self.loaded.component.clone();
         component.manifest.limits.connections = 0;
         load_one(&self.loaded.host, component).await?;
-        let target = targets::open(TargetBehavior::Echoes).await.map_err(failed)?;
+        let target = targets::open(TargetBehavior::Echoes).await.map_err(Failure::failed)?;
         let result = self.call("own errors", target, false).await?;
         load_one(&self.loaded.host, self.loaded.component.clone()).await?;
         let is_denied = |step: &TraceStep| step.output.as_ref().is_some_and(|out| out["error"] == "denied");
@@ -190,6 +191,6 @@ pub(super) async fn check_replay(
     loaded: &LoadedPlugin,
     result: &TestCallReport,
 ) -> Result<CheckOutcome, Failure> {
-    let replay = loaded.host.replay(loaded.name(), &result.trace).await.map_err(failed)?;
+    let replay = loaded.host.replay(loaded.name(), &result.trace).await.map_err(Failure::failed)?;
     Ok(replay.diverged.map_or(Ok(()), |divergence| Err(divergence.to_string().into())))
 }

@@ -4,7 +4,7 @@ use super::settings::{self, SECRET_MARKER};
 use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, NotPassed, health};
 use crate::plugin::call::LoadedPlugin;
-use crate::plugin::{Failure, events, failed};
+use crate::plugin::{Failure, events};
 use muster_core::plugin::Settings;
 use muster_wasm::{HookCall, HookEvent, LiveCall, TestCallReport, TraceEnd, TraceStep};
 use std::net::SocketAddr;
@@ -30,15 +30,19 @@ pub(super) async fn check(
             deadline: DEADLINE,
             proxy: None,
         };
-        let result =
-            loaded.host.record(loaded.name(), LiveCall::Deliver(call), false).await.map_err(failed)?;
+        let result = loaded
+            .host
+            .record(loaded.name(), LiveCall::Deliver(call), false)
+            .await
+            .map_err(Failure::failed)?;
         leaks.extend(result.leaks_secret.then_some(name));
         Ok::<_, Failure>(result)
     };
-    let accepting = targets::open(TargetBehavior::Responds(200)).await.map_err(failed)?;
+    let accepting = targets::open(TargetBehavior::Responds(200)).await.map_err(Failure::failed)?;
     let accepted = deliver("sends", accepting, batch.clone()).await?;
     report.add("sends", "sends a request for a batch of events", check_sent(&accepted));
-    let closed = deliver("dead-endpoint", targets::closed().await.map_err(failed)?, batch.clone()).await?;
+    let closed =
+        deliver("dead-endpoint", targets::closed().await.map_err(Failure::failed)?, batch.clone()).await?;
     report.add("dead-endpoint", "asks for a retry when the endpoint is down", check_retries(&closed));
     for (name, rule, behavior) in [
         ("honours-deadline", "meets the deadline when the endpoint never responds", TargetBehavior::Silent),
@@ -46,7 +50,7 @@ pub(super) async fn check(
         ("noise", "asks for a retry after random bytes", TargetBehavior::Noise),
         ("server-error", "asks for a retry after status 503", TargetBehavior::Responds(503)),
     ] {
-        let endpoint = targets::open(behavior).await.map_err(failed)?;
+        let endpoint = targets::open(behavior).await.map_err(Failure::failed)?;
         report.add(name, rule, check_retries(&deliver(name, endpoint, batch.clone()).await?));
     }
     let mut unusual = events::samples(100).to_vec();

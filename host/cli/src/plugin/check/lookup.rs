@@ -2,8 +2,8 @@
 
 use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
+use crate::plugin::Failure;
 use crate::plugin::call::{LoadedPlugin, this_node};
-use crate::plugin::{Failure, failed};
 use muster_core::plugin::Settings;
 use muster_wasm::{LiveCall, LookupCall, LookupFiles, LookupNames, TestCallReport, TraceEnd};
 use std::net::SocketAddr;
@@ -21,7 +21,8 @@ pub(super) async fn check(
     let mut leaks = Vec::new();
     let mut run_lookup = async |name: &'static str, endpoint: Option<SocketAddr>, cookie: Option<Vec<u8>>| {
         let call = build_call(loaded, plugin_settings, endpoint, cookie);
-        let result = loaded.host.record(loaded.name(), LiveCall::Find(call), false).await.map_err(failed)?;
+        let result =
+            loaded.host.record(loaded.name(), LiveCall::Find(call), false).await.map_err(Failure::failed)?;
         leaks.extend(result.leaks_secret.then_some(name));
         Ok::<_, Failure>(result)
     };
@@ -31,7 +32,7 @@ pub(super) async fn check(
         "returns no empty list when no source is readable",
         check_no_empty_list(&without_sources),
     );
-    let closed = targets::closed().await.map_err(failed)?;
+    let closed = targets::closed().await.map_err(Failure::failed)?;
     report.add(
         "dead-endpoint",
         "returns no empty list when the endpoint is down",
@@ -42,7 +43,7 @@ pub(super) async fn check(
         ("noise", "returns no empty list for random bytes", TargetBehavior::Noise),
         ("hangs-up", "returns no empty list when the endpoint closes immediately", TargetBehavior::Closes),
     ] {
-        let target = targets::open(behavior).await.map_err(failed)?;
+        let target = targets::open(behavior).await.map_err(Failure::failed)?;
         report.add(name, rule, check_bad_endpoint(&run_lookup(name, Some(target), None).await?));
     }
     let noise = run_lookup("strange-cookie", None, Some(targets::noise(4096))).await?;

@@ -43,16 +43,16 @@ pub(crate) struct PluginCheckArgs {
 }
 
 pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
-    let overrides = parse_plugin_settings(&check.settings).map_err(super::usage)?;
+    let overrides = parse_plugin_settings(&check.settings)?;
     let events = check.events.as_deref().map_or_else(|| Ok(events::one_of_each_kind()), events::read)?;
     let (name, report) = runtime()?.block_on(async {
         let mut report = ConformanceReport::default();
         let rule = "is a component of a supported version, imports only what its manifest grants, and describes itself";
         let loaded = match LoadedPlugin::new(&check.plugin).await {
             Ok(loaded) => loaded,
-            Err(failure) if failure.code() == exit::USAGE => return Err(failure),
+            Err(failure @ Failure::Usage(_)) => return Err(failure),
             Err(failure) => {
-                report.add("loads", rule, Err(failure.message().to_owned().into()));
+                report.add("loads", rule, Err(failure.to_string().into()));
                 return Ok((check.plugin.clone(), report));
             }
         };
