@@ -55,6 +55,7 @@ types! {
     }
 
     /// Selects a group, a namespace or the cluster.
+    #[derive(Default)]
     pub struct CapacityScope {
         /// A group of the default namespace. An empty name selects the cluster.
         #[serde(default, skip_serializing_if = "Option::is_none")]

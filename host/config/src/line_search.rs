@@ -3,10 +3,10 @@
 use crate::ConfigService;
 use crate::error::ReadError;
 use crate::read::SEARCH_BATCH_SIZE;
+use muster_api::configs::ConfigLineMatch;
 use muster_core::config::{Config, ConfigKey};
 use muster_core::persist::{Row, RowKey};
 use parking_lot::Mutex;
-use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -15,23 +15,14 @@ const CHARS_BEFORE: usize = 40;
 /// Maximum length of an excerpt.
 const MAX_EXCERPT_CHARS: usize = 160;
 
-/// The first line of a content that has the text.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct LineMatch {
-    /// Starts at 1.
-    line: usize,
-    /// The line, or the part of it around the match.
-    text: String,
-}
-
 /// Finds `term`, which is in lower case, ignoring case.
-fn find_line(content: &str, term: &str) -> Option<LineMatch> {
+fn find_line(content: &str, term: &str) -> Option<ConfigLineMatch> {
     let lower = content.to_lowercase();
     let before = &lower[..lower.find(term)?];
     let index = before.bytes().filter(|byte| *byte == b'\n').count();
     let column = before.rsplit('\n').next()?.chars().count();
     let excerpt = content.split('\n').nth(index)?.chars().skip(column.saturating_sub(CHARS_BEFORE));
-    Some(LineMatch {
+    Some(ConfigLineMatch {
         line: index + 1,
         text: excerpt.take(MAX_EXCERPT_CHARS).collect::<String>().trim().to_owned(),
     })
@@ -44,7 +35,7 @@ impl ConfigService {
         configs: &[(ConfigKey, Arc<Config>)],
         term: &str,
         max: usize,
-    ) -> Result<BTreeMap<usize, LineMatch>, ReadError> {
+    ) -> Result<BTreeMap<usize, ConfigLineMatch>, ReadError> {
         let lines = Arc::new(Mutex::new(Vec::new()));
         let (term, collected) = (term.to_owned(), Arc::clone(&lines));
         let is_match = Arc::new(move |row: &Row| {

@@ -2,6 +2,7 @@
 
 use super::{Call, ConfigHttpState};
 use ::http::StatusCode;
+use muster_api::namespaces::{Capacity, CapacityScope, EnforcedQuota, GetCapacity, SetCapacity};
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::config::{Quota, QuotaScope, canonical_namespace};
 use muster_core::ids::PUBLIC;
@@ -10,13 +11,12 @@ use muster_protocols::async_handler;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{
-    ApiVersion, CompatSwitch, GET, HttpResult, HttpRoutes, POST, RouteFamily, RouteHandler,
+    ApiVersion, CompatSwitch, GET, HttpResult, HttpRoutes, POST, RouteFamily, RouteHandler, V3,
 };
 use serde_json::{Value, json};
 
 const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest)
     .with_switch(CompatSwitch::Admin, "/v3/admin/cs/capacity");
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 /// Returns the quota that is reported when none is set. Source: Nacos `PropertyUtil`.
 const fn default_quota(scope: &QuotaScope) -> u64 {
@@ -32,10 +32,10 @@ const MAX_AGGR_COUNT: u64 = 10_000;
 const MAX_AGGR_SIZE: u64 = 1_024;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
-    for (family, path) in [(V1, "/v1/cs/capacity"), (V3, "/v3/admin/cs/capacity")] {
-        table.read(family, GET, path, RouteHandler::Immediate(get));
-        table.write(family, POST, path, async_handler!(set));
-    }
+    table.read(V1, GET, "/v1/cs/capacity", RouteHandler::Immediate(get));
+    table.write(V1, POST, "/v1/cs/capacity", async_handler!(set));
+    table.route::<GetCapacity>(V3, RouteHandler::Immediate(get));
+    table.route::<SetCapacity>(V3, async_handler!(set));
 }
 
 /// Returns the requested scope, with the name and value of the parameter that selects it.
@@ -79,25 +79,29 @@ fn get(call: &Call<'_>) -> HttpResult {
     let (scope, param, name) = authorized_scope(call)?;
     let (configured, usage) = call.app.configs.index().quota(&scope);
     let or_default = |number: u64, default: u64| if number == 0 { default } else { number };
-    let mut view = json!({
-        "id": "0",
-        "quota": or_default(configured.quota, default_quota(&scope)),
-        "usage": usage,
-        "maxSize": or_default(configured.max_size, MAX_SIZE),
-        "maxAggrCount": or_default(configured.max_aggr_count, MAX_AGGR_COUNT),
-        "maxAggrSize": or_default(configured.max_aggr_size, MAX_AGGR_SIZE),
-        "gmtCreate": null,
-        "gmtModified": null,
-        param: name,
-    });
-    // Adds the enforced values to the Nacos fields.
-    if configured != Quota::default() {
-        view["set"] = json!({"quota": configured.quota, "maxSize": configured.max_size});
+    let mut capacity = Capacity {
+        scope: CapacityScope::default(),
+        id: "0".into(),
+        quota: or_default(configured.quota, default_quota(&scope)),
+        usage,
+        max_size: or_default(configured.max_size, MAX_SIZE),
+        max_aggr_count: or_default(configured.max_aggr_count, MAX_AGGR_COUNT),
+        max_aggr_size: or_default(configured.max_aggr_size, MAX_AGGR_SIZE),
+        gmt_create: (),
+        gmt_modified: (),
+        set: (configured != Quota::default())
+            .then_some(EnforcedQuota { quota: configured.quota, max_size: configured.max_size }),
+    };
+    if call.version != ApiVersion::V3 {
+        let mut view = json!(capacity);
+        view[param] = name.into();
+        return reply::rest(&view);
     }
-    match call.version {
-        ApiVersion::V3 => reply::data(&view),
-        ApiVersion::V1 | ApiVersion::V2 => reply::rest(&view),
+    match scope {
+        QuotaScope::Namespace(_) => capacity.scope.namespace_id = Some(name.to_owned()),
+        QuotaScope::Cluster | QuotaScope::Group(_) => capacity.scope.group_name = Some(name.to_owned()),
     }
+    reply::data(&capacity)
 }
 
 async fn set(call: &Call<'_>) -> HttpResult {

@@ -1,16 +1,18 @@
 //! `/v3/admin/muster/configs`: lists and searches the configurations of all namespaces, and compares two namespaces.
 
 use super::lists::{is_large, send_json};
-use super::{Call, offload_if, search};
-use crate::line_search::LineMatch;
+use super::{Call, ConfigHttpState, offload_if, search};
+use muster_api::configs::{
+    CompareConfigs, ComparedConfig, ComparedVersion, ConfigCatalog, ConfigComparison, ConfigLineMatch,
+    ConfigSummary, FindConfigs,
+};
 use muster_core::access::Action;
-use muster_core::config::{Config, ConfigKey, ConfigVersion, Md5, canonical_namespace};
+use muster_core::config::{Config, ConfigKey, ConfigVersion, canonical_namespace};
 use muster_core::validate;
+use muster_protocols::async_handler;
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::params::BoolSyntax;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::HttpResult;
-use serde::Serialize;
+use muster_protocols::http::router::{HttpResult, HttpRoutes, V3};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -21,53 +23,26 @@ const MAX_CONTENT_MATCHES: usize = 500;
 
 type Entry = (ConfigKey, Arc<Config>);
 
-/// A row of the list. Empty fields are omitted, because there can be very many rows.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ConfigSummary {
-    id: String,
-    namespace_id: String,
-    group_name: String,
-    data_id: String,
-    #[serde(rename = "type")]
-    kind: &'static str,
-    modified: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    user: Option<Box<str>>,
-    #[serde(skip_serializing_if = "str::is_empty")]
-    app_name: Box<str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    betas: Option<usize>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    beta_only: bool,
-    #[serde(rename = "match", skip_serializing_if = "Option::is_none")]
-    line: Option<LineMatch>,
+pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
+    table.route::<FindConfigs>(V3, async_handler!(list));
+    table.route::<CompareConfigs>(V3, async_handler!(compare));
 }
 
-impl ConfigSummary {
-    fn new((key, config): &Entry, line: Option<LineMatch>) -> Option<Self> {
-        let version = main_version(config)?;
-        Some(Self {
-            id: config.id.to_string(),
-            namespace_id: key.namespace().to_owned(),
-            group_name: key.group().to_owned(),
-            data_id: key.data_id().to_owned(),
-            kind: version.kind.as_str(),
-            modified: version.modified.0,
-            user: version.user.clone(),
-            app_name: version.app.clone(),
-            betas: Some(config.gray.len()).filter(|count| *count > 0),
-            beta_only: config.formal.is_none(),
-            line,
-        })
-    }
-}
-
-#[derive(Serialize)]
-struct ConfigCatalog {
-    total: usize,
-    truncated: bool,
-    items: Vec<ConfigSummary>,
+fn summary((key, config): &Entry, line: Option<ConfigLineMatch>) -> Option<ConfigSummary> {
+    let version = main_version(config)?;
+    Some(ConfigSummary {
+        id: config.id.to_string(),
+        namespace_id: key.namespace().to_owned(),
+        group_name: key.group().to_owned(),
+        data_id: key.data_id().to_owned(),
+        kind: version.kind.into(),
+        modified: version.modified.0,
+        user: version.user.clone(),
+        app_name: version.app.clone(),
+        betas: config.gray.len(),
+        beta_only: config.formal.is_none(),
+        line,
+    })
 }
 
 /// Returns the version for all clients, or else a gray version.
@@ -107,14 +82,15 @@ async fn readable(call: &Call<'_>, namespace: Option<String>) -> Result<Vec<Entr
 }
 
 /// Lists the configurations whose name contains `q`, followed with `contents=true` by those whose content does.
-pub(super) async fn list(call: &Call<'_>) -> HttpResult {
-    let namespace = call.params.get("namespaceId").map(namespace).transpose()?;
-    let term = search::term(call, &["q"])?.to_lowercase();
-    let limit = call.params.number("limit")?.unwrap_or(DEFAULT_LIMIT);
+async fn list(call: &Call<'_>) -> HttpResult {
+    let request: FindConfigs = call.parse()?;
+    let namespace = request.namespace_id.as_deref().map(namespace).transpose()?;
+    let term = search::check_term(request.q.as_deref().unwrap_or_default(), &["q"])?.to_lowercase();
+    let limit = request.limit.unwrap_or(DEFAULT_LIMIT);
     if limit > MAX_LIMIT {
         return Err(ApiError::illegal(format!("limit must be at most {MAX_LIMIT}")));
     }
-    let in_contents = call.params.flag("contents", BoolSyntax::Strict)? == Some(true) && !term.is_empty();
+    let in_contents = request.contents && !term.is_empty();
     let is_heavy = is_large(call.app.configs.index().len(), 0);
     let slot = if is_heavy { Some(call.app.large_lists.acquire(call).await?) } else { None };
     let all = readable(call, namespace).await?;
@@ -129,34 +105,17 @@ pub(super) async fn list(call: &Call<'_>) -> HttpResult {
         let (named, others): (Vec<_>, Vec<_>) = (0..all.len()).partition(|at| is_named(&all[*at], &term));
         let found: Vec<_> =
             named.into_iter().chain(others.into_iter().filter(|at| lines.contains_key(at))).collect();
-        let items = found.iter().take(limit).filter_map(|at| ConfigSummary::new(&all[*at], lines.remove(at)));
+        let items = found.iter().take(limit).filter_map(|at| summary(&all[*at], lines.remove(at)));
         let (total, items) = (found.len(), items.collect());
         reply::enveloped(ConfigCatalog { total, truncated: truncated || total > limit, items })
     })
     .await
 }
 
-#[derive(Serialize)]
-struct ComparedVersion {
-    id: String,
-    md5: Md5,
-    modified: u64,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ComparedConfig {
-    group_name: String,
-    data_id: String,
-    status: &'static str,
-    source: Option<ComparedVersion>,
-    target: Option<ComparedVersion>,
-}
-
 /// Compares the versions for all clients in two namespaces.
-pub(super) async fn compare(call: &Call<'_>) -> HttpResult {
-    let source = namespace(call.params.required("namespaceId")?)?;
-    let target = namespace(call.params.required("targetNamespaceId")?)?;
+async fn compare(call: &Call<'_>) -> HttpResult {
+    let request: CompareConfigs = call.parse()?;
+    let (source, target) = (namespace(&request.namespace_id)?, namespace(&request.target_namespace_id)?);
     let is_heavy = is_large(call.app.configs.index().len(), 0);
     let slot = if is_heavy { Some(call.app.large_lists.acquire(call).await?) } else { None };
     let sides = [readable(call, Some(source.clone())).await?, readable(call, Some(target.clone())).await?];
@@ -166,8 +125,11 @@ pub(super) async fn compare(call: &Call<'_>) -> HttpResult {
         for (side, entries) in sides.iter().enumerate() {
             for (key, config) in entries {
                 let Some(&ConfigVersion { md5, modified, .. }) = config.formal.as_ref() else { continue };
-                pairs.entry((key.data_id(), key.group())).or_default()[side] =
-                    Some(ComparedVersion { id: config.id.to_string(), md5, modified: modified.0 });
+                pairs.entry((key.data_id(), key.group())).or_default()[side] = Some(ComparedVersion {
+                    id: config.id.to_string(),
+                    md5: md5.to_string(),
+                    modified: modified.0,
+                });
             }
         }
         let items = pairs.into_iter().map(|((data_id, group), [left, right])| {
@@ -175,12 +137,12 @@ pub(super) async fn compare(call: &Call<'_>) -> HttpResult {
                 principal.allows(Action::Read, &(&ConfigKey::new(namespace, group, data_id)).into())
             };
             let status = match (&left, &right) {
-                (Some(left), Some(right)) if left.md5 == right.md5 => "same",
-                (Some(_), Some(_)) => "different",
+                (Some(left), Some(right)) if left.md5 == right.md5 => ConfigComparison::Same,
+                (Some(_), Some(_)) => ConfigComparison::Different,
                 // A configuration that the caller may not read is unknown, not missing.
-                _ if !(may_read(&source) && may_read(&target)) => "forbidden",
-                (Some(_), None) => "source-only",
-                (None, _) => "target-only",
+                _ if !(may_read(&source) && may_read(&target)) => ConfigComparison::Forbidden,
+                (Some(_), None) => ConfigComparison::SourceOnly,
+                (None, _) => ConfigComparison::TargetOnly,
             };
             ComparedConfig {
                 group_name: group.to_owned(),

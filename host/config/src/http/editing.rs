@@ -1,85 +1,86 @@
 //! `/v3/admin/muster/config`: what an editor needs to know about one configuration before it publishes.
 
-use super::explain::version_status;
+use super::explain::{label_texts, version_status};
 use super::history::gray_name;
-use super::listen::listeners;
-use super::{Call, common, content};
+use super::listen::{listeners, missing_members};
+use super::{Call, ConfigHttpState, common, content};
 use crate::listening::ListenerQuery;
 use crate::{ListenerInfo, PublishError};
+use muster_api::configs::{
+    self as api, BetaRule, BetaRuleKind, CheckConfig, ConfigAudience, ConfigChange, ConfigChanges,
+    ConfigCheck, ConfigListener, ConfigListenerClient, ConfigOperation, ConfigRevision, ConfigState,
+    ConfigSyntaxError, GetConfigAudience, GetConfigState, ListConfigChanges,
+};
 use muster_cluster::Aggregated;
 use muster_core::config::{
     Config, ConfigReader, ConfigVersion, GrayRule, HistoryOp, PublishMetadata, SyntaxCheck, check,
 };
-use muster_protocols::http::error::ApiError;
-use muster_protocols::http::reply;
-use muster_protocols::http::router::HttpResult;
-use serde::Serialize;
-use serde_json::{Value, json};
+use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, reply, respond};
+use muster_protocols::{async_handler, route};
 use std::collections::HashMap;
 
 const DEFAULT_HISTORY_LIMIT: usize = 100;
 const MAX_HISTORY_LIMIT: usize = 5_000;
 
-#[derive(Serialize)]
-struct ConfigState<'a> {
-    id: Option<String>,
-    versions: Vec<Value>,
-    content: Option<&'a str>,
+/// The handlers read the key as Nacos's routes do, which authorizes it before other parameters are validated.
+pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
+    table.route::<GetConfigState>(V3, async_handler!(state));
+    route!(table, V3, untyped CheckConfig => async check_syntax);
+    route!(table, V3, untyped ListConfigChanges => async history);
+    table.route::<GetConfigAudience>(V3, async_handler!(audience));
 }
 
-impl<'a> ConfigState<'a> {
-    fn new(config: Option<&Config>, content: Option<&'a str>) -> Self {
-        let formal =
-            config.and_then(|config| config.formal.as_ref()).map(|version| version_json("", None, version));
-        let gray = config.into_iter().flat_map(|config| &config.gray);
-        let gray = gray.map(|(name, gray)| version_json(name, Some(&gray.rule), &gray.version));
-        Self {
-            id: config.map(|config| config.id.to_string()),
-            versions: formal.into_iter().chain(gray).collect(),
-            content,
-        }
+fn config_state<'a>(config: Option<&Config>, content: Option<&'a str>) -> ConfigState<'a> {
+    let formal = config.and_then(|config| config.formal.as_ref()).map(|version| describe("", None, version));
+    let gray = config.into_iter().flat_map(|config| &config.gray);
+    let gray = gray.map(|(name, gray)| describe(name, Some(&gray.rule), &gray.version));
+    ConfigState {
+        id: config.map(|config| config.id.to_string()),
+        versions: formal.into_iter().chain(gray).collect(),
+        content: content.map(Into::into),
     }
 }
 
-fn rule_json(rule: &GrayRule) -> Value {
+fn beta_rule(rule: &GrayRule) -> BetaRule {
     let kind = match rule {
-        GrayRule::Beta(_) => "addresses",
-        GrayRule::Tag(_) => "tag",
-        GrayRule::Labels(_) => "labels",
+        GrayRule::Beta(_) => BetaRuleKind::Addresses,
+        GrayRule::Tag(_) => BetaRuleKind::Tag,
+        GrayRule::Labels(_) => BetaRuleKind::Labels,
     };
-    json!({"kind": kind, "expression": rule.expression()})
+    BetaRule { kind, expression: rule.expression() }
 }
 
-fn version_json(name: &str, rule: Option<&GrayRule>, version: &ConfigVersion) -> Value {
-    json!({
-        "name": name,
-        "rule": rule.map(rule_json),
-        "md5": version.md5,
-        "size": version.size,
-        "type": version.kind.as_str(),
-        "modified": version.modified,
-        "user": version.user,
-        "appName": version.app,
-        "description": version.annotations.as_ref().and_then(|annotations| annotations.description.as_deref()),
-        "tags": version.tags(),
-        "encrypted": !version.encrypted_key.is_empty(),
-    })
+fn describe(name: &str, rule: Option<&GrayRule>, version: &ConfigVersion) -> api::ConfigVersion {
+    api::ConfigVersion {
+        name: name.to_owned(),
+        rule: rule.map(beta_rule),
+        md5: version.md5.to_string(),
+        size: version.size,
+        kind: version.kind.into(),
+        modified: version.modified.0,
+        user: version.user.clone(),
+        app_name: version.app.clone(),
+        description: version.annotations.as_ref().and_then(|annotations| annotations.description.clone()),
+        tags: version.tags().to_vec(),
+        encrypted: !version.encrypted_key.is_empty(),
+    }
 }
 
 /// Returns all versions, and the content of the one that `version` names. A missing configuration has none.
-pub(super) async fn state(call: &Call<'_>) -> HttpResult {
+async fn state(call: &Call<'_>) -> HttpResult {
     let key = common::key(call)?;
     common::apply_consistency(call).await?;
-    match call.app.configs.version(&key, call.params.or("version", "")).await? {
+    let GetConfigState { version, .. } = call.parse()?;
+    match call.app.configs.version(&key, &version.unwrap_or_default()).await? {
         Some(found) => content::json_response(&found, "content", |content| {
-            reply::enveloped(ConfigState::new(Some(found.config()), Some(content)))
+            reply::enveloped(config_state(Some(found.config()), Some(content)))
         }),
-        None => reply::data(&ConfigState::new(call.app.configs.index().get(&key).as_deref(), None)),
+        None => reply::data(&config_state(call.app.configs.index().get(&key).as_deref(), None)),
     }
 }
 
-/// Checks the syntax of a content without publishing it.
-pub(super) async fn check_syntax(call: &Call<'_>) -> HttpResult {
+/// Checks the syntax of a content, whose parameters are read as those of a publish.
+async fn check_syntax(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
     let key = common::key(call)?;
     let content = call.params.raw("content").ok_or_else(|| ApiError::missing("content"))?;
     let metadata =
@@ -87,45 +88,53 @@ pub(super) async fn check_syntax(call: &Call<'_>) -> HttpResult {
     check(content, &metadata, None).map_err(PublishError::from)?;
     let configs = &call.app.configs;
     let (_, kind, error) = configs.find_syntax_error(&key, content.to_owned(), metadata.kind).await?;
-    reply::data(&json!({
-        "type": kind.as_str(),
-        "rejected": error.is_some() && configs.options.syntax.resolve(&key) == SyntaxCheck::Reject,
-        "error": error.map(|error| json!({"line": error.line, "column": error.column, "message": error.message})),
-    }))
+    Ok(ConfigCheck {
+        kind: kind.into(),
+        rejected: error.is_some() && configs.options.syntax.resolve(&key) == SyntaxCheck::Reject,
+        error: error.map(|error| ConfigSyntaxError {
+            line: error.line,
+            column: error.column,
+            message: error.message,
+        }),
+    })
 }
 
 /// Lists the changes, newest first, each with the history records that hold the content before and after it.
-pub(super) async fn history(call: &Call<'_>) -> HttpResult {
+async fn history(call: &Call<'_>) -> Result<ConfigChanges, ApiError> {
     let key = common::key(call)?;
-    let limit = call.params.number("limit")?.unwrap_or(DEFAULT_HISTORY_LIMIT);
+    let limit = call.parse::<ListConfigChanges>()?.limit.unwrap_or(DEFAULT_HISTORY_LIMIT);
     if limit > MAX_HISTORY_LIMIT {
         return Err(ApiError::illegal(format!("limit must be at most {MAX_HISTORY_LIMIT}")));
     }
     let page = call.app.configs.history(&key, 0, limit).await?;
     // An insert records the new content, and other operations the previous one. So the result of an update is in
     // the next record of the same version, or else it is the current content.
-    let mut newer: HashMap<&str, Value> = HashMap::new();
+    let mut newer: HashMap<&str, ConfigRevision> = HashMap::new();
     let items = page.records.iter().map(|(number, record)| {
-        let recorded = json!({"record": number.to_string(), "md5": record.version.md5, "type": record.version.kind.as_str()});
+        let recorded = ConfigRevision {
+            record: Some(number.to_string()),
+            md5: Some(record.version.md5.to_string()),
+            kind: Some(record.version.kind.into()),
+        };
         let next = newer.insert(gray_name(record), recorded.clone());
         let (operation, before, after) = match record.operation {
-            HistoryOp::Insert => ("create", None, Some(recorded)),
-            HistoryOp::Update => ("update", Some(recorded), Some(next.unwrap_or_else(|| json!({"record": null})))),
-            HistoryOp::Delete => ("delete", Some(recorded), None),
+            HistoryOp::Insert => (ConfigOperation::Create, None, Some(recorded)),
+            HistoryOp::Update => (ConfigOperation::Update, Some(recorded), Some(next.unwrap_or_default())),
+            HistoryOp::Delete => (ConfigOperation::Delete, Some(recorded), None),
         };
-        json!({
-            "id": number.to_string(),
-            "operation": operation,
-            "at": record.at,
-            "user": record.user,
-            "ip": record.ip,
-            "version": gray_name(record),
-            "rule": record.gray.as_ref().map(|(_, rule)| rule_json(rule)),
-            "before": before,
-            "after": after,
-        })
+        ConfigChange {
+            id: number.to_string(),
+            operation,
+            at: record.at.0,
+            user: record.user.clone(),
+            ip: record.ip.to_string(),
+            version: gray_name(record).to_owned(),
+            rule: record.gray.as_ref().map(|(_, rule)| beta_rule(rule)),
+            before,
+            after,
+        }
     });
-    reply::data(&json!({"total": page.total, "items": items.collect::<Vec<_>>()}))
+    Ok(ConfigChanges { total: page.total, items: items.collect() })
 }
 
 /// Returns whether a listener would receive a version published with `rule`, or for all clients without one.
@@ -154,7 +163,7 @@ fn would_receive(listener: &ListenerInfo, config: Option<&Config>, rule: Option<
 }
 
 /// Lists the listeners of all members, and whether each would receive a publish with the rule in the request.
-pub(super) async fn audience(call: &Call<'_>) -> HttpResult {
+async fn audience(call: &Call<'_>) -> HttpResult {
     let key = common::key(call)?;
     let (rule, _) = common::guards(call)?.for_publish()?;
     check("-", &PublishMetadata::default(), rule.as_ref()).map_err(PublishError::from)?;
@@ -164,20 +173,28 @@ pub(super) async fn audience(call: &Call<'_>) -> HttpResult {
     super::offload_if(super::lists::is_large(found.len(), 0), move || {
         let config = configs.index().get(&key);
         found.sort_by_cached_key(|listener| listener.ip.parse::<std::net::IpAddr>().ok());
-        let items = found.iter().map(|listener| {
-            let status = version_status(&configs, listener);
-            json!({
-                "ip": listener.ip,
-                "client": listener.client,
-                "md5": status.md5,
-                "version": status.version,
-                "expected": status.expected,
-                "staleSince": status.stale_since,
-                "receives": would_receive(listener, config.as_deref(), rule.as_ref()),
-            })
+        let items = found.into_iter().map(|listener| {
+            let status = version_status(&configs, &listener);
+            ConfigListener {
+                receives: would_receive(&listener, config.as_deref(), rule.as_ref()),
+                ip: listener.ip,
+                client: listener.client.map(|client| ConfigListenerClient {
+                    agent: client.agent.to_string(),
+                    app: client.app.to_string(),
+                    tag: client.tag,
+                    labels: label_texts(&client.labels),
+                }),
+                md5: status.md5,
+                version: status.version,
+                expected: status.gets,
+                stale_since: status.stale_since,
+            }
         });
-        let value = json!({"version": rule.as_ref().map(GrayRule::name).unwrap_or_default(), "items": items.collect::<Vec<_>>()});
-        reply::data(&Aggregated { value, missing })
+        respond::<GetConfigAudience>(&ConfigAudience {
+            version: rule.as_ref().map(GrayRule::name).unwrap_or_default(),
+            items: items.collect(),
+            missing_members: missing_members(missing),
+        })
     })
     .await?
 }

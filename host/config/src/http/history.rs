@@ -3,11 +3,15 @@
 use super::Call;
 use super::lists::{ListFormat, send_json};
 use super::slots::RequestSlot;
-use super::views::{ConfigBasicInfo, ConfigPage, tenant};
+use super::views::{self, tenant};
 use super::{common, search};
 use crate::cache::LARGE_CONTENT_BYTES;
 use crate::syntax::find_error;
 use ::http::StatusCode;
+use muster_api::common::Page;
+use muster_api::configs::{
+    ConfigExtInfo, ConfigPublishType, ConfigRecord, ConfigRecordDetail, ConfigRecordOperation,
+};
 use muster_base::date::format_utc;
 use muster_core::Millis;
 use muster_core::config::{ConfigKey, HistoryOp, HistoryRecord};
@@ -16,7 +20,7 @@ use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::HttpResult;
 use serde::Serialize;
-use serde_json::{Map, Value};
+use serde_json::{Value, json};
 
 /// A history record in v1 and v2.
 #[derive(Serialize)]
@@ -33,7 +37,7 @@ struct HistoryViewV1<'a> {
     src_ip: &'a str,
     src_user: Option<&'a str>,
     op_type: &'static str,
-    publish_type: &'static str,
+    publish_type: ConfigPublishType,
     gray_name: &'a str,
     ext_info: String,
     created_time: String,
@@ -66,8 +70,8 @@ impl<'a> HistoryViewV1<'a> {
     }
 }
 
-pub(super) fn publish_type(history: &HistoryRecord) -> &'static str {
-    if history.gray.is_some() { "gray" } else { "formal" }
+pub(super) fn publish_type(history: &HistoryRecord) -> ConfigPublishType {
+    if history.gray.is_some() { ConfigPublishType::Gray } else { ConfigPublishType::Formal }
 }
 
 pub(super) fn gray_name(history: &HistoryRecord) -> &str {
@@ -84,23 +88,20 @@ pub(super) fn ext_info(history: &HistoryRecord, text: Option<&str>) -> String {
     let syntax_error = syntax_error
         .and_then(|text| find_error(history.version.kind, text))
         .map(|syntax_error| syntax_error.to_string());
-    let annotations = history.version.annotations.as_deref();
-    let tags = history.version.tags().join(",");
-    let rule = history.gray.as_ref().map(|(_, rule)| rule.to_json());
-    let fields = [
-        ("type", Some(history.version.kind.as_str())),
-        ("config_tags", Some(tags.as_str()).filter(|tags| !tags.is_empty())),
-        ("src_user", history.version.user.as_deref()),
-        ("c_desc", annotations.and_then(|annotations| annotations.description.as_deref())),
-        ("c_use", annotations.and_then(|annotations| annotations.usage.as_deref())),
-        ("effect", annotations.and_then(|annotations| annotations.effect.as_deref())),
-        ("c_schema", annotations.and_then(|annotations| annotations.schema.as_deref())),
-        ("gray_name", Some(gray_name(history)).filter(|name| !name.is_empty())),
-        ("gray_rule", rule.as_deref()),
-        ("syntax", syntax_error.as_deref()),
-    ];
-    let fields = fields.into_iter().filter_map(|(name, text)| Some((name.to_owned(), Value::from(text?))));
-    Value::Object(fields.collect::<Map<_, _>>()).to_string()
+    let annotations = history.version.annotations.as_deref().cloned().unwrap_or_default();
+    let info = ConfigExtInfo {
+        description: annotations.description.map(Into::into),
+        schema: annotations.schema.map(Into::into),
+        usage: annotations.usage.map(Into::into),
+        config_tags: Some(annotations.tags.join(",")).filter(|tags| !tags.is_empty()),
+        effect: annotations.effect.map(Into::into),
+        gray_name: Some(gray_name(history).to_owned()).filter(|name| !name.is_empty()),
+        gray_rule: history.gray.as_ref().map(|(_, rule)| rule.to_json()),
+        src_user: history.version.user.as_deref().map(Into::into),
+        syntax: syntax_error,
+        kind: Some(history.version.kind.into()),
+    };
+    json!(info).to_string()
 }
 
 /// Formats a date in UTC as Java's JSON libraries do.
@@ -111,48 +112,6 @@ pub(super) fn date(millis: u64) -> String {
 /// Formats a date as `20240504160000`.
 pub(super) fn timestamp(date: Millis) -> String {
     format_utc(date, "%Y%m%d%H%M%S")
-}
-
-/// A history record in v3.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct HistoryViewV3<'a> {
-    #[serde(flatten)]
-    basic: ConfigBasicInfo<'a>,
-    src_ip: &'a str,
-    src_user: Option<&'a str>,
-    op_type: &'static str,
-    publish_type: &'static str,
-    #[serde(flatten)]
-    detail: Option<HistoryDetailV3<'a>>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct HistoryDetailV3<'a> {
-    content: &'a str,
-    encrypted_data_key: &'a str,
-    gray_name: &'a str,
-    ext_info: String,
-}
-
-impl<'a> HistoryViewV3<'a> {
-    fn new(key: &'a ConfigKey, number: u64, history: &'a HistoryRecord, content: Option<&'a str>) -> Self {
-        let detail = content.map(|content| HistoryDetailV3 {
-            content,
-            encrypted_data_key: &history.version.encrypted_key,
-            gray_name: gray_name(history),
-            ext_info: ext_info(history, Some(content)),
-        });
-        Self {
-            basic: ConfigBasicInfo::new(key, number, history.at.0, &history.version),
-            src_ip: &history.ip,
-            src_user: history.user.as_deref(),
-            op_type: history.operation.as_str(),
-            publish_type: publish_type(history),
-            detail,
-        }
-    }
 }
 
 /// Renders a record in the format of one API version.
@@ -178,19 +137,37 @@ fn render_v3(
     history: &HistoryRecord,
     content: Option<&str>,
 ) -> Result<Value, ApiError> {
-    json(&HistoryViewV3::new(key, number, history, content))
+    let record = ConfigRecord {
+        basic: views::basic_info(key, number, history.at.0, &history.version),
+        src_ip: history.ip.as_ref().into(),
+        src_user: history.user.as_deref().map(Into::into),
+        op_type: match history.operation {
+            HistoryOp::Insert => ConfigRecordOperation::Insert,
+            HistoryOp::Update => ConfigRecordOperation::Update,
+            HistoryOp::Delete => ConfigRecordOperation::Delete,
+        },
+        publish_type: publish_type(history),
+    };
+    let Some(content) = content else { return json(&record) };
+    json(&ConfigRecordDetail {
+        record,
+        content: content.into(),
+        encrypted_data_key: history.version.encrypted_key.as_ref().into(),
+        gray_name: gray_name(history).into(),
+        ext_info: ext_info(history, Some(content)),
+    })
 }
 
 /// Larger page sizes are clamped. Source: Nacos `HistoryController`.
 const MAX_PAGE_SIZE: usize = 500;
 
-async fn list(call: &Call<'_>, render: RenderRecord) -> Result<ConfigPage<Value>, ApiError> {
+async fn list(call: &Call<'_>, render: RenderRecord) -> Result<Page<Value>, ApiError> {
     let (key, mut page) = (common::key(call)?, search::page(call)?);
     page.size = page.size.min(MAX_PAGE_SIZE);
     let skip = page.number.saturating_sub(1).saturating_mul(page.size);
     let history = call.app.configs.history(&key, skip, page.size).await?;
     let records = history.records.iter().map(|(number, history)| render(&key, *number, history, None));
-    Ok(ConfigPage::new(history.total, page, records.collect::<Result<_, _>>()?))
+    Ok(views::page(history.total, page, records.collect::<Result<_, _>>()?))
 }
 
 /// A record with its content.

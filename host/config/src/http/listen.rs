@@ -9,6 +9,8 @@ use crate::listening::ListenerQuery;
 use crate::{ListenerInfo, PollClient, WatchedConfig};
 use ::http::StatusCode;
 use ::http::header::{HeaderName, HeaderValue};
+use muster_api::common::MissingMember;
+use muster_api::configs::ConfigListenerInfo;
 use muster_cluster::Aggregated;
 use muster_core::config::ConfigKey;
 use muster_core::ids::PUBLIC;
@@ -223,8 +225,21 @@ pub(super) async fn v1_by_client(call: &Call<'_>) -> HttpResult {
 }
 
 /// Renders the v3 format (C-106).
-fn v3_status(query_type: &str, status: ListenerStatus) -> Aggregated<Value> {
-    status.map(|status| json!({"queryType": query_type, "listenersStatus": status}))
+fn v3_status(query_type: &str, Aggregated { value, missing }: ListenerStatus) -> ConfigListenerInfo {
+    ConfigListenerInfo {
+        query_type: query_type.to_owned(),
+        listeners_status: value,
+        missing_members: missing_members(missing),
+    }
+}
+
+pub(super) fn missing_members(missing: Vec<muster_cluster::MissingMember>) -> Vec<MissingMember> {
+    let convert = |muster_cluster::MissingMember { member, code, reason }| MissingMember {
+        member,
+        reason,
+        code: Some(code.to_owned()),
+    };
+    missing.into_iter().map(convert).collect()
 }
 
 pub(super) async fn v3_by_config(call: &Call<'_>) -> HttpResult {

@@ -5,7 +5,7 @@
 
 use super::search_result::ConfigList;
 use super::slots::RequestSlot;
-use super::views::{ConfigBasicInfo, ConfigListItem, HistoryConfigView};
+use super::views::{ConfigListItem, HistoryConfigView, basic_infos, page};
 use muster_protocols::http::ApiError;
 use muster_protocols::http::reply::{self, ResponseBody, enveloped};
 use muster_protocols::http::router::HttpResult;
@@ -61,10 +61,10 @@ impl ConfigList {
         let json = &mut serde_json::Serializer::new(out);
         match format {
             ListFormat::Page => ConfigListItem::page(self).serialize(json),
-            ListFormat::V3Page => enveloped(ConfigBasicInfo::page(self)).serialize(json),
+            ListFormat::V3Page => enveloped(page(self.total, self.page, basic_infos(self))).serialize(json),
             ListFormat::V1All => HistoryConfigView::all(self).serialize(json),
             ListFormat::V2All => enveloped(HistoryConfigView::all(self)).serialize(json),
-            ListFormat::V3All => enveloped(ConfigBasicInfo::all(self)).serialize(json),
+            ListFormat::V3All => enveloped(basic_infos(self)).serialize(json),
         }
     }
 }

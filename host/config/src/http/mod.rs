@@ -29,13 +29,15 @@ pub use listen::all_changed;
 use crate::guards::GuardError;
 use crate::{ConfigService, PublishError, ReadError};
 use ::http::StatusCode;
+use muster_api::{Method, Route};
 use muster_base::status::NodeStatus;
 use muster_cluster::MemberClient;
 use muster_core::access::ResourceKind;
 use muster_core::config::{QuotaExceeded, QuotaScope};
 use muster_protocols::http::codes::{self, ResultCode};
 use muster_protocols::http::reply::HttpResponse;
-use muster_protocols::http::{ApiError, HttpRouteTable, HttpRoutes, Unchanged};
+use muster_protocols::http::router::{DELETE, GET, POST, PUT, RouteFamily};
+use muster_protocols::http::{ApiError, HttpRouteTable, HttpRoutes, RouteHandler, Unchanged};
 use slots::RequestSlots;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -102,12 +104,30 @@ async fn offload_if<T: Send + 'static>(
     crate::offload_if(is_heavy, work).await.map_err(|error| ApiError::server_error(&error))
 }
 
+/// Registers the route `R`, and its copy below `/v3/console`.
+fn with_console<R: Route>(
+    table: &mut HttpRoutes<'_, ConfigHttpState>,
+    family: RouteFamily,
+    handler: fn() -> RouteHandler<ConfigHttpState>,
+) {
+    table.route::<R>(family, handler());
+    let path = R::PATH.replacen("/admin/", "/console/", 1);
+    match R::METHOD {
+        Method::Get => table.read(family, GET, path, handler()),
+        Method::Post => table.write(family, POST, path, handler()),
+        Method::Put => table.write(family, PUT, path, handler()),
+        Method::Delete => table.write(family, DELETE, path, handler()),
+    }
+}
+
 /// Registers all configuration and namespace routes.
 pub fn routes(table: &mut HttpRouteTable, state: &Arc<ConfigHttpState>) {
     let mut config_routes: HttpRoutes<'_, ConfigHttpState> = table.scope(state, ResourceKind::Configs);
     v1::routes(&mut config_routes);
     v2::routes(&mut config_routes);
     v3::routes(&mut config_routes);
+    catalog::routes(&mut config_routes);
+    editing::routes(&mut config_routes);
     explain::routes(&mut config_routes);
     let mut namespace_routes = table.scope(state, ResourceKind::Namespaces);
     namespaces::routes(&mut namespace_routes);

@@ -4,8 +4,12 @@
 //! Source: Nacos `NamespaceController`, `NamespaceOperationService`.
 
 use super::Call;
-use super::{ConfigHttpState, common};
+use super::{ConfigHttpState, common, with_console};
 use ::http::{HeaderName, StatusCode};
+use muster_api::namespaces::{
+    self as api, CheckNamespace, CreateNamespace, DeleteNamespace, GetNamespace, ListNamespaces,
+    UpdateNamespace,
+};
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::config::{Namespace, NamespaceOp, canonical_namespace};
 use muster_core::ids::PUBLIC;
@@ -16,15 +20,13 @@ use muster_protocols::http::error::{ApiError, ErrorFormat};
 use muster_protocols::http::params::is_true;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{
-    ApiVersion, CompatSwitch, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily, RouteHandler,
+    ApiVersion, CompatSwitch, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily, RouteHandler, V3,
 };
-use serde::Serialize;
 use std::collections::BTreeMap;
 
 const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text)
     .with_switch(CompatSwitch::Console, "/v3/admin/core/namespace");
 const V2: RouteFamily = RouteFamily { version: ApiVersion::V2, error_format: ErrorFormat::Envelope, ..V1 };
-const V3: RouteFamily = RouteFamily { version: ApiVersion::V3, switch: CompatSwitch::AlwaysOn, ..V2 };
 
 /// Reported quota of a namespace; not enforced. Source: Nacos `NamespaceOperationService`.
 const QUOTA: u32 = 200;
@@ -35,26 +37,18 @@ pub(crate) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.write(V1, POST, path, async_handler!(v1_create));
     table.write(V1, PUT, path, async_handler!(v1_update));
     table.write(V1, DELETE, path, async_handler!(v1_delete));
-    let newer_apis =
-        [(V2, "/v2/console/namespace"), (V3, "/v3/admin/core/namespace"), (V3, "/v3/console/core/namespace")];
-    for (family, path) in newer_apis {
-        table.read(family, GET, path, RouteHandler::Immediate(get));
-        table.write(family, POST, path, async_handler!(create));
-        table.write(family, PUT, path, async_handler!(update));
-        table.write(family, DELETE, path, async_handler!(delete));
-        table.read(
-            family,
-            GET,
-            format!("{path}/list"),
-            RouteHandler::Immediate(|call| reply::data(&all(call))),
-        );
-    }
-    table.read(
-        V3,
-        GET,
-        "/v3/admin/core/namespace/check",
-        RouteHandler::Immediate(|call| reply::data(&u8::from(exists(call)))),
-    );
+    let path = "/v2/console/namespace";
+    table.read(V2, GET, path, RouteHandler::Immediate(get));
+    table.write(V2, POST, path, async_handler!(create));
+    table.write(V2, PUT, path, async_handler!(update));
+    table.write(V2, DELETE, path, async_handler!(delete));
+    table.read(V2, GET, format!("{path}/list"), RouteHandler::Immediate(list));
+    with_console::<GetNamespace>(table, V3, || RouteHandler::Immediate(get));
+    with_console::<CreateNamespace>(table, V3, || async_handler!(create));
+    with_console::<UpdateNamespace>(table, V3, || async_handler!(update));
+    with_console::<DeleteNamespace>(table, V3, || async_handler!(delete));
+    with_console::<ListNamespaces>(table, V3, || RouteHandler::Immediate(list));
+    table.route::<CheckNamespace>(V3, RouteHandler::Immediate(|call| reply::data(&u8::from(exists(call)))));
     table.read(
         V3,
         GET,
@@ -63,21 +57,9 @@ pub(crate) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     );
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct NamespaceView {
-    namespace: String,
-    namespace_show_name: String,
-    namespace_desc: String,
-    quota: u32,
-    config_count: usize,
-    #[serde(rename = "type")]
-    kind: u8,
-}
-
 /// Lists the default namespace (with an empty id in v1 and v2), followed by the declared and the implicitly
 /// used ones.
-fn all(call: &Call<'_>) -> Vec<NamespaceView> {
+fn all(call: &Call<'_>) -> Vec<api::Namespace> {
     let (id, custom) = if call.version == ApiVersion::V3 { (PUBLIC, 1) } else { ("", 2) };
     let counts = call.app.configs.index().counts();
     let mut others: BTreeMap<String, Namespace> = call.app.configs.namespaces().into_iter().collect();
@@ -86,18 +68,18 @@ fn all(call: &Call<'_>) -> Vec<NamespaceView> {
         let undeclared = || Namespace { name: used.as_str().into(), description: None };
         others.entry(used.clone()).or_insert_with(undeclared);
     }
-    let view = |id: &str, key: &str, kind, Namespace { name, description }: Namespace| NamespaceView {
-        namespace: id.to_owned(),
-        namespace_show_name: name.into(),
-        namespace_desc: description.map_or_else(String::new, String::from),
+    let view = |id: &str, key: &str, kind, Namespace { name, description }: Namespace| api::Namespace {
+        id: id.to_owned(),
+        name: name.into(),
+        description: description.map_or_else(String::new, String::from),
         quota: QUOTA,
         config_count: counts.get(key).copied().unwrap_or_default(),
         kind,
     };
     let public = Namespace { name: PUBLIC.into(), description: Some("Default Namespace".into()) };
     let others = others.into_iter().map(|(id, namespace)| view(&id, &id, custom, namespace));
-    let mut all: Vec<NamespaceView> = std::iter::once(view(id, PUBLIC, 0, public)).chain(others).collect();
-    all.retain(|view| call.principal.can_see_namespace(canonical_namespace(&view.namespace)));
+    let mut all: Vec<api::Namespace> = std::iter::once(view(id, PUBLIC, 0, public)).chain(others).collect();
+    all.retain(|view| call.principal.can_see_namespace(canonical_namespace(&view.id)));
     all
 }
 
@@ -124,12 +106,16 @@ fn exists(call: &Call<'_>) -> bool {
     is_visible && call.app.configs.namespaces().iter().any(|(declared, _)| declared == id)
 }
 
-fn find(call: &Call<'_>) -> Result<NamespaceView, ApiError> {
+fn find(call: &Call<'_>) -> Result<api::Namespace, ApiError> {
     let requested = canonical_namespace(id(call));
-    let found = all(call).into_iter().find(|view| canonical_namespace(&view.namespace) == requested);
+    let found = all(call).into_iter().find(|view| canonical_namespace(&view.id) == requested);
     let missing =
         || ApiError::not_found(codes::NAMESPACE_NOT_EXIST, format!("namespaceId [ {requested} ] not exist"));
     found.ok_or_else(missing)
+}
+
+fn list(call: &Call<'_>) -> HttpResult {
+    reply::data(&all(call))
 }
 
 fn get(call: &Call<'_>) -> HttpResult {

@@ -32,7 +32,11 @@ type Matches = Vec<(ConfigKey, Arc<Config>)>;
 
 /// Returns the search parameter with one of `names`, or an empty string.
 pub(super) fn term<'c>(call: &'c Call<'_>, names: &[&str]) -> Result<&'c str, ApiError> {
-    let text = call.params.get_any(names).unwrap_or_default();
+    check_term(call.params.get_any(names).unwrap_or_default(), names)
+}
+
+/// Rejects a search term that is too long. `names` are those of its parameter.
+pub(super) fn check_term<'t>(text: &'t str, names: &[&str]) -> Result<&'t str, ApiError> {
     if text.len() > MAX_TERM_BYTES {
         let name = names.join(" or ");
         return Err(ApiError::illegal(format!(

@@ -7,6 +7,7 @@ use crate::Author;
 use crate::archive::{self, ArchiveError, ArchiveItem, MetadataFormat};
 use crate::transfer::{ConflictPolicy, ImportError, ImportSummary};
 use ::http::StatusCode;
+use muster_api::configs::{ImportReport, ImportedConfig, ImportedEntry};
 use muster_core::access::{Action, ResourceKind};
 use muster_core::config::{ConfigKey, ConfigSearch, WildcardPattern, canonical_namespace};
 use muster_core::validate;
@@ -18,7 +19,7 @@ use muster_protocols::http::params::BoolSyntax;
 use muster_protocols::http::reply::{self, HttpResponse};
 use muster_protocols::http::router::{ApiVersion, HttpResult};
 use muster_protocols::http::stream::stream;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::json;
 use std::collections::{HashMap, HashSet};
 
@@ -51,56 +52,16 @@ fn slot_for<'k>(
     is_large.then(|| search::acquire_scan_permit(call)).transpose()
 }
 
-/// Result of an import or clone. Source: Nacos `ConfigController`, which omits empty lists.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ImportReport<'a> {
-    succ_count: usize,
-    skip_count: usize,
-    /// In a dry run, the configurations that would be created.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    create_data: Vec<ReportedConfig<'a>>,
-    /// In a dry run, the configurations that would be overwritten.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    overwrite_data: Vec<ReportedConfig<'a>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    fail_data: Vec<ReportedConfig<'a>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    skip_data: Vec<ReportedConfig<'a>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    unrecognized_count: Option<usize>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    unrecognized_data: Vec<ReportedEntry<'a>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    ignored_data: Vec<ReportedEntry<'a>>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    syntax_data: Vec<SyntaxWarning<'a>>,
+fn reported_config(key: &ConfigKey, message: Option<String>) -> ImportedConfig {
+    ImportedConfig { data_id: key.data_id().to_owned(), group: key.group().to_owned(), message }
 }
 
-/// A syntax error in a configuration that is published nevertheless.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct SyntaxWarning<'a> {
-    data_id: &'a str,
-    group: &'a str,
-    message: String,
+fn reported_configs(keys: &[ConfigKey]) -> Vec<ImportedConfig> {
+    keys.iter().map(|key| reported_config(key, None)).collect()
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ReportedConfig<'a> {
-    data_id: &'a str,
-    group: &'a str,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ReportedEntry<'a> {
-    item_name: &'a str,
-}
-
-fn reported_configs(keys: &[ConfigKey]) -> Vec<ReportedConfig<'_>> {
-    keys.iter().map(|key| ReportedConfig { data_id: key.data_id(), group: key.group() }).collect()
+fn reported_entries(names: &[String]) -> Vec<ImportedEntry> {
+    names.iter().map(|name| ImportedEntry { item_name: name.clone() }).collect()
 }
 
 fn report_response(
@@ -111,11 +72,8 @@ fn report_response(
     unrecognised: &[String],
     ignored: &[String],
 ) -> HttpResult {
-    let warnings = summary.syntax_errors.iter().map(|(key, syntax_error)| SyntaxWarning {
-        data_id: key.data_id(),
-        group: key.group(),
-        message: syntax_error.to_string(),
-    });
+    let warnings =
+        summary.syntax_errors.iter().map(|(key, error)| reported_config(key, Some(error.to_string())));
     let planned = if destination.dry_run { summary.planned.as_slice() } else { &[] };
     let (overwritten, created): (Vec<_>, Vec<_>) =
         planned.iter().cloned().partition(|key| call.app.configs.index().has_formal(key));
@@ -123,12 +81,12 @@ fn report_response(
         create_data: reported_configs(&created),
         overwrite_data: reported_configs(&overwritten),
         succ_count: summary.imported,
-        skip_count: summary.skipped.len(),
+        skip_count: Some(summary.skipped.len()),
         fail_data: reported_configs(&summary.failed),
         skip_data: reported_configs(&summary.skipped),
         unrecognized_count: Some(unrecognised.len()).filter(|count| *count > 0),
-        unrecognized_data: unrecognised.iter().map(|name| ReportedEntry { item_name: name }).collect(),
-        ignored_data: ignored.iter().map(|name| ReportedEntry { item_name: name }).collect(),
+        unrecognized_data: reported_entries(unrecognised),
+        ignored_data: reported_entries(ignored),
         syntax_data: warnings.collect(),
     };
     let reply = match call.version {
@@ -159,7 +117,7 @@ fn into_response(outcome: Result<HttpResponse, ImportRejection>) -> HttpResult {
             StatusCode::OK,
             code,
             &format!("{}: {reason}", code.message),
-            &json!({"succCount": 0}),
+            &ImportReport::default(),
         )
         .map(unchanged),
     }

@@ -1,63 +1,46 @@
 //! `/v3/client/cs`, `/v3/admin/cs` and `/v3/console/cs`.
 
 use super::Call;
-use super::ConfigHttpState;
 use super::lists::ListFormat;
-use super::views::ConfigDetailInfo;
-use super::{catalog, common, content, editing, history, listen, search, transfer, v2};
+use super::{ConfigHttpState, with_console};
+use super::{common, content, history, listen, search, transfer, v2, views};
 use crate::LoadedVersion;
 use crate::archive::MetadataFormat;
 use ::http::StatusCode;
+use muster_api::configs as api;
 use muster_core::config::{BETA, GrayRule, parse_tags};
 use muster_protocols::http::codes;
-use muster_protocols::http::error::{ApiError, ErrorFormat};
+use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{
-    ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily,
-};
-use muster_protocols::{async_handler, fast_path_handler};
+use muster_protocols::http::router::{HttpResult, HttpRoutes, V3};
+use muster_protocols::{async_handler, fast_path_handler, route};
 use serde::Serialize;
 use serde_json::Value;
 
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
-
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
-    table.read(V3, GET, "/v3/client/cs/config", fast_path_handler!(client_get_cached, client_get));
-    table.write(V3, PUT, "/v3/admin/cs/config/metadata", async_handler!(update_metadata));
-    table.write(V3, POST, "/v3/admin/cs/ops/localCache", async_handler!(refresh_cache));
-    table.read(V3, GET, "/v3/admin/muster/configs", async_handler!(catalog::list));
-    table.read(V3, GET, "/v3/admin/muster/configs/compare", async_handler!(catalog::compare));
-    table.read(V3, GET, "/v3/admin/muster/config", async_handler!(editing::state));
-    table.read(V3, POST, "/v3/admin/muster/config/check", async_handler!(editing::check_syntax));
-    table.read(V3, GET, "/v3/admin/muster/config/history", async_handler!(editing::history));
-    table.read(V3, GET, "/v3/admin/muster/config/listeners", async_handler!(editing::audience));
-    for base in ["/v3/admin/cs", "/v3/console/cs"] {
-        let path = |suffix: &str| format!("{base}/{suffix}");
-        table.read(V3, GET, path("config"), async_handler!(get));
-        table.write(V3, POST, path("config"), async_handler!(v2::publish));
-        table.write(V3, DELETE, path("config"), async_handler!(v2::delete));
-        for suffix in ["config/list", "config/searchDetail"] {
-            table.read(V3, GET, path(suffix), async_handler!(list));
-        }
-        for suffix in ["config/batch", "config/batchDelete"] {
-            table.write(V3, DELETE, path(suffix), async_handler!(delete_by_ids));
-        }
-        table.write(V3.with_file(), POST, path("config/import"), async_handler!(transfer::import));
-        table.write(V3, POST, path("config/clone"), async_handler!(transfer::clone));
-        for suffix in ["config/export", "config/export2"] {
-            table.read(V3, GET, path(suffix), async_handler!(export));
-        }
-        table.read(V3, GET, path("config/beta"), async_handler!(beta));
-        table.write(V3, DELETE, path("config/beta"), async_handler!(stop_beta));
-        table.read(V3, GET, path("config/listener"), async_handler!(listen::v3_by_config));
-        for suffix in ["listener", "config/listener/ip"] {
-            table.read(V3, GET, path(suffix), async_handler!(listen::v3_by_client));
-        }
-        table.read(V3, GET, path("history"), async_handler!(history::v3));
-        table.read(V3, GET, path("history/list"), async_handler!(history::v3_list));
-        table.read(V3, GET, path("history/previous"), async_handler!(history::v3_previous));
-        table.read(V3, GET, path("history/configs"), async_handler!(history::v3_configs));
-    }
+    table.route::<api::QueryConfig>(V3, fast_path_handler!(client_get_cached, client_get));
+    route!(table, V3, untyped api::UpdateConfigMetadata => async update_metadata);
+    table.route::<api::RefreshConfigCache>(V3, async_handler!(refresh_cache));
+    with_console::<api::GetConfig>(table, V3, || async_handler!(get));
+    with_console::<api::PublishConfig>(table, V3, || async_handler!(v2::publish));
+    with_console::<api::DeleteConfig>(table, V3, || async_handler!(v2::delete));
+    with_console::<api::ListConfigs>(table, V3, || async_handler!(list));
+    with_console::<api::SearchConfigs>(table, V3, || async_handler!(list));
+    with_console::<api::DeleteConfigs>(table, V3, || async_handler!(delete_by_ids));
+    with_console::<api::BatchDeleteConfigs>(table, V3, || async_handler!(delete_by_ids));
+    with_console::<api::ImportConfigs>(table, V3.with_file(), || async_handler!(transfer::import));
+    with_console::<api::CloneConfigs>(table, V3, || async_handler!(transfer::clone));
+    with_console::<api::ExportConfigs>(table, V3, || async_handler!(export));
+    with_console::<api::ExportConfigsV2>(table, V3, || async_handler!(export));
+    with_console::<api::GetBetaConfig>(table, V3, || async_handler!(beta));
+    with_console::<api::StopBetaConfig>(table, V3, || async_handler!(stop_beta));
+    with_console::<api::ListConfigListeners>(table, V3, || async_handler!(listen::v3_by_config));
+    with_console::<api::ListListenedConfigs>(table, V3, || async_handler!(listen::v3_by_client));
+    with_console::<api::ListListenedConfigsByIp>(table, V3, || async_handler!(listen::v3_by_client));
+    with_console::<api::GetConfigRecord>(table, V3, || async_handler!(history::v3));
+    with_console::<api::ListConfigRecords>(table, V3, || async_handler!(history::v3_list));
+    with_console::<api::GetPreviousConfig>(table, V3, || async_handler!(history::v3_previous));
+    with_console::<api::ListNamespaceConfigs>(table, V3, || async_handler!(history::v3_configs));
 }
 
 /// Mirrors the gRPC query response. Source: Nacos `ConfigQueryResponse`.
@@ -116,7 +99,7 @@ async fn detail(call: &Call<'_>, gray: &str, missing: &'static str) -> HttpResul
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, missing);
     let found = call.app.configs.version(&key, gray).await?.ok_or_else(missing)?;
     let version = found.version().ok_or_else(missing)?;
-    let detail = |content| ConfigDetailInfo::new(&key, found.config(), (version, found.rule()), content);
+    let detail = |content| views::detail_info(&key, found.config(), (version, found.rule()), content);
     content::json_response(&found, "content", |content| reply::enveloped(detail(content)))
 }
 
@@ -129,7 +112,7 @@ async fn beta(call: &Call<'_>) -> HttpResult {
 }
 
 /// Changes the description and the tags. An absent parameter keeps its value, and an empty one clears it.
-async fn update_metadata(call: &Call<'_>) -> HttpResult {
+async fn update_metadata(call: &Call<'_>) -> Result<bool, ApiError> {
     let key = common::key(call)?;
     common::guards(call)?.reject_remaining("a change of metadata")?;
     let (description, tags) =
@@ -137,7 +120,7 @@ async fn update_metadata(call: &Call<'_>) -> HttpResult {
     if !call.app.configs.annotate(key, description, tags, common::author(call)).await? {
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, content::MISSING));
     }
-    reply::data(&true)
+    Ok(true)
 }
 
 /// The cache is updated automatically, so this only waits until the node has applied every committed write.

@@ -1,8 +1,11 @@
 //! JSON views of configurations for each API version. Source: Nacos `ConfigAllInfo`, `ConfigDetailInfo`, …
 
 use super::search_result::ConfigList;
+use muster_api::common::Page;
+use muster_api::configs::{ConfigBasicInfo, ConfigDetailInfo};
 use muster_core::config::{Config, ConfigKey, ConfigVersion, GrayRule};
 use muster_core::ids::PUBLIC;
+use muster_protocols::http::PageRequest;
 use serde::Serialize;
 
 /// Returns the namespace as in v1 and v2, where the default one is empty.
@@ -10,24 +13,12 @@ pub(super) fn tenant(key: &ConfigKey) -> &str {
     if key.namespace() == PUBLIC { "" } else { key.namespace() }
 }
 
-/// A page of a list.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ConfigPage<T> {
-    total_count: usize,
-    page_number: usize,
-    pages_available: usize,
-    page_items: Vec<T>,
-}
-
-impl<T> ConfigPage<T> {
-    pub(super) fn new(total: usize, page: muster_protocols::http::PageRequest, items: Vec<T>) -> Self {
-        Self {
-            total_count: total,
-            page_number: page.number,
-            pages_available: page.page_count(total),
-            page_items: items,
-        }
+pub(super) fn page<T>(total: usize, page: PageRequest, items: Vec<T>) -> Page<T> {
+    Page {
+        total_count: total,
+        page_number: page.number,
+        pages_available: page.page_count(total),
+        page_items: items,
     }
 }
 
@@ -63,11 +54,11 @@ impl<'a> ConfigListItem<'a> {
     }
 
     /// Converts a page of search results.
-    pub(super) fn page(list: &'a ConfigList) -> ConfigPage<Self> {
+    pub(super) fn page(list: &'a ConfigList) -> Page<Self> {
         let items = list.items.iter().filter_map(|(key, config, text)| {
             Some(Self::new(key, config.id, config.formal.as_ref()?, text.as_deref().unwrap_or_default()))
         });
-        ConfigPage::new(list.total, list.page, items.collect())
+        page(list.total, list.page, items.collect())
     }
 }
 
@@ -207,86 +198,51 @@ impl<'a> ConfigAllInfo<'a> {
     }
 }
 
-/// A list item in v3.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ConfigBasicInfo<'a> {
-    id: String,
-    namespace_id: &'a str,
-    group_name: &'a str,
-    data_id: &'a str,
-    md5: String,
-    #[serde(rename = "type")]
-    kind: &'static str,
-    app_name: &'a str,
-    create_time: u64,
-    modify_time: u64,
-}
-
-impl<'a> ConfigBasicInfo<'a> {
-    pub(super) fn new(key: &'a ConfigKey, id: u64, created: u64, version: &'a ConfigVersion) -> Self {
-        Self {
-            id: id.to_string(),
-            namespace_id: key.namespace(),
-            group_name: key.group(),
-            data_id: key.data_id(),
-            md5: version.md5.to_string(),
-            kind: version.kind.as_str(),
-            app_name: &version.app,
-            create_time: created,
-            modify_time: version.modified.0,
-        }
-    }
-
-    /// Converts all items of a list.
-    pub(super) fn all(list: &'a ConfigList) -> Vec<Self> {
-        let items = list.items.iter().filter_map(|(key, config, _)| {
-            Some(Self::new(key, config.id, config.created.0, config.formal.as_ref()?))
-        });
-        items.collect()
-    }
-
-    /// Converts a page of search results.
-    pub(super) fn page(list: &'a ConfigList) -> ConfigPage<Self> {
-        ConfigPage::new(list.total, list.page, Self::all(list))
+/// Returns a list item in v3.
+pub(super) fn basic_info<'a>(
+    key: &'a ConfigKey,
+    id: u64,
+    created: u64,
+    version: &'a ConfigVersion,
+) -> ConfigBasicInfo<'a> {
+    ConfigBasicInfo {
+        id: id.to_string(),
+        namespace_id: key.namespace().into(),
+        group_name: key.group().into(),
+        data_id: key.data_id().into(),
+        md5: version.md5.to_string(),
+        kind: version.kind.into(),
+        app_name: version.app.as_ref().into(),
+        create_time: created,
+        modify_time: version.modified.0,
     }
 }
 
-/// All fields of a configuration in v3.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct ConfigDetailInfo<'a> {
-    #[serde(flatten)]
-    basic: ConfigBasicInfo<'a>,
+/// Converts all items of a list to v3.
+pub(super) fn basic_infos(list: &ConfigList) -> Vec<ConfigBasicInfo<'_>> {
+    let items = list.items.iter().filter_map(|(key, config, _)| {
+        Some(basic_info(key, config.id, config.created.0, config.formal.as_ref()?))
+    });
+    items.collect()
+}
+
+/// Returns all fields of a configuration in v3.
+pub(super) fn detail_info<'a>(
+    key: &'a ConfigKey,
+    config: &'a Config,
+    (version, rule): (&'a ConfigVersion, Option<&GrayRule>),
     content: &'a str,
-    desc: Option<&'a str>,
-    encrypted_data_key: &'a str,
-    create_user: Option<&'a str>,
-    create_ip: &'a str,
-    config_tags: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    gray_name: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    gray_rule: Option<String>,
-}
-
-impl<'a> ConfigDetailInfo<'a> {
-    pub(super) fn new(
-        key: &'a ConfigKey,
-        config: &'a Config,
-        (version, rule): (&'a ConfigVersion, Option<&GrayRule>),
-        content: &'a str,
-    ) -> Self {
-        Self {
-            basic: ConfigBasicInfo::new(key, config.id, config.created.0, version),
-            content,
-            desc: version.annotations.as_ref().and_then(|annotations| annotations.description.as_deref()),
-            encrypted_data_key: &version.encrypted_key,
-            create_user: version.user.as_deref(),
-            create_ip: &version.ip,
-            config_tags: tags(version),
-            gray_name: rule.map(GrayRule::name),
-            gray_rule: rule.map(GrayRule::to_json),
-        }
+) -> ConfigDetailInfo<'a> {
+    let description = version.annotations.as_ref().and_then(|annotations| annotations.description.as_deref());
+    ConfigDetailInfo {
+        basic: basic_info(key, config.id, config.created.0, version),
+        content: content.into(),
+        desc: description.map(Into::into),
+        encrypted_data_key: version.encrypted_key.as_ref().into(),
+        create_user: version.user.as_deref().map(Into::into),
+        create_ip: version.ip.as_ref().into(),
+        config_tags: tags(version),
+        gray_name: rule.map(GrayRule::name),
+        gray_rule: rule.map(GrayRule::to_json),
     }
 }

@@ -1,0 +1,85 @@
+//! Searches in all namespaces, and comparisons of two.
+
+use super::ConfigTypeName;
+use crate::common::is_default;
+
+types! {
+    /// List or search the configurations of one namespace, or of all.
+    ///
+    /// A configuration whose content matches has the matching line.
+    pub struct FindConfigs {
+        /// Default: all.
+        pub namespace_id: Option<String>,
+        /// Part of the data id, the group, the application or a tag, in any case.
+        pub q: Option<String>,
+        /// Also search the contents, for at most 500 matches.
+        #[serde(default)]
+        pub contents: bool,
+        /// Default: 1000. At most 100000.
+        pub limit: Option<usize>,
+    }
+
+    pub struct ConfigCatalog {
+        pub total: usize,
+        pub truncated: bool,
+        pub items: Vec<ConfigSummary>,
+    }
+
+    /// A row of the list. Empty fields are omitted, because there can be very many rows.
+    pub struct ConfigSummary {
+        pub id: String,
+        pub namespace_id: String,
+        pub group_name: String,
+        pub data_id: String,
+        #[serde(rename = "type")]
+        pub kind: ConfigTypeName,
+        pub modified: u64,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub user: Option<Box<str>>,
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub app_name: Box<str>,
+        /// The number of beta versions.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub betas: usize,
+        /// There is no version for all clients.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub beta_only: bool,
+        #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
+        pub line: Option<ConfigLineMatch>,
+    }
+
+    /// The first line of a content that has the text.
+    pub struct ConfigLineMatch {
+        /// Starts at 1.
+        pub line: usize,
+        /// The line, or the part of it around the match.
+        pub text: String,
+    }
+
+    /// Compare the configurations of two namespaces.
+    ///
+    /// Returns which differ, or exist on one side only. Beta versions are ignored.
+    pub struct CompareConfigs {
+        pub namespace_id: String,
+        pub target_namespace_id: String,
+    }
+
+    pub struct ComparedConfig {
+        pub group_name: String,
+        pub data_id: String,
+        pub status: ConfigComparison,
+        pub source: Option<ComparedVersion>,
+        pub target: Option<ComparedVersion>,
+    }
+
+    pub struct ComparedVersion {
+        pub id: String,
+        pub md5: String,
+        pub modified: u64,
+    }
+}
+
+codes! {
+    /// `forbidden` means that the caller may read only one side.
+    pub enum ConfigComparison { Same, Different, SourceOnly, TargetOnly, Forbidden }
+}

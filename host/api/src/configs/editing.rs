@@ -1,0 +1,117 @@
+//! What an editor needs to know about one configuration before it publishes.
+
+use super::ConfigTypeName;
+use crate::common::{ConfigParams, Verbatim};
+use std::borrow::Cow;
+
+types! {
+    /// Get all versions of a configuration, and the content of one.
+    ///
+    /// A configuration that does not exist has no versions.
+    pub struct GetConfigState {
+        #[serde(flatten)]
+        pub config: ConfigParams,
+        /// The name of a beta version. Default: the version for all clients.
+        pub version: Option<String>,
+        /// `strong` waits until this member has applied all writes.
+        #[schemars(extend("enum" = ["default", "strong"]))]
+        pub consistency: Option<String>,
+    }
+
+    pub struct ConfigState<'a> {
+        pub id: Option<String>,
+        pub versions: Vec<ConfigVersion>,
+        pub content: Option<Cow<'a, str>>,
+    }
+
+    pub struct ConfigVersion {
+        /// Empty for the version for all clients.
+        pub name: String,
+        pub rule: Option<BetaRule>,
+        pub md5: String,
+        pub size: u64,
+        #[serde(rename = "type")]
+        pub kind: ConfigTypeName,
+        pub modified: u64,
+        pub user: Option<Box<str>>,
+        pub app_name: Box<str>,
+        pub description: Option<Box<str>>,
+        pub tags: Vec<Box<str>>,
+        pub encrypted: bool,
+    }
+
+    /// Selects the clients of a beta version.
+    pub struct BetaRule {
+        pub kind: BetaRuleKind,
+        pub expression: String,
+    }
+
+    /// Check the syntax of a content without publishing it.
+    ///
+    /// Returns the first error, with its line and column.
+    pub struct CheckConfig {
+        #[serde(flatten)]
+        pub config: ConfigParams,
+        pub content: Verbatim,
+        #[serde(rename = "type")]
+        pub kind: Option<ConfigTypeName>,
+    }
+
+    pub struct ConfigCheck {
+        #[serde(rename = "type")]
+        pub kind: ConfigTypeName,
+        pub error: Option<ConfigSyntaxError>,
+        /// Whether the settings refuse to publish this content.
+        pub rejected: bool,
+    }
+
+    pub struct ConfigSyntaxError {
+        pub line: usize,
+        /// In Unicode characters, from 1.
+        pub column: usize,
+        pub message: String,
+    }
+
+    /// List the changes of a configuration, newest first.
+    ///
+    /// Each names the history records that hold the content before and after it.
+    pub struct ListConfigChanges {
+        #[serde(flatten)]
+        pub config: ConfigParams,
+        /// Default: 100. At most 5000.
+        pub limit: Option<usize>,
+    }
+
+    pub struct ConfigChanges {
+        pub total: usize,
+        pub items: Vec<ConfigChange>,
+    }
+
+    pub struct ConfigChange {
+        pub id: String,
+        pub operation: ConfigOperation,
+        pub at: u64,
+        pub user: Option<Box<str>>,
+        pub ip: String,
+        pub version: String,
+        pub rule: Option<BetaRule>,
+        pub before: Option<ConfigRevision>,
+        pub after: Option<ConfigRevision>,
+    }
+
+    #[derive(Default)]
+    pub struct ConfigRevision {
+        /// The history record that has the content, or `null` for the current content.
+        pub record: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub md5: Option<String>,
+        #[serde(rename = "type", default, skip_serializing_if = "Option::is_none")]
+        pub kind: Option<ConfigTypeName>,
+    }
+}
+
+codes! {
+    pub enum BetaRuleKind { Addresses, Tag, Labels, #[serde(other)] #[schemars(skip)] Unknown }
+
+    pub enum ConfigOperation { Create, Update, Delete }
+}
