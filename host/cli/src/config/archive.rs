@@ -1,12 +1,13 @@
 //! Export and import of configuration archives.
 
-use super::{ConfigScopeArgs, PATH, encode_query, read_bytes};
+use super::{ConfigScopeArgs, read_bytes};
+use crate::node_api::Received;
 use crate::output::OutputArgs;
-use crate::{eprint_line, namespace, print_line};
+use crate::{Failure, eprint_line, namespace, print_line};
+use muster_api::configs::{ExportConfigs, ImportConfigs, ImportReport, ImportedConfig};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_config::archive;
 use muster_config::transfer::ConflictPolicy;
-use serde_json::Value;
 use std::io::{BufReader, Write};
 use std::path::PathBuf;
 
@@ -47,24 +48,27 @@ pub(crate) struct ConfigImportArgs {
 /// Exports to a file, which appears only once it is complete.
 pub(super) async fn export(
     ConfigExportArgs { scope, file, pattern }: ConfigExportArgs,
-) -> Result<(), String> {
-    let group = scope.group.as_deref().unwrap_or_default();
-    let fields = [("dataId", pattern.as_str()), ("groupName", group), ("namespaceId", &scope.namespace)];
-    let path = format!("{PATH}/config/export?{}", encode_query(fields));
-    let failed = |error: std::io::Error| format!("{}: {error}", file.display());
+) -> Result<(), Failure> {
+    let request = ExportConfigs {
+        namespace_id: Some(scope.namespace.clone()),
+        group_name: scope.group,
+        data_id: Some(pattern),
+        ..ExportConfigs::default()
+    };
+    let failed = |error| Failure::file("write", &file)(error);
     let mut output =
         super::follow_links(&file).and_then(|target| AtomicFile::create(&target, PRIVATE)).map_err(failed)?;
-    let mut on_chunk = |chunk: &[u8]| output.write_all(chunk).map_err(|error| error.to_string());
-    scope.server.stream(&path, &mut on_chunk).await?;
-    let count = archive::count(BufReader::new(output.as_file()))
-        .map_err(|error| format!("the archive is truncated ({error}): see the node's log"))?;
+    scope.server.download(&request, &mut |chunk| output.write_all(chunk).map_err(failed)).await?;
+    let count = archive::count(BufReader::new(output.as_file())).map_err(|error| {
+        Failure::failed(format!("the archive is truncated ({error}): see the node's log"))
+    })?;
     if count == 0 {
         let id = &scope.namespace;
-        return Err(if namespace::is_missing(&scope.server, id).await {
+        return Err(Failure::failed(if namespace::is_missing(&scope.server, id).await {
             format!("namespace {id} does not exist. Nothing was exported")
         } else {
             format!("no configuration in namespace {id} matches. Nothing was exported")
-        });
+        }));
     }
     let bytes = output.as_file().metadata().map_err(failed)?.len();
     output.commit(Fsync::File).map_err(failed)?;
@@ -75,19 +79,17 @@ pub(super) async fn export(
 
 pub(super) async fn import(
     ConfigImportArgs { scope, file, policy, dry_run, create_namespace, output }: ConfigImportArgs,
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     if scope.group.is_some() {
-        return Err("import takes the groups from the archive's directories: omit --group".into());
+        return Err(Failure::failed("import takes the groups from the archive's directories: omit --group"));
     }
     let archive = read_bytes(Some(&file))?;
-    let create = create_namespace.to_string();
-    let (policy, dry) = (policy.to_string(), dry_run.to_string());
-    let fields = [
-        ("namespaceId", scope.namespace.as_str()),
-        ("policy", &policy),
-        ("dryRun", &dry),
-        ("createNamespace", &create),
-    ];
+    let request = ImportConfigs {
+        namespace_id: Some(scope.namespace),
+        policy: Some(policy.to_string()),
+        dry_run,
+        create_namespace,
+    };
     let boundary = format!("muster-{:032x}", rand::random::<u128>());
     let mut body = format!(
         "--{boundary}\r\nContent-Disposition: form-data; name=\"file\"; filename=\"configs.zip\"\r\n\
@@ -96,58 +98,58 @@ pub(super) async fn import(
     .into_bytes();
     body.extend_from_slice(&archive);
     body.extend_from_slice(format!("\r\n--{boundary}--\r\n").as_bytes());
-    let (path, kind) = (
-        format!("{PATH}/config/import?{}", encode_query(fields)),
-        format!("multipart/form-data; boundary={boundary}"),
-    );
-    let report =
-        scope.server.post_file(&path, &kind, body.into()).await.map_err(|reason| printable(&reason))?;
-    print_report(&report, dry_run, output)
+    let kind = format!("multipart/form-data; boundary={boundary}");
+    let report = scope.server.upload(&request, &kind, body.into()).await;
+    print_report(
+        &report.map_err(|failure| Failure::failed(printable(&failure.to_string())))?,
+        dry_run,
+        output,
+    )
 }
 
 /// Prints the result of an import. Fails if anything was omitted that the user did not ask to skip.
-fn print_report(report: &Value, dry_run: bool, output: OutputArgs) -> Result<(), String> {
-    let list = |key: &str| report[key].as_array().map_or(&[][..], Vec::as_slice);
-    let name = |item: &Value| {
-        let text = |key: &str| printable(item[key].as_str().unwrap_or_default());
-        if item["itemName"].is_string() {
-            text("itemName")
-        } else {
-            format!("{}/{}", text("group"), text("dataId"))
-        }
-    };
-    let is_aborted = !list("failData").is_empty();
+fn print_report(
+    Received { data: report, json }: &Received<ImportReport>,
+    dry_run: bool,
+    output: OutputArgs,
+) -> Result<(), Failure> {
+    let name = |item: &ImportedConfig| printable(&format!("{}/{}", item.group, item.data_id));
+    let is_aborted = !report.fail_data.is_empty();
     let heading = if dry_run { "to publish" } else { "published" };
-    if !output.print(report)? {
-        print_line(&format!("{heading}: {}", report["succCount"]));
-        for (key, label) in [
-            ("failData", "already exists"),
-            ("skipData", if is_aborted { "not processed" } else { "skipped" }),
-            ("ignoredData", "ignored (not in a group directory)"),
-        ] {
-            let names: Vec<String> = list(key).iter().map(name).collect();
+    if !output.print(json)? {
+        print_line(&format!("{heading}: {}", report.succ_count));
+        let ignored: Vec<_> = report.ignored_data.iter().map(|entry| printable(&entry.item_name)).collect();
+        let lists: [(Vec<String>, _); 3] = [
+            (report.fail_data.iter().map(name).collect(), "already exists"),
+            (
+                report.skip_data.iter().map(name).collect(),
+                if is_aborted { "not processed" } else { "skipped" },
+            ),
+            (ignored, "ignored (not in a group directory)"),
+        ];
+        for (names, label) in lists {
             if !names.is_empty() {
                 print_line(&format!("{label}: {}", names.join(", ")));
             }
         }
-        for item in list("unrecognizedData") {
-            print_line(&format!("not imported: {}", name(item)));
+        for entry in &report.unrecognized_data {
+            print_line(&format!("not imported: {}", printable(&entry.item_name)));
         }
     }
-    for item in list("syntaxData") {
-        let message = printable(item["message"].as_str().unwrap_or_default());
+    for item in &report.syntax_data {
+        let message = printable(item.message.as_deref().unwrap_or_default());
         eprint_line(&format!("muster: warning: {} has a syntax error: {message}", name(item)));
     }
     if is_aborted {
-        return Err(
-            "import aborted at a configuration that already exists: pass --policy skip or overwrite".into()
-        );
+        return Err(Failure::failed(
+            "import aborted at a configuration that already exists: pass --policy skip or overwrite",
+        ));
     }
-    match list("unrecognizedData").len() {
+    match report.unrecognized_data.len() {
         0 => Ok(()),
-        count => Err(format!(
+        count => Err(Failure::failed(format!(
             "{count} of the archive's entries cannot be imported: fix or remove those named above"
-        )),
+        ))),
     }
 }
 

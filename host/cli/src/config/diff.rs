@@ -1,8 +1,9 @@
 //! `muster config diff`.
 
 use super::{ConfigKeyArgs, content, list, read_text};
-use crate::exit;
 use crate::output::{OutputArgs, print_raw};
+use crate::{Failure, exit};
+use muster_api::configs::ConfigRecordOperation;
 use serde_json::json;
 use similar::TextDiff;
 use std::path::PathBuf;
@@ -29,33 +30,29 @@ pub(crate) struct ConfigDiffArgs {
 async fn content_before(
     config: &ConfigKeyArgs,
     number: u64,
-    records: &[serde_json::Value],
-) -> Result<String, String> {
-    let id = number.to_string();
-    let record = records.iter().find(|record| record["id"] == id.as_str());
-    if record.ok_or_else(|| format!("the history has no record {number} of the formal release"))?["opType"]
-        == "I"
-    {
-        return Ok(String::new());
+    changes: &[(u64, ConfigRecordOperation)],
+) -> Result<String, Failure> {
+    match changes.iter().find(|(other, _)| *other == number) {
+        None => Err(Failure::failed(format!("the history has no record {number} of the formal release"))),
+        Some((_, ConfigRecordOperation::Insert)) => Ok(String::new()),
+        Some(_) => Ok(content::fetch_record(config, number).await?.data.content.into()),
     }
-    content::record_content(config, number).await
 }
 
 pub(super) async fn run(
     ConfigDiffArgs { config, one: from, other: to, file, output }: ConfigDiffArgs,
-) -> Result<u8, String> {
+) -> Result<u8, Failure> {
     let (old, new, names) = if let Some(file) = &file {
         (config.content().await?, read_text(Some(file))?, [config.name.clone(), file.display().to_string()])
     } else {
-        let mut records = list::history_records(&config).await?;
-        // Beta releases have their own history.
-        records.retain(|record| record["publishType"] == "formal");
-        let newest = || records.first()?["id"].as_str()?.parse().ok();
-        let from = from.or_else(newest).ok_or_else(|| format!("{} has no history", config.name))?;
-        let old = content_before(&config, from, &records).await?;
+        let changes = list::formal_changes(&config).await?;
+        let newest = changes.first().map(|(number, _)| *number);
+        let from =
+            from.or(newest).ok_or_else(|| Failure::failed(format!("{} has no history", config.name)))?;
+        let old = content_before(&config, from, &changes).await?;
         match to {
             Some(to) => {
-                (old, content_before(&config, to, &records).await?, [from, to].map(|n| format!("before {n}")))
+                (old, content_before(&config, to, &changes).await?, [from, to].map(|n| format!("before {n}")))
             }
             None => (old, config.content().await?, [format!("before {from}"), "now".into()]),
         }

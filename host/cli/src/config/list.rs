@@ -1,50 +1,56 @@
 //! `muster config list` and `search`, and the lists that other commands need.
 
-use super::{ConfigKeyArgs, ConfigScopeArgs, PATH, encode_query};
-use crate::node_api::NodeClient;
+use super::{ConfigKeyArgs, ConfigScopeArgs};
+use crate::node_api::{NodeClient, Received};
 use crate::output::{OutputArgs, date, rows};
-use crate::print_line;
-use http::Method;
-use hyper::body::Bytes;
+use crate::{Failure, print_line};
+use muster_api::Route;
+use muster_api::common::{ConfigParams, Page};
+use muster_api::configs::{
+    ConfigBasicInfo, ConfigPublishType, ConfigRecord, ConfigRecordOperation, ConfigSearchMode, GetConfig,
+    ListConfigRecords, ListConfigs,
+};
 use serde_json::{Value, json};
 
 /// Requested page size. It is large because the node repeats the search for each page; the node may return
 /// less.
 const PAGE_SIZE: usize = 25_000;
 
-/// Fetches every page of a list.
-async fn fetch_all(server: &NodeClient, path: &str, fields: &[(&str, &str)]) -> Result<Vec<Value>, String> {
-    let (size, mut results) = (PAGE_SIZE.to_string(), Vec::new());
-    for page in 1_u64.. {
-        let number = page.to_string();
-        let paging = [("pageNo", number.as_str()), ("pageSize", &size)];
-        let path = format!("{PATH}{path}?{}", encode_query(fields.iter().copied().chain(paging)));
-        let mut response = server.request(Method::GET, &path, Bytes::new()).await?;
-        if let Some(Value::Array(items)) = response.get_mut("pageItems") {
-            results.append(items);
+/// Fetches every page of a list. `request` takes the number and the size of a page.
+async fn fetch_all<T, R: Route<Response = Page<T>>>(
+    server: &NodeClient,
+    request: impl Fn(Option<usize>, Option<usize>) -> R,
+) -> Result<Received<Vec<T>>, Failure> {
+    let (mut data, mut json) = (Vec::new(), Vec::new());
+    for number in 1.. {
+        let mut page = server.call(&request(Some(number), Some(PAGE_SIZE))).await?;
+        data.append(&mut page.data.page_items);
+        if let Some(Value::Array(items)) = page.json.get_mut("pageItems") {
+            json.append(items);
         }
-        if response["pagesAvailable"].as_u64().is_none_or(|pages| page >= pages) {
+        if number >= page.data.pages_available {
             break;
         }
     }
-    Ok(results)
-}
-
-pub(super) fn text(item: &Value, name: &str) -> String {
-    item[name].as_str().unwrap_or("-").to_owned()
+    Ok(Received { data, json: json.into() })
 }
 
 async fn find_configs(
     scope: &ConfigScopeArgs,
     pattern: &str,
     containing: Option<&str>,
-) -> Result<Vec<Value>, String> {
-    let detail = containing.map(|text| format!("*{text}*"));
-    let group = scope.group.as_deref().unwrap_or_default();
-    let mut fields = vec![("dataId", pattern), ("groupName", group), ("namespaceId", &scope.namespace)];
-    fields.push(("search", "blur"));
-    fields.extend(detail.as_deref().map(|detail| ("configDetail", detail)));
-    fetch_all(&scope.server, "/config/list", &fields).await
+) -> Result<Received<Vec<ConfigBasicInfo<'static>>>, Failure> {
+    let request = |page_no, page_size| ListConfigs {
+        namespace_id: Some(scope.namespace.clone()),
+        group_name: scope.group.clone(),
+        data_id: Some(pattern.to_owned()),
+        config_detail: containing.map(|text| format!("*{text}*")),
+        search: Some(ConfigSearchMode::Blur),
+        page_no,
+        page_size,
+        ..ListConfigs::default()
+    };
+    fetch_all(&scope.server, request).await
 }
 
 pub(super) async fn list(
@@ -52,50 +58,83 @@ pub(super) async fn list(
     pattern: &str,
     containing: Option<&str>,
     output: OutputArgs,
-) -> Result<(), String> {
+) -> Result<(), Failure> {
     let items = find_configs(scope, pattern, containing).await?;
-    let to_row = |item: &Value| {
-        let text = |name| text(item, name);
-        vec![text("groupName"), text("dataId"), text("type"), date(&item["modifyTime"]), text("md5")]
+    let to_row = |item: ConfigBasicInfo<'_>| {
+        vec![
+            item.group_name.into(),
+            item.data_id.into(),
+            item.kind.0.into(),
+            date(item.modify_time),
+            item.md5,
+        ]
     };
-    if !output.print(&json!(items))? {
-        rows(["GROUP", "NAME", "TYPE", "CHANGED", "MD5"], items.iter().map(to_row));
+    if !output.print(&items.json)? {
+        rows(["GROUP", "NAME", "TYPE", "CHANGED", "MD5"], items.data.into_iter().map(to_row));
     }
     Ok(())
 }
 
+#[derive(serde::Serialize)]
+struct MatchingLine {
+    group: String,
+    name: String,
+    line: usize,
+    text: String,
+}
+
 /// Prints matching lines in the format of `grep -n`.
-pub(super) async fn search(scope: &ConfigScopeArgs, needle: &str, output: OutputArgs) -> Result<(), String> {
+pub(super) async fn search(scope: &ConfigScopeArgs, needle: &str, output: OutputArgs) -> Result<(), Failure> {
     let mut lines = Vec::new();
-    for item in find_configs(scope, "*", Some(needle)).await? {
-        let (group, name) = (text(&item, "groupName"), text(&item, "dataId"));
-        let fields = [("dataId", name.as_str()), ("groupName", &group), ("namespaceId", &scope.namespace)];
-        let path = format!("{PATH}/config?{}", encode_query(fields));
-        let config = scope.server.request(Method::GET, &path, Bytes::new()).await?;
-        let content = config["content"].as_str().unwrap_or_default();
-        let matching = content.lines().enumerate().filter(|(_, line)| line.contains(needle));
-        lines.extend(
-            matching
-                .map(|(index, line)| json!({"group": group, "name": name, "line": index + 1, "text": line})),
-        );
+    for item in find_configs(scope, "*", Some(needle)).await?.data {
+        let config = ConfigParams {
+            namespace_id: Some(scope.namespace.clone()),
+            group_name: item.group_name.to_string(),
+            data_id: item.data_id.to_string(),
+        };
+        let content = scope.server.call(&GetConfig { config, consistency: None }).await?.data.content;
+        let matching = content.lines().zip(1..).filter(|(text, _)| text.contains(needle));
+        lines.extend(matching.map(|(text, line)| MatchingLine {
+            group: item.group_name.to_string(),
+            name: item.data_id.to_string(),
+            line,
+            text: text.to_owned(),
+        }));
     }
     if !output.print(&json!(lines))? {
-        for line in &lines {
-            let (group, name, text) = (text(line, "group"), text(line, "name"), text(line, "text"));
-            print_line(&format!("{group}/{name}:{}:{text}", line["line"]));
+        for MatchingLine { group, name, line, text } in &lines {
+            print_line(&format!("{group}/{name}:{line}:{text}"));
         }
     }
     Ok(())
 }
 
 /// Returns the history of a configuration, newest first.
-pub(super) async fn history_records(config: &ConfigKeyArgs) -> Result<Vec<Value>, String> {
-    fetch_all(&config.scope.server, "/history/list", &config.fields()).await
+pub(super) async fn history_records(
+    config: &ConfigKeyArgs,
+) -> Result<Received<Vec<ConfigRecord<'static>>>, Failure> {
+    let request = |page_no, page_size| ListConfigRecords { config: config.params(), page_no, page_size };
+    fetch_all(&config.scope.server, request).await
+}
+
+/// Returns the number and the operation of each change of the formal release, newest first.
+pub(super) async fn formal_changes(
+    config: &ConfigKeyArgs,
+) -> Result<Vec<(u64, ConfigRecordOperation)>, Failure> {
+    let records = history_records(config).await?.data.into_iter();
+    let formal = records.filter(|record| record.publish_type == ConfigPublishType::Formal);
+    Ok(formal.filter_map(|record| Some((record.basic.id.parse().ok()?, record.op_type))).collect())
 }
 
 /// Lists the configurations with the data ID of `config` in all groups of its namespace.
-pub(super) async fn in_all_groups(config: &ConfigKeyArgs) -> Result<Vec<Value>, String> {
-    let fields =
-        [("dataId", config.name.as_str()), ("namespaceId", &config.scope.namespace), ("search", "accurate")];
-    fetch_all(&config.scope.server, "/config/list", &fields).await
+pub(super) async fn in_all_groups(config: &ConfigKeyArgs) -> Result<Vec<ConfigBasicInfo<'static>>, Failure> {
+    let request = |page_no, page_size| ListConfigs {
+        namespace_id: Some(config.scope.namespace.clone()),
+        data_id: Some(config.name.clone()),
+        search: Some(ConfigSearchMode::Accurate),
+        page_no,
+        page_size,
+        ..ListConfigs::default()
+    };
+    Ok(fetch_all(&config.scope.server, request).await?.data)
 }

@@ -1,9 +1,9 @@
 //! `muster config listen`: long-polls for changes, like a client.
 
-use super::{ConfigKeyArgs, encode_query};
+use super::ConfigKeyArgs;
 use crate::output::{WatchFormat, date};
-use crate::print_line;
-use http::Method;
+use crate::{Failure, print_line};
+use muster_api::configs::{QueriedConfig, QueryConfig};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use serde_json::json;
 use std::io::Write;
@@ -36,38 +36,29 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long the node may hold a long poll.
 const LONG_POLL_TIMEOUT_MILLIS: &str = "30000";
 
-/// Current state of the configuration.
-#[derive(PartialEq)]
-struct ListenedConfig {
-    /// Empty if the configuration does not exist.
-    md5: String,
-    content: String,
-    modified: u64,
-}
-
-async fn state(config: &ConfigKeyArgs) -> Result<ListenedConfig, String> {
-    let fields = encode_query(config.fields());
-    let path = format!("/v3/client/cs/config?{fields}");
+/// Returns the current version, whose MD5 is empty if the configuration does not exist.
+async fn state(config: &ConfigKeyArgs) -> Result<QueriedConfig, Failure> {
     // Connect anew, as the long poll does: the server's name may have moved since the last read.
     let server = config.scope.server.with_url(config.scope.server.url.clone());
-    let response = server.find_path(Method::GET, &path).await?.unwrap_or_default();
-    let text = |name: &str| response[name].as_str().unwrap_or_default().to_owned();
-    Ok(ListenedConfig {
-        md5: text("md5"),
-        content: text("content"),
-        modified: response["lastModified"].as_u64().unwrap_or_default(),
-    })
+    Ok(server.find(&QueryConfig(config.params())).await?.map(|found| found.data).unwrap_or_default())
 }
 
 /// Returns when the content may have changed.
-async fn wait_for_change(config: &ConfigKeyArgs, md5: &str) -> Result<(), String> {
+async fn wait_for_change(config: &ConfigKeyArgs, md5: &str) -> Result<(), Failure> {
     let line = [&config.name, config.group(), md5, &config.scope.namespace].join("\u{2}") + "\u{1}";
-    let form = encode_query([("Listening-Configs", line.as_str())]);
+    let form =
+        form_urlencoded::Serializer::new(String::new()).append_pair("Listening-Configs", &line).finish();
     let headers = vec![("Long-Pulling-Timeout", LONG_POLL_TIMEOUT_MILLIS.to_owned())];
-    config.scope.server.post_query("/v1/cs/configs/listener", form, headers).await.map(drop)
+    config
+        .scope
+        .server
+        .post_query("/v1/cs/configs/listener", form, headers)
+        .await
+        .map(drop)
+        .map_err(Failure::failed)
 }
 
-fn write_file(file: &Path, text: &str) -> Result<(), String> {
+fn write_file(file: &Path, text: &str) -> Result<(), Failure> {
     let written = super::follow_links(file).and_then(|target| AtomicFile::create(&target, PRIVATE)).and_then(
         |mut new| {
             if let Ok(old) = std::fs::metadata(file) {
@@ -81,14 +72,14 @@ fn write_file(file: &Path, text: &str) -> Result<(), String> {
             new.commit(Fsync::File).map(drop)
         },
     );
-    written.map_err(|error| format!("{}: {error}", file.display()))
+    written.map_err(Failure::file("write", file))
 }
 
-fn report(listen: &ListenArgs, state: &ListenedConfig) -> Result<(), String> {
+fn report(listen: &ListenArgs, state: &QueriedConfig) -> Result<(), Failure> {
     if let Some(file) = listen.to.as_deref().filter(|_| !state.md5.is_empty()) {
         write_file(file, &state.content)?;
     }
-    let ListenedConfig { md5, content, modified } = state;
+    let QueriedConfig { md5, content, last_modified: modified } = state;
     if listen.json || matches!(listen.output, WatchFormat::Json) {
         print_line(
             &json!({"name": listen.config.name, "md5": md5, "modified": modified, "text": content})
@@ -97,18 +88,13 @@ fn report(listen: &ListenArgs, state: &ListenedConfig) -> Result<(), String> {
     } else if md5.is_empty() {
         print_line(&format!("{} does not exist", listen.config.name));
     } else {
-        print_line(&format!(
-            "{} {md5} {} bytes, {}",
-            listen.config.name,
-            content.len(),
-            date(&json!(modified))
-        ));
+        print_line(&format!("{} {md5} {} bytes, {}", listen.config.name, content.len(), date(*modified)));
     }
     Ok(())
 }
 
 /// Reports the current state, then every change. Retries while the node is unreachable.
-pub(super) async fn run(listen: ListenArgs) -> Result<(), String> {
+pub(super) async fn run(listen: ListenArgs) -> Result<(), Failure> {
     let mut current = state(&listen.config).await?;
     report(&listen, &current)?;
     loop {

@@ -11,11 +11,9 @@ mod quota;
 use super::node_api::NodeClient;
 use super::{Failure, exit, namespace, runtime};
 use crate::output::OutputArgs;
-use form_urlencoded::Serializer;
-use http::Method;
-use hyper::body::Bytes;
+use muster_api::common::ConfigParams;
+use muster_api::configs::GetConfig;
 use muster_core::config::canonical_namespace;
-use serde_json::Value;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -147,32 +145,23 @@ pub(super) struct ConfigKeyArgs {
     name: String,
 }
 
-const PATH: &str = "/v3/admin/cs";
-
-type Fields<'a> = Vec<(&'a str, &'a str)>;
-
 impl ConfigKeyArgs {
     fn group(&self) -> &str {
         self.scope.group.as_deref().unwrap_or(muster_core::ids::DEFAULT_GROUP)
     }
 
-    fn fields(&self) -> Fields<'_> {
-        vec![("dataId", &self.name), ("groupName", self.group()), ("namespaceId", &self.scope.namespace)]
+    fn params(&self) -> ConfigParams {
+        ConfigParams {
+            namespace_id: Some(self.scope.namespace.clone()),
+            group_name: self.group().to_owned(),
+            data_id: self.name.clone(),
+        }
     }
 
     /// Returns the content of the formal release, or an empty string if there is none.
-    async fn content(&self) -> Result<String, String> {
-        let response = self.scope.server.find_path(Method::GET, &self.target("/config", Vec::new())).await?;
-        Ok(response.unwrap_or_default()["content"].as_str().unwrap_or_default().to_owned())
-    }
-
-    /// Returns the path and query of a request about this configuration.
-    fn target(&self, path: &str, extra: Fields<'_>) -> String {
-        format!("{PATH}{path}?{}", encode_query(self.fields().into_iter().chain(extra)))
-    }
-
-    async fn request(&self, method: Method, path: &str, extra: Fields<'_>) -> Result<Value, String> {
-        self.scope.server.request(method, &self.target(path, extra), Bytes::new()).await
+    async fn content(&self) -> Result<String, Failure> {
+        let found = self.scope.server.find(&GetConfig { config: self.params(), consistency: None }).await?;
+        Ok(found.map(|found| found.data.content.into_owned()).unwrap_or_default())
     }
 }
 
@@ -188,12 +177,8 @@ impl std::fmt::Display for ConfigKeyArgs {
     }
 }
 
-fn encode_query<'a>(fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
-    Serializer::new(String::new()).extend_pairs(fields).finish()
-}
-
 pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
-    let result = runtime()?.block_on(async {
+    runtime()?.block_on(async {
         let scope = command.scope_mut();
         scope.namespace = namespace::resolve(&scope.server, &scope.namespace).await?;
         match command {
@@ -216,8 +201,7 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::Listen(listen) => listen::run(listen).await,
         }
         .map(|()| exit::OK)
-    });
-    result.map_err(|reason| Failure::new(exit::FAILED, reason))
+    })
 }
 
 /// Returns the path that `path` finally links to, which need not exist. Replacing that file leaves the links in place.
@@ -237,17 +221,17 @@ fn follow_links(path: &Path) -> io::Result<PathBuf> {
 }
 
 /// Reads and decodes a file or standard input.
-fn read_text(path: Option<&PathBuf>) -> Result<String, String> {
-    muster_config::encoding::decode(read_bytes(path)?).map_err(|error| error.to_string())
+fn read_text(path: Option<&PathBuf>) -> Result<String, Failure> {
+    muster_config::encoding::decode(read_bytes(path)?).map_err(Failure::failed)
 }
 
-fn read_bytes(path: Option<&PathBuf>) -> Result<Vec<u8>, String> {
+fn read_bytes(path: Option<&PathBuf>) -> Result<Vec<u8>, Failure> {
     match path.filter(|path| path.as_os_str() != "-") {
-        Some(path) => std::fs::read(path).map_err(|error| format!("{}: {error}", path.display())),
+        Some(path) => std::fs::read(path).map_err(Failure::file("read", path)),
         None => {
             let mut bytes = Vec::new();
             let read = std::io::Read::read_to_end(&mut std::io::stdin().lock(), &mut bytes);
-            read.map(|_| bytes).map_err(|error| format!("standard input: {error}"))
+            read.map(|_| bytes).map_err(|error| Failure::failed(format!("standard input: {error}")))
         }
     }
 }

@@ -1,9 +1,9 @@
 //! `muster config quota`.
 
-use super::{ConfigScopeArgs, Fields, PATH, encode_query};
+use super::ConfigScopeArgs;
+use crate::Failure;
 use crate::output::{OutputArgs, rows};
-use http::Method;
-use hyper::body::Bytes;
+use muster_api::namespaces::{CapacityScope, GetCapacity, SetCapacity};
 use muster_core::ids::PUBLIC;
 
 #[derive(Debug, clap::Args)]
@@ -21,32 +21,29 @@ pub(crate) struct QuotaArgs {
 }
 
 pub(super) async fn run(
-    QuotaArgs { scope: args, most: max_count, max_size, output }: QuotaArgs,
-) -> Result<(), String> {
-    let scope: Fields<'_> = match (args.namespace.as_str(), args.group.as_deref()) {
-        (PUBLIC | "", group) => vec![("groupName", group.unwrap_or_default())],
-        (namespace, None) => vec![("namespaceId", namespace)],
-        (_, Some(_)) => return Err("a namespace has one quota for all its groups: omit --group".into()),
+    QuotaArgs { scope: args, most: quota, max_size, output }: QuotaArgs,
+) -> Result<(), Failure> {
+    let scope = match (args.namespace.as_str(), args.group) {
+        (PUBLIC | "", group) => {
+            CapacityScope { group_name: Some(group.unwrap_or_default()), namespace_id: None }
+        }
+        (id, None) => CapacityScope { group_name: None, namespace_id: Some(id.to_owned()) },
+        (_, Some(_)) => {
+            return Err(Failure::failed("a namespace has one quota for all its groups: omit --group"));
+        }
     };
-    let limits = [("quota", max_count), ("maxSize", max_size)];
-    let limits = limits.map(|(name, number)| Some((name, number?.to_string())));
-    let mut fields = scope.clone();
-    fields.extend(limits.iter().flatten().map(|(name, number)| (*name, number.as_str())));
-    let path = format!("{PATH}/capacity?");
-    if fields.len() > scope.len() {
-        args.server.request(Method::POST, &format!("{path}{}", encode_query(fields)), Bytes::new()).await?;
+    if quota.is_some() || max_size.is_some() {
+        let request =
+            SetCapacity { scope: scope.clone(), quota, max_size, max_aggr_count: None, max_aggr_size: None };
+        args.server.call(&request).await?;
     }
-    let capacity =
-        args.server.request(Method::GET, &format!("{path}{}", encode_query(scope)), Bytes::new()).await?;
-    if output.print(&capacity)? {
+    let capacity = args.server.call(&GetCapacity { scope }).await?;
+    if output.print(&capacity.json)? {
         return Ok(());
     }
-    // Nacos reports defaults for unset limits, but they are not enforced.
-    let limit = |name: &str| match capacity["set"][name].as_u64() {
-        None | Some(0) => "any".to_owned(),
-        Some(number) => number.to_string(),
-    };
-    let row = vec![capacity["usage"].to_string(), limit("quota"), limit("maxSize")];
+    let enforced = capacity.data.set.unwrap_or_default();
+    let limit = |number: u64| if number == 0 { "any".to_owned() } else { number.to_string() };
+    let row = vec![capacity.data.usage.to_string(), limit(enforced.quota), limit(enforced.max_size)];
     rows(["CONFIGURATIONS", "MAX COUNT", "MAX SIZE"], std::iter::once(row));
     Ok(())
 }

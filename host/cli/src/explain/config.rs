@@ -1,15 +1,16 @@
 //! `muster explain config` and `muster explain listener`.
 
-use super::{display_value, exit_code, format_duration, namespace_id, table};
+use super::{exit_code, format_duration, namespace_id, table};
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
-use crate::{Failure, exit, print_line, runtime};
-use form_urlencoded::Serializer;
-use http::Method;
-use hyper::body::Bytes;
+use crate::{Failure, print_line, runtime};
+use muster_api::Route;
+use muster_api::common::ConfigParams;
+use muster_api::configs::{
+    ConfigExplanation, ExplainConfig, ExplainListener, ListenerExplanation, ListenerVersion,
+};
 use muster_base::clock::Clock;
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC};
-use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ExplainConfigArgs {
@@ -46,88 +47,95 @@ pub(crate) struct ExplainListenerArgs {
     output: OutputArgs,
 }
 
-pub(super) fn run(config: &ExplainConfigArgs) -> Result<u8, Failure> {
-    let namespace = namespace_id(&config.server, &config.namespace)?;
-    let mut query = Serializer::new(String::new());
-    let named = [("namespaceId", &namespace), ("groupName", &config.group), ("dataId", &config.name)];
-    query.extend_pairs(named);
-    let client = [("ip", &config.ip), ("tag", &config.tag), ("labels", &config.labels)];
-    query.extend_pairs(client.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))));
-    show(&config.server, &format!("config?{}", query.finish()), config.output, as_text)
+pub(super) fn run(args: &ExplainConfigArgs) -> Result<u8, Failure> {
+    let request = ExplainConfig {
+        config: ConfigParams {
+            namespace_id: Some(namespace_id(&args.server, &args.namespace)?),
+            group_name: args.group.clone(),
+            data_id: args.name.clone(),
+        },
+        ip: args.ip.clone(),
+        tag: args.tag.clone(),
+        labels: args.labels.clone(),
+        aggregation: None,
+    };
+    let data = show(&args.server, &request, args.output, as_text)?;
+    exit_code(&data.missing_members, data.silent_members)
 }
 
-pub(super) fn run_listener(listener: &ExplainListenerArgs) -> Result<u8, Failure> {
-    let query = Serializer::new(String::new()).append_pair("ip", &listener.ip).finish();
-    show(&listener.server, &format!("listener?{query}"), listener.output, listener_as_text)
+pub(super) fn run_listener(args: &ExplainListenerArgs) -> Result<u8, Failure> {
+    let request = ExplainListener { ip: args.ip.clone(), aggregation: None };
+    let data = show(&args.server, &request, args.output, listener_as_text)?;
+    exit_code(&data.missing_members, data.silent_members)
 }
 
-fn show(
+/// Prints the response to `request`, and returns it.
+fn show<R: Route>(
     server: &NodeClient,
-    path_and_query: &str,
+    request: &R,
     output: OutputArgs,
-    as_text: fn(&Value, u64) -> String,
-) -> Result<u8, Failure> {
-    let target = format!("/v3/admin/muster/explain/{path_and_query}");
-    let request = server.request(Method::GET, &target, Bytes::new());
-    let data = runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))?;
+    as_text: fn(&R::Response, u64) -> String,
+) -> Result<R::Response, Failure> {
+    let received = runtime()?.block_on(server.call(request))?;
     if output.is_structured() {
-        print_line(&output.format(&data));
+        print_line(&output.format(&received.json));
     } else {
-        server.print(&as_text(&crate::escaped(&data), Clock::system().date().0));
+        server.print(&as_text(&received.escaped()?, Clock::system().date().0));
     }
-    exit_code(&data)
+    Ok(received.data)
 }
 
-fn name(name: &Value) -> &str {
-    match name.as_str() {
+fn name(name: Option<&str>) -> &str {
+    match name {
         Some("") => "formal",
         Some(name) => name,
         None => "none",
     }
 }
 
-fn ago(timestamp: &Value, now: u64) -> String {
-    timestamp.as_u64().map_or_else(|| "-".into(), |timestamp| format_duration(now.saturating_sub(timestamp)))
+fn ago(timestamp: u64, now: u64) -> String {
+    format_duration(now.saturating_sub(timestamp))
 }
 
-fn header(names: &[&str]) -> Vec<String> {
-    names.iter().map(|name| (*name).to_owned()).collect()
+fn cells(texts: &[&str]) -> Vec<String> {
+    texts.iter().map(|text| (*text).to_owned()).collect()
 }
 
-/// Formats `columns` and the client's version for each entry. Returns `None` if there are no entries.
-fn listener_table(entries: &Value, columns: &[(&str, &str)], now: u64) -> Option<String> {
-    let headings: Vec<_> =
-        columns.iter().map(|(heading, _)| *heading).chain(["has", "gets", "out of date for"]).collect();
-    let mut rows = vec![header(&headings)];
-    rows.extend(entries.as_array()?.iter().map(|entry| {
-        let is_older = entry["version"].is_null() && entry["md5"] != "";
-        let current = if is_older { "older content" } else { name(&entry["version"]) };
-        let cells = [current.into(), name(&entry["gets"]).into(), ago(&entry["staleSince"], now)];
-        columns.iter().map(|(_, field)| display_value(&entry[field])).chain(cells).collect()
+/// Formats the columns of each entry, followed by the client's version. Returns `None` if there are no entries.
+fn listener_table<'a, const N: usize>(
+    headings: [&str; N],
+    entries: impl Iterator<Item = ([&'a str; N], &'a ListenerVersion)>,
+    now: u64,
+) -> Option<String> {
+    let mut rows = vec![cells(&[&headings[..], &["has", "gets", "out of date for"]].concat())];
+    rows.extend(entries.map(|(columns, status)| {
+        let is_older = status.version.is_none() && !status.md5.is_empty();
+        let current = if is_older { "older content" } else { name(status.version.as_deref()) };
+        let stale_for = status.stale_since.map_or_else(|| "-".into(), |since| ago(since, now));
+        cells(&[&columns[..], &[current, name(status.gets.as_deref()), &stale_for]].concat())
     }));
     (rows.len() > 1).then(|| table(&rows))
 }
 
-fn as_text(data: &Value, now: u64) -> String {
-    let mut versions = vec![header(&["", "version", "for", "md5", "changed"])];
-    versions.extend(data["versions"].as_array().into_iter().flatten().map(|version| {
-        let audience = match &version["rule"] {
-            Value::Null => "all clients".into(),
-            rule => format!("{} {}", display_value(&rule["type"]), display_value(&rule["expr"])),
-        };
-        let marker = if version["name"] == data["sees"] { "->" } else { "" };
-        let changed = format!("{} ago", ago(&version["modified"], now));
-        vec![marker.into(), name(&version["name"]).into(), audience, display_value(&version["md5"]), changed]
+fn as_text(data: &ConfigExplanation, now: u64) -> String {
+    let mut versions = vec![cells(&["", "version", "for", "md5", "changed"])];
+    versions.extend(data.versions.iter().map(|version| {
+        let rule = version.rule.as_ref().map(|rule| format!("{} {}", rule.kind, rule.expr));
+        let audience = rule.as_deref().unwrap_or("all clients");
+        let marker = if data.sees.as_ref() == Some(&version.name) { "->" } else { "" };
+        let changed = format!("{} ago", ago(version.modified, now));
+        cells(&[marker, name(Some(&version.name)), audience, &version.md5, &changed])
     }));
-    let clients = listener_table(&data["listeners"], &[("client", "ip")], now);
+    let clients = listener_table(["client"], data.listeners.iter().map(|one| ([&*one.ip], &one.status)), now);
     let clients = clients.as_deref().unwrap_or("no listeners");
-    format!("serving  {}\n\n{}\n\n{clients}", name(&data["sees"]), table(&versions))
+    format!("serving  {}\n\n{}\n\n{clients}", name(data.sees.as_deref()), table(&versions))
 }
 
-fn listener_as_text(data: &Value, now: u64) -> String {
-    let columns = [("namespace", "namespaceId"), ("group", "groupName"), ("name", "dataId")];
-    let no_listeners = || format!("no client at {} listens to a configuration", display_value(&data["ip"]));
-    listener_table(&data["configs"], &columns, now).unwrap_or_else(no_listeners)
+fn listener_as_text(data: &ListenerExplanation, now: u64) -> String {
+    let entries =
+        data.configs.iter().map(|one| ([&*one.namespace_id, &one.group_name, &one.data_id], &one.status));
+    let no_listeners = || format!("no client at {} listens to a configuration", data.ip);
+    listener_table(["namespace", "group", "name"], entries, now).unwrap_or_else(no_listeners)
 }
 
 #[cfg(test)]
@@ -137,12 +145,13 @@ mod tests {
 
     #[test]
     fn served_version_is_marked() {
-        let rule = json!({"type": "beta", "expr": "127.0.0.9"});
+        let rule = json!({"type": "beta", "version": "1.0.0", "expr": "127.0.0.9", "priority": 1});
         let data = json!({
+            "namespaceId": "public", "groupName": "G", "dataId": "a", "silentMembers": 0,
             "sees": "beta",
             "versions": [
-                {"name": "beta", "rule": rule, "md5": "b", "modified": 1_000},
-                {"name": "", "rule": null, "md5": "a", "modified": 0},
+                {"name": "beta", "rule": rule, "fits": true, "md5": "b", "size": 1, "modified": 1_000},
+                {"name": "", "rule": null, "fits": true, "md5": "a", "size": 1, "modified": 0},
             ],
             "listeners": [{"ip": "127.0.0.9", "md5": "x", "version": null, "gets": "beta", "staleSince": 1_000}],
         });
@@ -156,7 +165,7 @@ mod tests {
             "client     has            gets  out of date for",
             "127.0.0.9  older content  beta  3.0 s",
         ];
-        assert_eq!(as_text(&data, 4_000), expected.join("\n"));
+        assert_eq!(as_text(&serde_json::from_value(data).unwrap(), 4_000), expected.join("\n"));
     }
 
     #[test]
@@ -165,14 +174,18 @@ mod tests {
             json!({"namespaceId": "dev", "groupName": "G", "dataId": name,
                 "md5": md5, "version": version, "gets": "", "staleSince": since})
         };
-        let data = json!({"configs": [entry("a", "x", Some(""), None), entry("b", "", None, Some(1_000))]});
+        let at_address = |configs: &[_]| {
+            serde_json::from_value(json!({"ip": "127.0.0.9", "configs": configs, "silentMembers": 0}))
+                .unwrap()
+        };
+        let data = at_address(&[entry("a", "x", Some(""), None), entry("b", "", None, Some(1_000))]);
         let expected = [
             "namespace  group  name  has     gets    out of date for",
             "dev        G      a     formal  formal  -",
             "dev        G      b     none    formal  3.0 s",
         ];
         assert_eq!(listener_as_text(&data, 4_000), expected.join("\n"));
-        let no_listeners = listener_as_text(&json!({"ip": "127.0.0.9", "configs": []}), 0);
+        let no_listeners = listener_as_text(&at_address(&[]), 0);
         assert_eq!(no_listeners, "no client at 127.0.0.9 listens to a configuration");
     }
 }

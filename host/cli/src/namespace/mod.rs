@@ -2,15 +2,17 @@
 
 mod directory;
 
-pub(crate) use directory::{ListedNamespace, is_missing, resolve, select};
+pub(crate) use directory::{is_missing, resolve, select};
+pub(crate) use muster_api::namespaces::Namespace as ListedNamespace;
 
-use crate::node_api::NodeClient;
+use crate::node_api::{NodeClient, NodeError};
 use crate::output::{OutputArgs, rows};
 use crate::{Failure, exit, runtime};
-use directory::PATH;
-use http::Method;
+use muster_api::namespaces::{
+    CheckNamespace, CreateNamespace, DeleteNamespace, ListNamespaces, UpdateNamespace,
+};
 use muster_core::ids::PUBLIC;
-use serde_json::Value;
+use muster_protocols::http::codes::ILLEGAL_STATE;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -86,26 +88,14 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::Delete { target, force } => delete(target, *force).await,
         }
     });
-    result.map(|()| exit::OK).map_err(|reason| Failure::new(exit::FAILED, reason))
+    result.map(|()| exit::OK)
 }
 
-async fn send(
-    server: &NodeClient,
-    method: Method,
-    path: &str,
-    fields: &[(&str, &str)],
-) -> Result<Value, String> {
-    let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-    server.send_form(method, path, form).await
-}
-
-async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
-    let (namespaces, response) = directory::fetch(server).await?;
-    let to_row = |ListedNamespace { id, name, description, config_count }| {
-        vec![id, name, config_count.to_string(), description.unwrap_or_default()]
-    };
-    if !output.print(&response)? {
-        rows(["ID", "NAME", "CONFIGURATIONS", "DESCRIPTION"], namespaces.into_iter().map(to_row));
+async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
+    let namespaces = server.call(&ListNamespaces {}).await?;
+    let to_row = |one: ListedNamespace| vec![one.id, one.name, one.config_count.to_string(), one.description];
+    if !output.print(&namespaces.json)? {
+        rows(["ID", "NAME", "CONFIGURATIONS", "DESCRIPTION"], namespaces.data.into_iter().map(to_row));
     }
     Ok(())
 }
@@ -115,58 +105,63 @@ async fn create(
     id: &str,
     name: Option<&str>,
     description: Option<&str>,
-) -> Result<(), String> {
-    let fields = [
-        ("namespaceId", id),
-        ("namespaceName", name.unwrap_or(id)),
-        ("namespaceDesc", description.unwrap_or_default()),
-    ];
-    send(server, Method::POST, PATH, &fields).await?;
+) -> Result<(), Failure> {
+    let request = CreateNamespace {
+        namespace_id: Some(id.to_owned()),
+        namespace_name: name.unwrap_or(id).to_owned(),
+        namespace_desc: description.map(str::to_owned),
+    };
+    server.call(&request).await?;
     server.print(&format!("created namespace {id}"));
     Ok(())
 }
 
 impl NamespaceArgs {
     /// Finds the namespace. Like Nacos, a node acknowledges changes to one that was never created, and ignores them.
-    async fn find<'a>(&self, namespaces: &'a [ListedNamespace]) -> Result<&'a ListedNamespace, String> {
-        let found = select(namespaces, &self.namespace)?.ok_or_else(|| {
-            format!("there is no namespace {}; see `muster namespace list`", self.namespace)
+    async fn find(&self) -> Result<ListedNamespace, Failure> {
+        let namespaces = self.server.call(&ListNamespaces {}).await?.data;
+        let found = select(&namespaces, &self.namespace)?.ok_or_else(|| {
+            Failure::failed(format!("there is no namespace {}; see `muster namespace list`", self.namespace))
         })?;
-        let id = found.id.as_str();
+        let id = &found.id;
         if id == PUBLIC {
-            return Err("the default namespace cannot be changed or deleted".into());
+            return Err(Failure::failed("the default namespace cannot be changed or deleted"));
         }
-        if send(&self.server, Method::GET, &format!("{PATH}/check"), &[("namespaceId", id)]).await? == 0 {
-            return Err(format!(
+        if self.server.call(&CheckNamespace { namespace_id: id.clone() }).await?.data == 0 {
+            return Err(Failure::failed(format!(
                 "namespace {id} was never created, and is listed for as long as it has configurations or services; \
                  `muster namespace create` gives it a name"
-            ));
+            )));
         }
-        Ok(found)
+        Ok(found.clone())
     }
 }
 
-async fn update(target: &NamespaceArgs, name: Option<&str>, description: Option<&str>) -> Result<(), String> {
-    let (namespaces, _) = directory::fetch(&target.server).await?;
-    let current = target.find(&namespaces).await?;
-    let fields = [
-        ("namespaceId", current.id.as_str()),
-        ("namespaceName", name.unwrap_or(&current.name)),
-        ("namespaceDesc", description.or(current.description.as_deref()).unwrap_or_default()),
-    ];
-    send(&target.server, Method::PUT, PATH, &fields).await?;
-    target.server.print(&format!("updated namespace {}", current.id));
+async fn update(
+    target: &NamespaceArgs,
+    name: Option<&str>,
+    description: Option<&str>,
+) -> Result<(), Failure> {
+    let current = target.find().await?;
+    let request = UpdateNamespace {
+        namespace_id: current.id,
+        namespace_name: name.map_or(current.name, str::to_owned),
+        namespace_desc: Some(description.map_or(current.description, str::to_owned)),
+    };
+    target.server.call(&request).await?;
+    target.server.print(&format!("updated namespace {}", request.namespace_id));
     Ok(())
 }
 
-async fn delete(target: &NamespaceArgs, force: bool) -> Result<(), String> {
-    let (namespaces, _) = directory::fetch(&target.server).await?;
-    let id = target.find(&namespaces).await?.id.as_str();
-    let deleted =
-        send(&target.server, Method::DELETE, PATH, &[("namespaceId", id), ("force", &force.to_string())])
-            .await;
-    // The node's advice names the parameter of the API.
-    deleted.map_err(|reason| reason.replace("send force=true", "pass --force"))?;
-    target.server.print(&format!("deleted namespace {id}"));
+async fn delete(target: &NamespaceArgs, force: bool) -> Result<(), Failure> {
+    let request = DeleteNamespace { namespace_id: target.find().await?.id, force };
+    target.server.call(&request).await.map_err(|failure| match *failure.error {
+        // The node's advice names the parameter of the API.
+        NodeError::Rejected { code, .. } if code == Some(ILLEGAL_STATE.number.into()) => {
+            Failure::failed(failure.to_string().replace("send force=true", "pass --force"))
+        }
+        _ => failure.into(),
+    })?;
+    target.server.print(&format!("deleted namespace {}", request.namespace_id));
     Ok(())
 }
