@@ -132,19 +132,17 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
     } else {
         service.server.print(&as_text(&crate::escaped(&data)));
     }
-    exit_code(&data)
+    let missing: Option<Vec<_>> =
+        serde_json::from_value(data["missingMembers"].clone()).map_err(Failure::failed)?;
+    exit_code(&missing.unwrap_or_default(), 0)
 }
 
 /// Fails if a member's data is missing from the explanation.
-fn exit_code(data: &Value) -> Result<u8, Failure> {
-    let describe = |member: &Value| {
-        format!("\n  {}: {}", display_value(&member["member"]), display_value(&member["reason"]))
-    };
-    let members: String = data["missingMembers"].as_array().into_iter().flatten().map(describe).collect();
-    // Older nodes only count them.
-    if members.is_empty() && data["silentMembers"].as_u64().unwrap_or(0) == 0 {
+fn exit_code(missing: &[muster_api::common::MissingMember], silent: usize) -> Result<u8, Failure> {
+    if missing.is_empty() && silent == 0 {
         return Ok(exit::OK);
     }
+    let members: String = missing.iter().map(|one| format!("\n  {}: {}", one.member, one.reason)).collect();
     let text = format!(
         "the explanation is incomplete: data of some members is missing (see `muster status`){members}"
     );

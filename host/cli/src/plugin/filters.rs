@@ -81,7 +81,7 @@ impl FilterScopeArgs {
             if bindings.as_array().into_iter().flatten().any(|binding| binding["namespace"] == **argument) {
                 return Ok(argument.clone());
             }
-            namespace::resolve(server, argument).await
+            namespace::resolve(server, argument).await.map_err(String::from)
         });
         resolved.map(Some).map_err(failed)
     }
