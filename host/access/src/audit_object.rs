@@ -2,93 +2,58 @@
 //!
 //! Entries store the object as text, the same in every release, so the fields are recovered from it.
 
-use serde::Serialize;
+use muster_api::access::AuditObject;
 
-/// The values of [`AuditObject::kind`].
-pub(crate) const KINDS: [&str; 11] = [
-    "config",
-    "service",
-    "instance",
-    "namespace",
-    "quota",
-    "plugin",
-    "user",
-    "role",
-    "key",
-    "settings",
-    "other",
-];
-
-/// The object of a change.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct AuditObject<'a> {
-    pub(crate) kind: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) namespace_id: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) group_name: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) name: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    instance: Option<&'a str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    plugin_kind: Option<&'a str>,
+/// Parses a description from `muster_core::persist::audit`.
+pub(crate) fn parse(text: &str) -> AuditObject {
+    recognize(text).unwrap_or_else(|| named("other", text))
 }
 
-impl<'a> AuditObject<'a> {
-    /// Parses a description from `muster_core::persist::audit`.
-    pub(crate) fn parse(text: &'a str) -> Self {
-        Self::recognize(text).unwrap_or(Self::named("other", text))
+fn recognize(text: &str) -> Option<AuditObject> {
+    let setting = match text {
+        "switches" => Some("switches"),
+        "labels of subscribers" => Some("labels"),
+        "who administers" => Some("policy"),
+        "what tokens are signed with" => Some("token-key"),
+        _ => None,
+    };
+    if let Some(name) = setting {
+        return Some(named("settings", name));
     }
-
-    fn named(kind: &'static str, name: &'a str) -> Self {
-        Self { kind, name: Some(name), ..Self::default() }
-    }
-
-    fn recognize(text: &'a str) -> Option<Self> {
-        let setting = match text {
-            "switches" => Some("switches"),
-            "labels of subscribers" => Some("labels"),
-            "who administers" => Some("policy"),
-            "what tokens are signed with" => Some("token-key"),
-            _ => None,
-        };
-        if let Some(name) = setting {
-            return Some(Self::named("settings", name));
+    let (word, rest) = text.strip_prefix("what operators set for ").unwrap_or(text).split_once(' ')?;
+    Some(match word {
+        "configuration" => grouped("config", rest, "/", "/")?,
+        "service" => grouped("service", rest, "#", "@@")?,
+        "instance" => {
+            let (instance, service) = rest.split_once(" of ")?;
+            AuditObject { instance: Some(instance.into()), ..grouped("instance", service, "#", "@@")? }
         }
-        let (word, rest) = text.strip_prefix("what operators set for ").unwrap_or(text).split_once(' ')?;
-        Some(match word {
-            "configuration" => {
-                let (namespace, rest) = rest.split_once('/')?;
-                let (group, name) = rest.split_once('/')?;
-                Self { namespace_id: Some(namespace), group_name: Some(group), ..Self::named("config", name) }
-            }
-            "service" => Self::service(rest)?,
-            "instance" => {
-                let (instance, service) = rest.split_once(" of ")?;
-                Self { kind: "instance", instance: Some(instance), ..Self::service(service)? }
-            }
-            "namespace" => Self { namespace_id: Some(rest), ..Self::named("namespace", rest) },
-            "quota" => {
-                let quoted = |prefix| rest.strip_prefix(prefix)?.strip_suffix('\'');
-                let (namespace_id, group_name) = (quoted("of namespace '"), quoted("of group '"));
-                Self { kind: "quota", namespace_id, group_name, ..Self::default() }
-            }
-            "user" => Self::named("user", rest),
-            "role" => Self::named("role", rest),
-            "key" => Self::named("key", rest),
-            // All other descriptions of two words are a plugin's kind and name.
-            _ if !rest.contains(' ') => Self { plugin_kind: Some(word), ..Self::named("plugin", rest) },
-            _ => return None,
-        })
-    }
+        "namespace" => AuditObject { namespace_id: Some(rest.into()), ..named("namespace", rest) },
+        "quota" => {
+            let quoted = |prefix| rest.strip_prefix(prefix)?.strip_suffix('\'').map(Into::into);
+            let (namespace_id, group_name) = (quoted("of namespace '"), quoted("of group '"));
+            AuditObject { kind: "quota".into(), namespace_id, group_name, ..AuditObject::default() }
+        }
+        "user" | "role" | "key" => named(word, rest),
+        // All other descriptions of two words are a plugin's kind and name.
+        _ if !rest.contains(' ') => AuditObject { plugin_kind: Some(word.into()), ..named("plugin", rest) },
+        _ => return None,
+    })
+}
 
-    fn service(key: &'a str) -> Option<Self> {
-        let (namespace, rest) = key.split_once('#')?;
-        let (group, name) = rest.split_once("@@")?;
-        Some(Self { namespace_id: Some(namespace), group_name: Some(group), ..Self::named("service", name) })
-    }
+fn named(kind: &str, name: &str) -> AuditObject {
+    AuditObject { kind: kind.into(), name: Some(name.into()), ..AuditObject::default() }
+}
+
+/// Splits `key` into namespace, group and name.
+fn grouped(kind: &str, key: &str, after_namespace: &str, after_group: &str) -> Option<AuditObject> {
+    let (namespace, rest) = key.split_once(after_namespace)?;
+    let (group, name) = rest.split_once(after_group)?;
+    Some(AuditObject {
+        namespace_id: Some(namespace.into()),
+        group_name: Some(group.into()),
+        ..named(kind, name)
+    })
 }
 
 #[cfg(test)]
@@ -113,7 +78,7 @@ mod tests {
             ("service x", json!({"kind": "other", "name": "service x"})),
             ("", json!({"kind": "other", "name": ""})),
         ] {
-            assert_eq!(json!(AuditObject::parse(text)), expected);
+            assert_eq!(json!(parse(text)), expected);
         }
     }
 }

@@ -3,13 +3,13 @@
 use super::AccessControl;
 use super::failures::LoginFailures;
 use super::passwords::MAX_PASSWORD_BYTES;
+use muster_api::access::{AccessStatus, ClientAccess, LockedOutClient, LockoutReason};
 use muster_base::tasks::TaskResult;
 use muster_core::Millis;
 use muster_core::access::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, Principal};
 use muster_core::audit::AuditActor;
 use muster_raft::AuditContext;
 use parking_lot::{Mutex, MutexGuard};
-use serde_json::{Value, json};
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -141,21 +141,21 @@ impl AccessControl {
     }
 
     /// Returns the `access` part of the node's status: the clients that are refused, or would be if logins were required.
-    pub fn status(&self) -> Value {
+    pub fn status(&self) -> AccessStatus {
         let (monitor, now) = (&self.0.monitor, self.0.clock.now());
         let (mut entries, is_incomplete) = {
             let table = lock(&monitor.lockouts);
             (table.entries(), table.is_incomplete())
         };
         entries.retain(|entry| !self.is_now_granted(&entry.reason));
-        json!({
-            "clients": if self.requires_client_login() { "login" } else { "open" },
-            "observedSeconds": now.since(monitor.started).min(LOCKOUT_RETENTION).0 / 1_000,
-            "lockedOut": entries.iter().take(MAX_LISTED_CLIENTS).map(|entry| entry_json(entry, now)).collect::<Vec<_>>(),
-            "lockedOutCount": entries.len(),
-            "incomplete": is_incomplete,
-            "hasAdministrator": self.0.accounts.has_administrator(),
-        })
+        AccessStatus {
+            clients: if self.requires_client_login() { ClientAccess::Login } else { ClientAccess::Open },
+            observed_seconds: now.since(monitor.started).min(LOCKOUT_RETENTION).0 / 1_000,
+            locked_out: entries.iter().take(MAX_LISTED_CLIENTS).map(|entry| describe(entry, now)).collect(),
+            locked_out_count: entries.len(),
+            incomplete: is_incomplete,
+            has_administrator: Some(self.0.accounts.has_administrator()),
+        }
     }
 
     fn is_now_granted(&self, reason: &Lockout) -> bool {
@@ -165,22 +165,20 @@ impl AccessControl {
     }
 }
 
-fn entry_json(entry: &LockoutEntry, now: Millis) -> Value {
-    let mut view = json!({"address": entry.address, "agent": entry.agent, "secondsAgo": now.since(entry.seen).0 / 1_000});
-    view["reason"] = match &entry.reason {
-        Lockout::NoCredentials => "no-credentials",
-        Lockout::InvalidToken => "invalid-token",
-        Lockout::FailedLogin(user) => {
-            view["user"] = json!(user);
-            "failed-login"
-        }
-        Lockout::Forbidden(missing) => {
-            view["user"] = json!(&*missing.user);
-            view["action"] = missing.action.as_str().into();
-            view["resource"] = missing.resource().to_string().into();
-            "no-permission"
-        }
+fn describe(entry: &LockoutEntry, now: Millis) -> LockedOutClient {
+    let (reason, user, missing) = match &entry.reason {
+        Lockout::NoCredentials => (LockoutReason::NoCredentials, None, None),
+        Lockout::InvalidToken => (LockoutReason::InvalidToken, None, None),
+        Lockout::FailedLogin(user) => (LockoutReason::FailedLogin, Some(&**user), None),
+        Lockout::Forbidden(missing) => (LockoutReason::NoPermission, Some(&*missing.user), Some(missing)),
+    };
+    LockedOutClient {
+        address: entry.address,
+        agent: entry.agent.to_string(),
+        seconds_ago: now.since(entry.seen).0 / 1_000,
+        reason,
+        user: user.map(Into::into),
+        action: missing.map(|missing| missing.action.as_str().into()),
+        resource: missing.map(|missing| missing.resource().to_string()),
     }
-    .into();
-    view
 }

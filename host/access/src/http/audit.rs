@@ -1,76 +1,41 @@
 //! `/v3/admin/muster/audit`: reads and filters the audit log.
 
 use super::Call;
-use crate::audit_object::{AuditObject, KINDS};
-use muster_core::audit::{AuditEntry, AuditLogKind, ResourceChange};
-use muster_protocols::http::error::ApiError;
-use muster_protocols::http::reply;
-use muster_protocols::http::router::HttpResult;
-use serde_json::{Value, json};
+use crate::audit_object;
+use muster_api::access::{self as api, AUDIT_KINDS, AuditChange, AuditField, ListAuditEntries};
+use muster_core::audit::{AuditEntry, AuditLogKind, FieldChange, ResourceChange};
+use muster_protocols::http::ApiError;
 
 /// Maximum number of entries in one response, and in one read from the store.
 const MAX_ENTRIES: usize = 1_000;
 
-/// The conditions that an entry must meet.
-#[derive(Default, PartialEq)]
-struct AuditFilter<'a> {
-    since: Option<u64>,
-    until: Option<u64>,
-    user: Option<&'a str>,
-    kinds: Vec<&'a str>,
-    namespace: Option<&'a str>,
-    group: Option<&'a str>,
-    name: Option<&'a str>,
-    /// In lower case.
-    text: Option<String>,
-}
-
-impl<'a> AuditFilter<'a> {
-    fn parse(call: &'a Call<'_>) -> Result<Self, ApiError> {
-        let kinds: Vec<&str> = call.params.get("kind").into_iter().flat_map(|list| list.split(',')).collect();
-        if let Some(unknown) = kinds.iter().find(|kind| !KINDS.contains(kind)) {
-            return Err(ApiError::illegal(format!("unknown kind {unknown:?}: use {}", KINDS.join(", "))));
+fn matches(filter: &ListAuditEntries, entry: &AuditEntry) -> bool {
+    filter.since.is_none_or(|since| entry.at.0 >= since)
+        && filter.until.is_none_or(|until| entry.at.0 < until)
+        && filter.user.as_deref().is_none_or(|user| entry.actor.name.as_deref() == Some(user))
+        && if entry.changes.is_empty() {
+            matches_object(filter, "", &entry.note)
+        } else {
+            entry.changes.iter().any(|change| matches_object(filter, &change.resource, &change.resource))
         }
-        Ok(Self {
-            since: call.params.number("since")?,
-            until: call.params.number("until")?,
-            user: call.params.get("user"),
-            kinds,
-            namespace: call.params.get("namespaceId"),
-            group: call.params.get("groupName"),
-            name: call.params.get("name"),
-            text: call.params.get("q").map(str::to_lowercase),
-        })
-    }
-
-    fn matches(&self, entry: &AuditEntry) -> bool {
-        self.since.is_none_or(|since| entry.at.0 >= since)
-            && self.until.is_none_or(|until| entry.at.0 < until)
-            && self.user.is_none_or(|user| entry.actor.name.as_deref() == Some(user))
-            && if entry.changes.is_empty() {
-                self.matches_object(&AuditObject::parse(""), &entry.note)
-            } else {
-                entry.changes.iter().any(|change| {
-                    self.matches_object(&AuditObject::parse(&change.resource), &change.resource)
-                })
-            }
-    }
-
-    fn matches_object(&self, object: &AuditObject<'_>, description: &str) -> bool {
-        (self.kinds.is_empty() || self.kinds.contains(&object.kind))
-            && (self.namespace.is_none() || self.namespace == object.namespace_id)
-            && (self.group.is_none() || self.group == object.group_name)
-            && (self.name.is_none() || self.name == object.name)
-            && self.text.as_ref().is_none_or(|text| description.to_lowercase().contains(text))
-    }
 }
 
-/// Returns audit log entries, or health transitions with `of=health`, newest first. `before` is an exclusive
-/// upper bound on the entry number.
-pub(super) async fn entries(call: &Call<'_>) -> HttpResult {
-    let mut before = call.params.number("before")?.unwrap_or(u64::MAX);
-    let size = call.params.number("size")?.unwrap_or(100).min(MAX_ENTRIES);
-    let log = match call.params.get("of").filter(|kind| !kind.is_empty()) {
+fn matches_object(filter: &ListAuditEntries, resource: &str, description: &str) -> bool {
+    let object = audit_object::parse(resource);
+    filter.kind.as_ref().is_none_or(|kinds| kinds.split(',').any(|kind| kind == object.kind))
+        && (filter.namespace_id.is_none() || filter.namespace_id == object.namespace_id)
+        && (filter.group_name.is_none() || filter.group_name == object.group_name)
+        && (filter.name.is_none() || filter.name == object.name)
+        && filter.q.as_ref().is_none_or(|text| description.to_lowercase().contains(text))
+}
+
+pub(super) async fn entries(
+    call: &Call<'_>,
+    request: ListAuditEntries,
+) -> Result<Vec<api::AuditEntry>, ApiError> {
+    let mut before = request.before.unwrap_or(u64::MAX);
+    let size = request.size.unwrap_or(100).min(MAX_ENTRIES);
+    let log = match request.of.as_deref() {
         None | Some("changes") => AuditLogKind::Changes,
         Some("health") => AuditLogKind::Health,
         Some(other) => {
@@ -79,14 +44,20 @@ pub(super) async fn entries(call: &Call<'_>) -> HttpResult {
             )));
         }
     };
-    let filter = AuditFilter::parse(call)?;
-    let batch_size = if filter == AuditFilter::default() { size } else { MAX_ENTRIES };
+    let unknown =
+        request.kind.as_ref().and_then(|kinds| kinds.split(',').find(|kind| !AUDIT_KINDS.contains(kind)));
+    if let Some(unknown) = unknown {
+        return Err(ApiError::illegal(format!("unknown kind {unknown:?}: use {}", AUDIT_KINDS.join(", "))));
+    }
+    let q = request.q.as_deref().map(str::to_lowercase);
+    let filter = ListAuditEntries { of: None, size: None, before: None, q, ..request };
+    let batch_size = if filter == ListAuditEntries::default() { size } else { MAX_ENTRIES };
     let mut found = Vec::new();
     while found.len() < size {
         let batch = call.app.0.store.audit_entries_before(log, before, batch_size).await;
         let batch = batch.map_err(|error| ApiError::internal(&error))?;
-        let matching = batch.iter().filter(|(_, entry)| filter.matches(entry));
-        found.extend(matching.take(size - found.len()).map(|(number, entry)| entry_json(*number, entry)));
+        let matching = batch.iter().filter(|(_, entry)| matches(&filter, entry));
+        found.extend(matching.take(size - found.len()).map(|(number, entry)| describe(*number, entry)));
         // Members' clocks differ, so one older entry does not end the search.
         let is_too_old = filter.since.is_some_and(|since| batch.iter().all(|(_, entry)| entry.at.0 < since));
         match batch.last() {
@@ -94,22 +65,29 @@ pub(super) async fn entries(call: &Call<'_>) -> HttpResult {
             _ => break,
         }
     }
-    reply::data(&found)
+    Ok(found)
 }
 
-fn entry_json(number: u64, entry: &AuditEntry) -> Value {
-    let change_json = |change: &ResourceChange| {
-        let mut view = json!(change);
-        view["object"] = json!(AuditObject::parse(&change.resource));
-        view
+fn describe(number: u64, entry: &AuditEntry) -> api::AuditEntry {
+    let field = |field: &FieldChange| AuditField {
+        name: field.name.to_string(),
+        before: field.before.to_string(),
+        after: field.after.to_string(),
     };
-    json!({
-        "number": number,
-        "at": entry.at,
-        "by": entry.actor.name,
-        "from": entry.actor.from,
-        "note": entry.note,
-        "altered": entry.changes.iter().map(change_json).collect::<Vec<_>>(),
-        "more": entry.omitted,
-    })
+    let change = |change: &ResourceChange| AuditChange {
+        what: change.resource.to_string(),
+        object: audit_object::parse(&change.resource),
+        was: change.existed,
+        is: change.exists,
+        fields: change.fields.iter().map(field).collect(),
+    };
+    api::AuditEntry {
+        number,
+        at: entry.at.0,
+        by: entry.actor.name.as_deref().map(Into::into),
+        from: entry.actor.from.to_string(),
+        note: entry.note.to_string(),
+        altered: entry.changes.iter().map(change).collect(),
+        more: entry.omitted,
+    }
 }

@@ -4,45 +4,37 @@ use super::{ALL_USERS, AccessControl, Call, user_resource};
 use crate::accounts::KEY_ACCOUNT_PREFIX;
 use crate::users::{AccessError, NewApiKey};
 use http::StatusCode;
-use muster_core::Millis;
-use muster_core::access::{
-    ADMINISTRATOR, AccessRequirement, Action, Grant, Permission, ResourceKind, ResourceRef,
+use muster_api::access::{
+    AccessDecision, ApiKey, Caller, CheckAccess, CreateKey, CreatedKey, CredentialFiles, DecidingPermission,
+    DecisionReason, DeleteKey, DemoteUser, GetCaller, GetCredentialFiles, ListAuditEntries, ListKeys,
+    ListRequirements, PromoteUser, RouteRequirement,
 };
+use muster_core::Millis;
+use muster_core::access::{ADMINISTRATOR, Action, Grant, Permission, ResourceKind, ResourceRef};
 use muster_protocols::access::AccessDenied;
-use muster_protocols::async_handler;
-use muster_protocols::http::error::{ApiError, ErrorFormat};
-use muster_protocols::http::reply;
-use muster_protocols::http::router::{ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, RouteFamily};
-use muster_protocols::http::{RouteHandler, codes};
-use serde_json::{Value, json};
+use muster_protocols::http::{ApiError, HttpRoutes, V3, codes};
+use muster_protocols::route;
 use std::collections::BTreeSet;
-
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 const DAY_MS: u64 = 24 * 3_600 * 1_000;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
-    let path = |suffix: &str| format!("/v3/admin/muster/access/{suffix}");
-    table.public(V3, GET, path("file"), RouteHandler::Immediate(key_files));
-    table.authenticated(V3, GET, path("me"), RouteHandler::Immediate(me));
-    table.public(V3, GET, path("rights"), RouteHandler::Immediate(required_permissions));
-    table.read(V3, GET, path("check"), RouteHandler::Immediate(check));
-    table.write(V3, POST, path("administrator"), async_handler!(set_administrator, true));
-    table.write(V3, DELETE, path("administrator"), async_handler!(set_administrator, false));
-    table.read(V3, GET, path("keys"), RouteHandler::Immediate(keys));
-    table.write(V3, POST, path("key"), async_handler!(create_key));
-    table.write(V3, DELETE, path("key"), async_handler!(delete_key));
-    table.for_resource(ResourceKind::Audit).read(
-        V3,
-        GET,
-        "/v3/admin/muster/audit",
-        async_handler!(super::audit::entries),
-    );
+    route!(table, V3, GetCredentialFiles => key_files);
+    route!(table, V3, GetCaller => me);
+    route!(table, V3, ListRequirements => required_permissions);
+    route!(table, V3, CheckAccess => check);
+    route!(table, V3, ListKeys => keys);
+    route!(table, V3, ListAuditEntries => async super::audit::entries);
+    // These authorize the caller before they parse the request.
+    route!(table, V3, untyped PromoteUser => async promote);
+    route!(table, V3, untyped DemoteUser => async demote);
+    route!(table, V3, untyped CreateKey => async create_key);
+    route!(table, V3, untyped DeleteKey => async delete_key);
 }
 
 /// Returns the paths of the credential files for the local CLI. The paths are not secret, as only the node's
 /// OS user can read the files.
-fn key_files(call: &Call<'_>) -> HttpResult {
+fn key_files(call: &Call<'_>, _: GetCredentialFiles) -> Result<CredentialFiles, ApiError> {
     if !call.is_local() {
         let text = "this route is only available on the node's own machine";
         return Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text));
@@ -51,41 +43,35 @@ fn key_files(call: &Call<'_>) -> HttpResult {
         let path = call.app.0.options.directory.join(name);
         std::path::absolute(&path).unwrap_or(path)
     };
-    let (key, bootstrap_token) = (path(crate::files::CLI_KEY_FILE), path(crate::files::BOOTSTRAP_TOKEN_FILE));
-    reply::data(
-        &json!({ "key": key, "first": if call.app.has_administrator() { None } else { Some(bootstrap_token) } }),
-    )
+    let first = (!call.app.has_administrator()).then(|| path(crate::files::BOOTSTRAP_TOKEN_FILE));
+    Ok(CredentialFiles { key: path(crate::files::CLI_KEY_FILE), first })
 }
 
-/// Lists the permission that each route and gRPC request requires.
-fn required_permissions(call: &Call<'_>) -> HttpResult {
-    let row = |method: &str, path: &str, requirement: AccessRequirement| json!({"method": method, "path": path, "right": requirement.to_string()});
-    let routes = call.router.requirements().map(|(method, path, requirement)| row(method, path, requirement));
-    let requests = call
-        .app
-        .0
-        .grpc_requests
-        .get()
-        .into_iter()
-        .flatten()
-        .map(|(name, requirement)| row("gRPC", name, *requirement));
-    reply::data(&routes.chain(requests).collect::<Vec<Value>>())
+fn required_permissions(call: &Call<'_>, _: ListRequirements) -> Result<Vec<RouteRequirement>, ApiError> {
+    let requests = call.app.0.grpc_requests.get().into_iter().flatten();
+    let requests = requests.map(|(name, requirement)| ("gRPC", *name, *requirement));
+    let rows = call.router.requirements().chain(requests).map(|(method, path, requirement)| {
+        RouteRequirement { method: method.into(), path: path.into(), right: requirement.to_string() }
+    });
+    Ok(rows.collect())
 }
 
-/// Returns the caller's identity.
-fn me(call: &Call<'_>) -> HttpResult {
-    reply::data(&json!({ "name": call.principal.name(), "administrator": call.principal.is_administrator() }))
+fn me(call: &Call<'_>, _: GetCaller) -> Result<Caller, ApiError> {
+    Ok(Caller {
+        name: call.principal.name().map(Into::into),
+        administrator: call.principal.is_administrator(),
+    })
 }
 
-/// Checks whether a user may perform an action, and reports the deciding permission.
-fn check(call: &Call<'_>) -> HttpResult {
-    let (name, resource) = (call.params.required("user")?, call.params.required("resource")?);
-    let action = match call.params.required("action")? {
+fn check(call: &Call<'_>, request: CheckAccess) -> Result<AccessDecision, ApiError> {
+    let CheckAccess { user, resource, action } = request;
+    let name = user.as_str();
+    let action = match action.as_str() {
         "r" | "read" => Action::Read,
         "w" | "write" => Action::Write,
         other => return Err(ApiError::illegal(format!("action must be read or write, not '{other}'"))),
     };
-    let target = ResourceRef::parse(resource).ok_or_else(|| {
+    let target = ResourceRef::parse(&resource).ok_or_else(|| {
         ApiError::illegal(format!(
             "invalid resource '{resource}': expected NAMESPACE:GROUP:config/NAME, \
              NAMESPACE:GROUP:naming/NAME, or a path such as plugins/NAME"
@@ -95,9 +81,8 @@ fn check(call: &Call<'_>) -> HttpResult {
     let accounts = &call.app.0.accounts;
     let Some(account) = accounts.account(name, call.app.0.clock.date()) else {
         if name.strip_prefix(KEY_ACCOUNT_PREFIX).is_some_and(|key| accounts.keys().contains_key(key)) {
-            return reply::data(
-                &json!({"allowed": false, "why": format!("{name} has expired"), "reason": "expired", "by": null}),
-            );
+            let why = format!("{name} has expired");
+            return Ok(AccessDecision { allowed: false, reason: DecisionReason::Expired, why, by: None });
         }
         let text = format!("user {name} not found; for an API key, use key:NAME");
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
@@ -105,62 +90,63 @@ fn check(call: &Call<'_>) -> HttpResult {
     let principal = call.app.principal(account, None);
     let grant = principal.decide(action, &target);
     let (reason, why, by) = match grant {
-        Some(Grant::Administrator) => ("administrator", format!("{name} is an administrator"), None),
+        Some(Grant::Administrator) => {
+            (DecisionReason::Administrator, format!("{name} is an administrator"), None)
+        }
         Some(Grant::Permission(role, permission)) => (
-            "permission",
+            DecisionReason::Permission,
             format!("{role}: {permission}"),
-            Some(json!({"role": role, "permission": permission})),
+            Some(DecidingPermission { role: role.into(), permission: permission.into() }),
         ),
         Some(Grant::Anonymous) if principal.anonymous.with_logins_required().allows(action, target.kind) => {
-            ("no-administrator", "anyone is allowed: there is no administrator yet".into(), None)
+            (DecisionReason::NoAdministrator, "anyone is allowed: there is no administrator yet".into(), None)
         }
         Some(Grant::Anonymous) => (
-            "open",
+            DecisionReason::Open,
             format!("access.clients is \"open\"; {name} will be denied once logins are required"),
             None,
         ),
-        None => ("no-permission", format!("{name} has no matching permission"), None),
+        None => (DecisionReason::NoPermission, format!("{name} has no matching permission"), None),
     };
-    reply::data(&json!({"allowed": grant.is_some(), "why": why, "reason": reason, "by": by}))
+    Ok(AccessDecision { allowed: grant.is_some(), reason, why, by })
 }
 
-/// Promotes a user to administrator, or demotes one.
-async fn set_administrator(call: &Call<'_>, promote: bool) -> HttpResult {
-    // Write permission on users would otherwise allow privilege escalation.
-    if !call.principal.is_administrator() {
-        return Err(AccessDenied::Forbidden.into());
-    }
-    let name = call.params.required("username")?;
-    if promote {
-        if !call.app.has_administrator() {
-            let text = "create the first administrator with `muster access bootstrap`";
-            return Err(ApiError::illegal(text));
-        }
-        call.app.assign_role(ADMINISTRATOR, name).await?;
-    } else {
-        call.app.unassign_role(ADMINISTRATOR, Some(name)).await?;
-    }
-    Ok(reply::data_ok())
+/// Write permission on users would otherwise allow privilege escalation.
+fn require_administrator(call: &Call<'_>) -> Result<(), AccessDenied> {
+    if call.principal.is_administrator() { Ok(()) } else { Err(AccessDenied::Forbidden) }
 }
 
-fn keys(call: &Call<'_>) -> HttpResult {
+async fn promote(call: &Call<'_>) -> Result<String, ApiError> {
+    require_administrator(call)?;
+    let PromoteUser { username } = call.parse()?;
+    if !call.app.has_administrator() {
+        return Err(ApiError::illegal("create the first administrator with `muster access bootstrap`"));
+    }
+    call.app.assign_role(ADMINISTRATOR, &username).await?;
+    Ok("ok".into())
+}
+
+async fn demote(call: &Call<'_>) -> Result<String, ApiError> {
+    require_administrator(call)?;
+    let DemoteUser { username } = call.parse()?;
+    call.app.unassign_role(ADMINISTRATOR, Some(&username)).await?;
+    Ok("ok".into())
+}
+
+fn keys(call: &Call<'_>, _: ListKeys) -> Result<Vec<ApiKey>, ApiError> {
     call.authorize(ALL_USERS)?;
-    let keys = call.app.0.accounts.keys();
-    let views = keys.into_values().map(|entry| {
-        json!({
-            "name": entry.name,
-            "permissions": entry.key.permissions,
-            "created": entry.key.created,
-            "until": entry.key.expires_at,
-        })
+    let keys = call.app.0.accounts.keys().into_values().map(|entry| ApiKey {
+        name: entry.name.to_string(),
+        permissions: entry.key.permissions.iter().map(Into::into).collect(),
+        created: entry.key.created.0,
+        until: entry.key.expires_at.map(|at| at.0),
     });
-    reply::data(&views.collect::<Vec<Value>>())
+    Ok(keys.collect())
 }
 
-/// Creates an API key and returns it, this once only. `permissions` is comma-separated: `dev:*:*=r,node/*=r`.
-async fn create_key(call: &Call<'_>) -> HttpResult {
+async fn create_key(call: &Call<'_>) -> Result<CreatedKey, ApiError> {
     call.authorize(ALL_USERS)?;
-    let list = call.params.required("permissions")?;
+    let CreateKey { permissions: list, name, days } = call.parse()?;
     let permissions = list.split(',').map(str::trim).filter(|item| !item.is_empty()).map(|item| {
         let (resource, action) = item.rsplit_once('=').unwrap_or((item, ""));
         Permission::new(resource, action).map_err(AccessError::from)
@@ -169,11 +155,9 @@ async fn create_key(call: &Call<'_>) -> HttpResult {
     for permission in &permissions {
         check_may_grant(call, permission)?;
     }
-    let days: Option<u64> = call.params.number("days")?;
     let expires_at = days.map(|days| call.app.0.clock.date() + Millis(days.saturating_mul(DAY_MS)));
-    let name = call.params.required("name")?.to_owned();
     let key = call.app.create_key(NewApiKey { name, permissions, expires_at }).await?;
-    reply::data(&json!({ "key": key, "until": expires_at }))
+    Ok(CreatedKey { key, until: expires_at.map(|at| at.0) })
 }
 
 /// Prevents privilege escalation through API keys.
@@ -185,8 +169,8 @@ fn check_may_grant(call: &Call<'_>, permission: &Permission) -> Result<(), ApiEr
     Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text))
 }
 
-async fn delete_key(call: &Call<'_>) -> HttpResult {
+async fn delete_key(call: &Call<'_>) -> Result<String, ApiError> {
     call.authorize(ALL_USERS)?;
-    call.app.delete_key(call.params.required("name")?).await?;
-    Ok(reply::data_ok())
+    call.app.delete_key(&call.parse::<DeleteKey>()?.name).await?;
+    Ok("ok".into())
 }

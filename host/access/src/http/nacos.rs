@@ -3,93 +3,90 @@
 use super::{ALL_USERS, AccessControl, Call, user_resource};
 use crate::DEFAULT_ADMIN;
 use crate::monitor::truncate_name;
+use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderValue};
-use http::{HeaderMap, StatusCode};
+use muster_api::Route;
+use muster_api::access::{
+    AssignRole, BootstrapAdministrator, CreateUser, DeleteUser, ExistingAccounts, FirstAdministrator,
+    GrantPermission, HasPermission, ListPermissions, ListRoles, ListUsers, LogIn, LoginToken,
+    RevokePermission, RoleAssignment, RolePermission, SearchRoles, SearchUsers, SetPassword, UnassignRole,
+    UserName,
+};
+use muster_api::common::{ErrorBody, Page};
 use muster_core::access::{ADMINISTRATOR, Action, Permission, Role};
 use muster_core::audit::AuditActor;
 use muster_core::config::WildcardPattern;
 use muster_protocols::access::{ANONYMOUS_TOKEN_PREFIX, AccessDenied};
 use muster_protocols::async_handler;
+use muster_protocols::http::RouteHandler::Immediate;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
-use muster_protocols::http::reply::{self, HttpResponse};
 use muster_protocols::http::router::{
     ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, PUT, RouteFamily,
 };
-use muster_protocols::http::{RouteHandler, codes, page};
-use serde::Serialize;
+use muster_protocols::http::{V3, codes, page, reply, respond};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text);
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 /// Lifetime in seconds of the token for a failed login. SDKs log in again only when it expires, so it bounds
 /// how long they take to get a real token once their user exists.
 const ANONYMOUS_TOKEN_SECONDS: u64 = 20;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
-    for (family, path) in [(V1, "/v1/auth/login"), (V1, "/v1/auth/users/login"), (V3, "/v3/auth/user/login")]
-    {
-        table.public(family, POST, path, async_handler!(login));
-    }
-    for (family, users, bootstrap) in
-        [(V1, "/v1/auth/users", "/v1/auth/users/admin"), (V3, "/v3/auth/user", "/v3/auth/user/admin")]
-    {
-        table.public(family, POST, bootstrap, async_handler!(bootstrap_admin));
-        table.write(family.without_login_params(), POST, users, async_handler!(create_user));
-        table.write(family, DELETE, users, async_handler!(delete_user));
-        table.authenticated(family, PUT, users, async_handler!(set_password));
-        table.read(family, GET, format!("{users}/search"), RouteHandler::Immediate(search_users));
-    }
+    table.route::<LogIn>(V3, async_handler!(login));
+    table.route::<BootstrapAdministrator>(V3, async_handler!(bootstrap_admin));
+    table.route::<CreateUser>(V3.without_login_params(), async_handler!(create_user));
+    table.route::<DeleteUser>(V3, async_handler!(delete_user));
+    table.route::<SetPassword>(V3, async_handler!(set_password));
+    table.route::<ListUsers>(V3, Immediate(users));
+    table.route::<SearchUsers>(V3, Immediate(search_users));
+    table.route::<AssignRole>(V3, async_handler!(assign_role));
+    table.route::<UnassignRole>(V3, async_handler!(unassign_role));
+    table.route::<ListRoles>(V3, Immediate(roles));
+    table.route::<SearchRoles>(V3, Immediate(search_roles));
+    table.route::<GrantPermission>(V3, async_handler!(set_permission, true));
+    table.route::<RevokePermission>(V3, async_handler!(set_permission, false));
+    table.route::<ListPermissions>(V3, Immediate(permissions));
+    table.route::<HasPermission>(V3, Immediate(has_permission));
+
+    table.public(V1, POST, "/v1/auth/login", async_handler!(login));
+    table.public(V1, POST, "/v1/auth/users/login", async_handler!(login));
+    table.public(V1, POST, "/v1/auth/users/admin", async_handler!(bootstrap_admin));
+    table.write(V1.without_login_params(), POST, "/v1/auth/users", async_handler!(create_user));
+    table.write(V1, DELETE, "/v1/auth/users", async_handler!(delete_user));
+    table.authenticated(V1, PUT, "/v1/auth/users", async_handler!(set_password));
     table.authenticated(V1, PUT, "/v1/auth/users/password", async_handler!(change_password));
-    table.read(V1, GET, "/v1/auth/users", RouteHandler::Immediate(users));
-    table.read(V3, GET, "/v3/auth/user/list", RouteHandler::Immediate(users));
-    for (family, roles) in [(V1, "/v1/auth/roles"), (V3, "/v3/auth/role")] {
-        table.write(family, POST, roles, async_handler!(assign_role));
-        table.write(family, DELETE, roles, async_handler!(unassign_role));
-        table.read(family, GET, format!("{roles}/search"), RouteHandler::Immediate(search_roles));
-    }
-    table.read(V1, GET, "/v1/auth/roles", RouteHandler::Immediate(roles));
-    table.read(V3, GET, "/v3/auth/role/list", RouteHandler::Immediate(roles));
-    for (family, permissions) in [(V1, "/v1/auth/permissions"), (V3, "/v3/auth/permission")] {
-        table.write(family, POST, permissions, async_handler!(set_permission, true));
-        table.write(family, DELETE, permissions, async_handler!(set_permission, false));
-    }
-    table.read(V1, GET, "/v1/auth/permissions", RouteHandler::Immediate(permissions));
-    table.read(V3, GET, "/v3/auth/permission", RouteHandler::Immediate(has_permission));
-    table.read(V3, GET, "/v3/auth/permission/list", RouteHandler::Immediate(permissions));
+    table.read(V1, GET, "/v1/auth/users", Immediate(users));
+    table.read(V1, GET, "/v1/auth/users/search", Immediate(search_users));
+    table.write(V1, POST, "/v1/auth/roles", async_handler!(assign_role));
+    table.write(V1, DELETE, "/v1/auth/roles", async_handler!(unassign_role));
+    table.read(V1, GET, "/v1/auth/roles", Immediate(roles));
+    table.read(V1, GET, "/v1/auth/roles/search", Immediate(search_roles));
+    table.write(V1, POST, "/v1/auth/permissions", async_handler!(set_permission, true));
+    table.write(V1, DELETE, "/v1/auth/permissions", async_handler!(set_permission, false));
+    table.read(V1, GET, "/v1/auth/permissions", Immediate(permissions));
 }
 
-/// Wraps `data` in the envelope of the request's API version.
-fn data<T: Serialize + ?Sized>(call: &Call<'_>, data: &T) -> HttpResult {
-    if call.version == ApiVersion::V1 { reply::rest(data) } else { reply::data(data) }
+/// Wraps the confirmation of a change in the envelope of the request's API version.
+fn confirm(call: &Call<'_>, text: &str) -> HttpResult {
+    if call.version == ApiVersion::V1 { reply::rest(text) } else { reply::data(text) }
+}
+
+/// Encodes the response of `R`, which has no envelope on v1.
+fn encode<R: Route>(call: &Call<'_>, response: &R::Response) -> HttpResult {
+    if call.version == ApiVersion::V1 { reply::json(response) } else { respond::<R>(response) }
 }
 
 pub(super) fn client_ip(call: &Call<'_>) -> IpAddr {
     call.client().parse().unwrap_or(call.peer.ip())
 }
 
-/// Login response. SDKs require `tokenTtl` to be a number.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct LoginResponse<'a> {
-    access_token: &'a str,
-    token_ttl: u64,
-    global_admin: bool,
-    username: &'a str,
-    /// Set if the login failed but clients need none. The token then grants nothing.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    anonymous: bool,
-}
-
-impl LoginResponse<'_> {
-    fn reply(&self) -> HttpResult {
-        let mut reply = reply::json(self)?;
-        let bearer = HeaderValue::try_from(format!("Bearer {}", self.access_token));
-        let headers: HeaderMap = bearer.into_iter().map(|value| (AUTHORIZATION, value)).collect();
-        reply.headers_mut().extend(headers);
-        Ok(reply)
-    }
+fn token_reply(token: &LoginToken) -> HttpResult {
+    let mut reply = respond::<LogIn>(token)?;
+    let bearer = HeaderValue::try_from(format!("Bearer {}", token.access_token));
+    reply.headers_mut().extend(bearer.ok().map(|value| (AUTHORIZATION, value)));
+    Ok(reply)
 }
 
 /// Handles a login. If clients need none, a failed login gets a dummy token, because some SDKs would
@@ -100,14 +97,13 @@ async fn login(call: &Call<'_>) -> HttpResult {
     match call.app.authenticate_password(name, password, client_ip(call)).await {
         Ok(entry) => {
             let (token, ttl) = call.app.issue_token(&entry, client_ip(call)).await?;
-            let response = LoginResponse {
-                access_token: &token,
+            token_reply(&LoginToken {
+                access_token: token,
                 token_ttl: ttl,
                 global_admin: entry.account.is_admin,
-                username: &entry.account.name,
+                username: entry.account.name.to_string(),
                 anonymous: false,
-            };
-            response.reply()
+            })
         }
         Err(AccessDenied::LoginThrottled(wait)) => {
             let text = AccessDenied::LoginThrottled(wait).to_string();
@@ -115,14 +111,13 @@ async fn login(call: &Call<'_>) -> HttpResult {
         }
         Err(_) if !call.app.requires_client_login() => {
             // Random and unsigned.
-            let response = LoginResponse {
-                access_token: &format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::random_token()),
+            token_reply(&LoginToken {
+                access_token: format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::random_token()),
                 token_ttl: ANONYMOUS_TOKEN_SECONDS,
                 global_admin: false,
-                username: truncate_name(name),
+                username: truncate_name(name).into(),
                 anonymous: true,
-            };
-            response.reply()
+            })
         }
         Err(denied) => Ok(reply::text(StatusCode::FORBIDDEN, denied.to_string())),
     }
@@ -136,7 +131,7 @@ async fn bootstrap_admin(call: &Call<'_>) -> HttpResult {
         if call.version == ApiVersion::V1 {
             return reply::json(&json!({"code": 409, "message": null, "data": text}));
         }
-        reply::json(&json!({"code": 409, "message": text, "data": null}))
+        reply::json(&ErrorBody { code: 409, message: text.into(), data: None })
     };
     if call.app.has_administrator() {
         return already_exists();
@@ -157,21 +152,21 @@ async fn bootstrap_admin(call: &Call<'_>) -> HttpResult {
     if let Err(error) = call.app.bootstrap_admin(name, password, actor).await {
         return if call.app.has_administrator() { already_exists() } else { Err(error.into()) };
     }
-    let mut view = json!({"username": name, "password": password});
     // Until now any local user could create these.
     let users: Vec<_> =
         call.app.0.accounts.users().into_values().filter(|entry| !entry.account.is_admin).collect();
-    let users: Vec<&str> = users.iter().map(|entry| &*entry.account.name).collect();
-    let keys: Vec<_> = call.app.0.accounts.keys().into_keys().collect();
-    if !users.is_empty() || !keys.is_empty() {
+    let users: Vec<_> = users.iter().map(|entry| entry.account.name.to_string()).collect();
+    let keys: Vec<_> = call.app.0.accounts.keys().into_keys().map(String::from).collect();
+    let existing = (!users.is_empty() || !keys.is_empty()).then(|| {
         tracing::warn!(
             ?users,
             ?keys,
             "users and keys created before the first administrator stay valid; review them"
         );
-        view["existing"] = json!({"users": users, "keys": keys});
-    }
-    if call.version == ApiVersion::V1 { reply::json(&view) } else { reply::data(&view) }
+        ExistingAccounts { users, keys }
+    });
+    let created = FirstAdministrator { username: name.into(), password: password.into(), existing };
+    encode::<BootstrapAdministrator>(call, &Some(created))
 }
 
 fn password<'c>(call: &'c Call<'_>, name: &'static str) -> Result<&'c str, ApiError> {
@@ -187,14 +182,14 @@ async fn create_user(call: &Call<'_>) -> HttpResult {
         return Err(ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, text));
     }
     call.app.create_user(name, password(call, "password")?).await?;
-    data(call, "create user ok!")
+    confirm(call, "create user ok!")
 }
 
 async fn delete_user(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
     call.authorize(user_resource(name))?;
     call.app.delete_user(name).await?;
-    data(call, "delete user ok!")
+    confirm(call, "delete user ok!")
 }
 
 /// Sets the caller's own password, or any password given write permission on users.
@@ -210,7 +205,7 @@ async fn set_password(call: &Call<'_>) -> HttpResult {
         }
     }
     call.app.set_password(name, password(call, "newPassword")?).await?;
-    data(call, "update user ok!")
+    confirm(call, "update user ok!")
 }
 
 async fn change_password(call: &Call<'_>) -> HttpResult {
@@ -222,28 +217,17 @@ async fn change_password(call: &Call<'_>) -> HttpResult {
         Err(_) => return reply::rest_failed(401, "Old password is invalid"),
     }
     call.app.set_password(name, new).await?;
-    data(call, "Update password success")
+    confirm(call, "Update password success")
 }
 
-/// A page in Nacos's format.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct PageResponse<'a, T> {
-    total_count: usize,
-    page_number: usize,
-    pages_available: usize,
-    page_items: &'a [T],
-}
-
-fn paged<T: Serialize>(call: &Call<'_>, all: &[T]) -> HttpResult {
-    let page = page(call, 1, 100)?;
-    let view = PageResponse {
+fn paged<T: Clone>(call: &Call<'_>, all: impl Iterator<Item = T>) -> Result<Page<T>, ApiError> {
+    let (page, all) = (page(call, 1, 100)?, all.collect::<Vec<_>>());
+    Ok(Page {
         total_count: all.len(),
         page_number: page.number,
         pages_available: page.page_count(all.len()),
-        page_items: page.slice(all),
-    };
-    if call.version == ApiVersion::V1 { reply::json(&view) } else { reply::data(&view) }
+        page_items: page.slice(&all).to_vec(),
+    })
 }
 
 /// Returns the filter in parameter `name`: exact, or with `*` wildcards if `search=blur`.
@@ -254,13 +238,6 @@ fn pattern(call: &Call<'_>, name: &str) -> WildcardPattern {
     } else {
         WildcardPattern::exact(text)
     }
-}
-
-#[derive(Serialize)]
-struct UserView {
-    username: Box<str>,
-    /// Always empty: hashes are never exposed.
-    password: &'static str,
 }
 
 fn visible_users(call: &Call<'_>) -> impl Iterator<Item = Box<str>> {
@@ -280,41 +257,32 @@ fn visible_roles(call: &Call<'_>) -> BTreeMap<String, Role> {
 fn users(call: &Call<'_>) -> HttpResult {
     let filter = pattern(call, "username");
     let all = visible_users(call).filter(|name| filter.matches(name));
-    paged(call, &all.map(|username| UserView { username, password: "" }).collect::<Vec<_>>())
+    // Hashes are never exposed.
+    let all = all.map(|name| UserName { username: name.into(), password: String::new() });
+    encode::<ListUsers>(call, &paged(call, all)?)
 }
 
-/// Responds with the names that contain the value of `parameter`.
-fn search_names(
-    call: &Call<'_>,
-    parameter: &str,
-    names: impl Iterator<Item = String>,
-) -> Result<HttpResponse, ApiError> {
+/// Returns the names that contain the value of `parameter`.
+fn search_names(call: &Call<'_>, parameter: &str, names: impl Iterator<Item = String>) -> Vec<String> {
     let filter = call.params.or(parameter, "");
-    let found: Vec<String> = names.filter(|name| name.contains(filter)).collect();
-    if call.version == ApiVersion::V1 { reply::json(&found) } else { reply::data(&found) }
+    names.filter(|name| name.contains(filter)).collect()
 }
 
 fn search_users(call: &Call<'_>) -> HttpResult {
-    search_names(call, "username", visible_users(call).map(String::from))
+    encode::<SearchUsers>(call, &search_names(call, "username", visible_users(call).map(String::from)))
 }
 
 fn search_roles(call: &Call<'_>) -> HttpResult {
-    search_names(call, "role", visible_roles(call).into_keys())
-}
-
-#[derive(Serialize)]
-struct RoleView {
-    role: String,
-    username: String,
+    encode::<SearchRoles>(call, &search_names(call, "role", visible_roles(call).into_keys()))
 }
 
 fn roles(call: &Call<'_>) -> HttpResult {
     let (role, user) = (pattern(call, "role"), pattern(call, "username"));
     let all = visible_roles(call).into_iter().filter(|(name, _)| role.matches(name));
     let all = all.flat_map(|(name, role)| {
-        role.users.into_iter().map(move |username| RoleView { role: name.clone(), username })
+        role.users.into_iter().map(move |username| RoleAssignment { role: name.clone(), username })
     });
-    paged(call, &all.filter(|view| user.matches(&view.username)).collect::<Vec<_>>())
+    encode::<ListRoles>(call, &paged(call, all.filter(|item| user.matches(&item.username)))?)
 }
 
 /// Rejects the administrator role, which has its own API for administrators only.
@@ -331,7 +299,7 @@ async fn assign_role(call: &Call<'_>) -> HttpResult {
     call.authorize(ALL_USERS)?;
     reject_admin_role(role, "create")?;
     call.app.assign_role(role, user).await?;
-    data(call, "add role ok!")
+    confirm(call, "add role ok!")
 }
 
 async fn unassign_role(call: &Call<'_>) -> HttpResult {
@@ -339,7 +307,7 @@ async fn unassign_role(call: &Call<'_>) -> HttpResult {
     call.authorize(ALL_USERS)?;
     reject_admin_role(role, "delete")?;
     call.app.unassign_role(role, user).await?;
-    data(call, &format!("delete role of user {} ok!", user.unwrap_or_default()))
+    confirm(call, &format!("delete role of user {} ok!", user.unwrap_or_default()))
 }
 
 fn permission(call: &Call<'_>) -> Result<(String, Permission), ApiError> {
@@ -353,14 +321,7 @@ async fn set_permission(call: &Call<'_>, grant: bool) -> HttpResult {
     let (role, permission) = permission(call)?;
     call.authorize(ALL_USERS)?;
     call.app.set_permission(&role, permission, grant).await?;
-    data(call, if grant { "add permission ok!" } else { "delete permission ok!" })
-}
-
-#[derive(Serialize)]
-struct PermissionView {
-    role: String,
-    resource: String,
-    action: &'static str,
+    confirm(call, if grant { "add permission ok!" } else { "delete permission ok!" })
 }
 
 /// Lists permissions. On v1 without `search`, checks for one permission instead.
@@ -374,18 +335,16 @@ fn permissions(call: &Call<'_>) -> HttpResult {
     let role = pattern(call, "role");
     let all = visible_roles(call).into_iter().filter(|(name, _)| role.matches(name));
     let all = all.flat_map(|(name, role)| {
-        role.permissions.into_iter().map(move |Permission { resource, action }| PermissionView {
-            role: name.clone(),
-            resource,
-            action: action.as_str(),
-        })
+        let permissions = role.permissions.into_iter();
+        permissions
+            .map(move |permission| RolePermission { role: name.clone(), permission: (&permission).into() })
     });
-    paged(call, &all.collect::<Vec<_>>())
+    encode::<ListPermissions>(call, &paged(call, all)?)
 }
 
 /// Reports whether a role already has a permission.
 fn has_permission(call: &Call<'_>) -> HttpResult {
     let (role, permission) = permission(call)?;
     let roles = visible_roles(call);
-    reply::data(&roles.get(&role).is_some_and(|role| role.permissions.contains(&permission)))
+    respond::<HasPermission>(&roles.get(&role).is_some_and(|role| role.permissions.contains(&permission)))
 }

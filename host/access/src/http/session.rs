@@ -3,21 +3,18 @@
 use super::nacos::client_ip;
 use super::{AccessControl, Call};
 use http::header::{CACHE_CONTROL, HeaderValue, SET_COOKIE};
+use muster_api::access::{
+    AccessScope, EndSession, EndedSession, GetSession, KindAccess, Session, SessionAccess, StartSession,
+};
 use muster_core::access::{AccessRequirement, Action, Principal, ResourceKind, ResourceRef};
 use muster_protocols::access::AccessDenied;
 use muster_protocols::async_handler;
-use muster_protocols::http::error::ErrorFormat;
-use muster_protocols::http::router::{ApiVersion, DELETE, GET, HttpResult, HttpRoutes, POST, RouteFamily};
-use muster_protocols::http::{is_foreign, reply};
-use serde_json::{Map, Value, json};
-
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
-const PATH: &str = "/v3/auth/session";
+use muster_protocols::http::{HttpResult, HttpRoutes, V3, is_foreign, respond};
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, AccessControl>) {
-    table.public(V3, GET, PATH, async_handler!(current));
-    table.public(V3, POST, PATH, async_handler!(log_in));
-    table.public(V3, DELETE, PATH, async_handler!(log_out));
+    table.route::<GetSession>(V3, async_handler!(current));
+    table.route::<StartSession>(V3, async_handler!(log_in));
+    table.route::<EndSession>(V3, async_handler!(log_out));
 }
 
 async fn current(call: &Call<'_>) -> HttpResult {
@@ -47,39 +44,49 @@ async fn log_out(call: &Call<'_>) -> HttpResult {
     if let Err(error) = &ended {
         tracing::warn!(%error, "failed to replicate a logout; other members accept the token until it expires");
     }
-    let mut reply = reply::data(&json!({"revoked": ended.is_ok()}))?;
+    let mut reply = respond::<EndSession>(&EndedSession { revoked: ended.is_ok() })?;
     reply.headers_mut().extend(call.session_cookie("", 0).map(|cookie| (SET_COOKIE, cookie)));
     Ok(reply)
 }
 
 fn describe(call: &Call<'_>, principal: &Principal) -> HttpResult {
-    let access = ResourceKind::ALL.map(|kind| {
-        let [read, write] = [Action::Read, Action::Write].map(|action| scope(principal, action, kind));
-        (kind.as_str().to_owned(), json!({"read": read, "write": write}))
-    });
+    let access = |kind| KindAccess {
+        read: scope(principal, Action::Read, kind),
+        write: scope(principal, Action::Write, kind),
+    };
     let permissions = principal.name().map(|name| call.app.0.accounts.permissions_of(name));
-    let mut reply = reply::data(&json!({
-        "authEnabled": call.app.requires_client_login(),
-        "setupRequired": !call.app.has_administrator(),
-        "user": principal.name(),
-        "administrator": principal.is_administrator(),
-        "expiresAt": principal.login.as_ref().and_then(|login| login.expires),
-        "permissions": permissions.unwrap_or_default(),
-        "access": Map::<String, Value>::from_iter(access),
-    }))?;
+    let mut reply = respond::<GetSession>(&Session {
+        auth_enabled: call.app.requires_client_login(),
+        setup_required: !call.app.has_administrator(),
+        user: principal.name().map(Into::into),
+        administrator: principal.is_administrator(),
+        expires_at: principal.login.as_ref().and_then(|login| login.expires).map(|at| at.0),
+        permissions: permissions.iter().flatten().map(Into::into).collect(),
+        access: SessionAccess {
+            services: access(ResourceKind::Services),
+            configs: access(ResourceKind::Configs),
+            namespaces: access(ResourceKind::Namespaces),
+            plugins: access(ResourceKind::Plugins),
+            members: access(ResourceKind::Members),
+            users: access(ResourceKind::Users),
+            node: access(ResourceKind::Node),
+            backups: access(ResourceKind::Backups),
+            audit: access(ResourceKind::Audit),
+        },
+    })?;
     reply.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(reply)
 }
 
 /// Returns on how many resources of a kind the action is allowed.
-fn scope(principal: &Principal, action: Action, kind: ResourceKind) -> &'static str {
+fn scope(principal: &Principal, action: Action, kind: ResourceKind) -> AccessScope {
     let everything =
         if kind.is_namespaced() { ResourceRef::all_in(kind, "*") } else { ResourceRef::global(kind, "*") };
     if principal.allows(action, &everything) {
-        "all"
+        AccessScope::All
     } else if principal.satisfies(AccessRequirement::Permission(action, kind)) {
-        "some"
+        AccessScope::Some
     } else {
-        "none"
+        AccessScope::None
     }
 }
