@@ -1,5 +1,6 @@
 //! CLI credentials: a stored login, a key from the environment, or the node's local key file.
 
+use crate::Failure;
 use http::{Method, Uri};
 use muster_access::files;
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
@@ -9,14 +10,10 @@ use muster_base::text::decode_bom;
 use muster_protocols::access::SignedRequest;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 use std::collections::BTreeMap;
 use std::io::{self, BufRead};
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
-
-/// API route that returns the path of the node's key file.
-pub(super) const KEY_FILE_PATH: &str = "/v3/admin/muster/access/file";
 
 /// The credentials that the CLI presents to a node.
 pub(super) enum CliIdentity {
@@ -35,17 +32,14 @@ impl CliIdentity {
         from_env.or_else(stored).map_or(Self::Anonymous, |token| Self::Token(Secret::new(token.trim())))
     }
 
-    /// Reads the key file named in the node's response.
-    pub(super) fn from_key_file(response: &Value) -> Result<Self, String> {
-        let path = Path::new(response["key"].as_str().ok_or("the node returned no key file path")?);
-        let key = files::read_cli_key(path);
-        let reason = |error: io::Error| {
-            format!(
+    /// Reads the node's key file.
+    pub(super) fn from_key_file(path: &Path) -> Result<Self, Failure> {
+        files::read_cli_key(path).map(Self::KeyFile).map_err(|error| {
+            Failure::failed(format!(
                 "{}: {error}; run this command as the user that runs the node, or use `muster login`",
                 path.display()
-            )
-        };
-        key.map(Self::KeyFile).map_err(reason)
+            ))
+        })
     }
 
     pub(super) const fn has_credentials(&self) -> bool {
@@ -114,36 +108,36 @@ impl LoginStore {
 }
 
 /// Stores a login for later commands and returns the file's path.
-pub(super) fn store_login(server: &Uri, user: &str, token: &str) -> Result<PathBuf, String> {
+pub(super) fn store_login(server: &Uri, user: &str, token: &str) -> Result<PathBuf, Failure> {
     let stored = LoginStore::read().and_then(|mut logins| {
         logins.0.insert(login_key(server), StoredLogin { user: user.to_owned(), token: token.to_owned() });
         logins.write()
     });
-    stored.map_err(|error| format!("cannot store the login: {error}"))
+    stored.map_err(|error| Failure::failed(format!("cannot store the login: {error}")))
 }
 
 /// Removes the stored login and returns its user.
-pub(super) fn remove_login(server: &Uri) -> Result<Option<String>, String> {
+pub(super) fn remove_login(server: &Uri) -> Result<Option<String>, Failure> {
     let removed = LoginStore::read().and_then(|mut logins| {
         let login = logins.0.remove(&login_key(server));
         logins.write()?;
         Ok(login.map(|login| login.user))
     });
-    removed.map_err(|error| format!("cannot remove the login: {error}"))
+    removed.map_err(|error| Failure::failed(format!("cannot remove the login: {error}")))
 }
 
 /// Prompts for a password on a terminal, or reads the first line of standard input. Passwords are never
 /// arguments, which other local users could read.
-pub(super) fn password(prompt: &str) -> Result<Secret, String> {
+pub(super) fn password(prompt: &str) -> Result<Secret, Failure> {
     use std::io::IsTerminal;
     let read = if io::stdin().is_terminal() {
         rpassword::prompt_password(prompt)
     } else {
         first_line(io::stdin().lock())
     };
-    let text = read.map_err(|error| format!("cannot read the password: {error}"))?;
+    let text = read.map_err(|error| Failure::failed(format!("cannot read the password: {error}")))?;
     let text = text.trim_end_matches(['\r', '\n']);
-    if text.is_empty() { Err("no password was given".into()) } else { Ok(Secret::new(text)) }
+    if text.is_empty() { Err(Failure::failed("no password was given")) } else { Ok(Secret::new(text)) }
 }
 
 /// Reads the first line as UTF-8 or UTF-16, stripping the byte order mark that PowerShell and Notepad add.

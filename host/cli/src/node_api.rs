@@ -6,6 +6,7 @@ use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::uri::Builder;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper::body::Bytes;
+use muster_api::access::{CredentialFiles, GetCredentialFiles};
 use muster_api::{Input, Output, Route};
 use muster_client::{Body, CertificateError, Client, Tls};
 use muster_protocols::http::STALE_HEADER;
@@ -336,10 +337,11 @@ impl NodeClient {
 
     /// Reads the key file of a local node. Returns `None` if the node does not name the file.
     async fn key_identity(&self) -> Result<Option<CliIdentity>, NodeError> {
-        let request = AdminRequest::new(Method::GET, identity::KEY_FILE_PATH);
+        let request = AdminRequest::encode(&GetCredentialFiles {})?;
         let response = read_body(self.send_as(&request, &CliIdentity::Anonymous).await?).await?;
-        let file = read_envelope(&response).ok();
-        file.as_ref().map(CliIdentity::from_key_file).transpose().map_err(NodeError::Local)
+        let Ok(files) = read_envelope(&response) else { return Ok(None) };
+        let CredentialFiles { key, .. } = serde_json::from_value(files)?;
+        CliIdentity::from_key_file(&key).map(Some).map_err(|failure| NodeError::Local(failure.to_string()))
     }
 
     async fn send_as(

@@ -1,10 +1,9 @@
 //! `muster audit`: prints the audit log.
 
-use super::{form, run_async};
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date};
-use crate::{Failure, exit, print_line};
-use http::Method;
+use crate::{Failure, exit, print_line, runtime};
+use muster_api::access::{AuditEntry, ListAuditEntries};
 use serde_json::Value;
 
 /// Number of entries per request.
@@ -31,76 +30,68 @@ pub(crate) struct AuditArgs {
 }
 
 impl AuditArgs {
-    fn matches(&self, entry: &Value) -> bool {
-        let actor_matches = self.by.as_deref().is_none_or(|name| entry["by"] == name);
-        actor_matches && self.about.as_deref().is_none_or(|text| entry.to_string().contains(text))
+    fn matches(&self, entry: &AuditEntry, json: &Value) -> bool {
+        (self.by.is_none() || self.by == entry.by)
+            && self.about.as_deref().is_none_or(|text| json.to_string().contains(text))
     }
 }
 
 pub(crate) fn run(audit: &AuditArgs) -> Result<u8, Failure> {
-    run_async(async {
-        let (mut entries, mut before) = (Vec::new(), None::<u64>);
-        while entries.len() < audit.last {
-            let (size, cursor) = (PAGE_SIZE.to_string(), before.map(|number| number.to_string()));
-            let kind = if audit.health { "health" } else { "changes" };
-            let mut fields = vec![("size", size.as_str()), ("of", kind)];
-            fields.extend(cursor.as_deref().map(|cursor| ("before", cursor)));
-            let page = form(&audit.server, Method::GET, "/v3/admin/muster/audit", &fields).await?;
-            let page = page.as_array().cloned().unwrap_or_default();
-            before = page.last().and_then(|entry| entry["number"].as_u64());
-            let is_last = page.len() < PAGE_SIZE;
-            entries.extend(page.into_iter().filter(|entry| audit.matches(entry)));
-            if is_last {
+    runtime()?.block_on(async {
+        let of = audit.health.then(|| "health".into());
+        let mut request = ListAuditEntries { of, size: Some(PAGE_SIZE), ..ListAuditEntries::default() };
+        let mut found = Vec::new();
+        while found.len() < audit.last {
+            let page = audit.server.call(&request).await?;
+            request.before = page.data.last().map(|entry| entry.number);
+            let items = page.json.as_array().into_iter().flatten();
+            for ((entry, json), escaped) in page.data.iter().zip(items).zip(page.escaped()?) {
+                if audit.matches(entry, json) {
+                    found.push((json.clone(), escaped));
+                }
+            }
+            if page.data.len() < PAGE_SIZE {
                 break;
             }
         }
-        entries.truncate(audit.last);
-        if !audit.output.print(&Value::Array(entries.clone()))? {
-            entries.iter().for_each(|entry| print_line(&format_entry(&crate::escaped(entry))));
+        let (json, entries): (Vec<_>, Vec<_>) = found.into_iter().take(audit.last).unzip();
+        if !audit.output.print(&json.into())? {
+            entries.iter().for_each(|entry| print_line(&format_entry(entry)));
         }
         Ok(exit::OK)
     })
 }
 
-fn format_entry(entry: &Value) -> String {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let actor = entry["by"].as_str().unwrap_or("unknown");
-    let from = match text(&entry["from"]) {
-        from if from.is_empty() => from,
-        from => format!(", from {from}"),
-    };
-    let mut lines = vec![format!("{}  {actor}{from}", date(&entry["at"]))];
-    if entry["note"].as_str().is_some_and(|note| !note.is_empty()) {
-        lines.push(format!("    {}", text(&entry["note"])));
+fn format_entry(entry: &AuditEntry) -> String {
+    let actor = entry.by.as_deref().unwrap_or("unknown");
+    let from = if entry.from.is_empty() { String::new() } else { format!(", from {}", entry.from) };
+    let mut lines = vec![format!("{}  {actor}{from}", date(entry.at))];
+    if !entry.note.is_empty() {
+        lines.push(format!("    {}", entry.note));
     }
-    for change in entry["altered"].as_array().into_iter().flatten() {
-        let action = match (change["was"] == true, change["is"] == true) {
-            (false, _) => "created",
-            (true, false) => "removed",
-            (true, true) => "changed",
+    for change in &entry.altered {
+        let (action, fields) = match (change.was, change.is) {
+            (false, _) => ("created", &change.fields[..]),
+            (true, false) => ("removed", &[][..]),
+            (true, true) => ("changed", &change.fields[..]),
         };
-        lines.push(format!("    {} {action}", text(&change["what"])));
-        if action == "removed" {
-            continue;
-        }
-        for field in change["fields"].as_array().into_iter().flatten() {
-            let [before, after] = ["before", "after"].map(|side| format_field(&field["name"], &field[side]));
+        lines.push(format!("    {} {action}", change.what));
+        for field in fields {
+            let [before, after] = [&field.before, &field.after].map(|text| format_field(&field.name, text));
             let before = if before.is_empty() { String::new() } else { format!("{before} -> ") };
-            lines.push(format!("        {}: {before}{after}", text(&field["name"])));
+            lines.push(format!("        {}: {before}{after}", field.name));
         }
     }
-    if let Some(more) = entry["more"].as_u64().filter(|more| *more > 0) {
-        lines.push(format!("    and {more} more"));
+    if entry.more > 0 {
+        lines.push(format!("    and {} more", entry.more));
     }
     lines.join("\n")
 }
 
 /// Formats a field value; timestamps are shown as dates.
-fn format_field(name: &Value, value: &Value) -> String {
-    let text = value.as_str().unwrap_or_default();
-    let is_time = name == "created" || name == "until";
-    match text.parse::<u64>() {
-        Ok(millis) if is_time => date(millis),
+fn format_field(name: &str, text: &str) -> String {
+    match text.parse() {
+        Ok(millis) if name == "created" || name == "until" => date(millis),
         _ => text.to_owned(),
     }
 }
@@ -113,11 +104,10 @@ mod tests {
     #[test]
     fn entry_shows_actor_and_changes() {
         let fields = json!([{"name": "roles", "before": "a", "after": "a, b"}, {"name": "until", "before": "", "after": "0"}]);
-        let change = json!([{"what": "user dana", "was": true, "is": true, "fields": fields}]);
-        let entry =
-            json!({"at": 0, "by": "nacos", "from": "127.0.0.1", "note": "", "altered": change, "more": 2});
+        let change = json!([{"what": "user dana", "object": {"kind": "user"}, "was": true, "is": true, "fields": fields}]);
+        let entry = json!({"number": 1, "at": 0, "by": "nacos", "from": "127.0.0.1", "note": "", "altered": change, "more": 2});
         let expected = "Thu, 01 Jan 1970 00:00:00 GMT  nacos, from 127.0.0.1\n    user dana changed\n        roles: a -> a, b\n        \
                         until: Thu, 01 Jan 1970 00:00:00 GMT\n    and 2 more";
-        assert_eq!(format_entry(&entry), expected);
+        assert_eq!(format_entry(&serde_json::from_value(entry).unwrap()), expected);
     }
 }

@@ -1,11 +1,9 @@
 //! `muster access key`.
 
-use super::form;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date, rows};
-use crate::{eprint_line, print_line};
-use http::Method;
-use serde_json::Value;
+use crate::{Failure, eprint_line, print_line};
+use muster_api::access::{ApiKey, CreateKey, DeleteKey, ListKeys};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -44,24 +42,23 @@ pub(crate) enum Command {
 }
 
 impl Command {
-    pub(super) async fn run(self) -> Result<(), String> {
+    pub(super) async fn run(self) -> Result<(), Failure> {
         match self {
             Self::List { server, output } => list(&server, output).await,
             Self::Add { name, allow, days, server, output } => {
-                let fields =
-                    [("name", name.as_str()), ("permissions", &allow.join(",")), ("days", &days.to_string())];
-                let created = form(&server, Method::POST, "/v3/admin/muster/access/key", &fields).await?;
-                if !output.print(&created)? {
-                    print_line(created["key"].as_str().unwrap_or_default());
+                let request = CreateKey { permissions: allow.join(","), name, days: Some(days.into()) };
+                let created = server.call(&request).await?;
+                if !output.print(&created.json)? {
+                    print_line(&created.data.key);
                 }
                 eprint_line(&format!(
                     "Store this key securely: it cannot be shown again. It expires on {}",
-                    date(&created["until"])
+                    date(created.data.until.unwrap_or_default())
                 ));
                 Ok(())
             }
             Self::Remove { name, server } => {
-                form(&server, Method::DELETE, "/v3/admin/muster/access/key", &[("name", &name)]).await?;
+                server.call(&DeleteKey { name: name.clone() }).await?;
                 print_line(&format!("{name}: removed"));
                 Ok(())
             }
@@ -69,23 +66,18 @@ impl Command {
     }
 }
 
-async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
-    let keys = form(server, Method::GET, "/v3/admin/muster/access/keys", &[]).await?;
-    if !output.print(&keys)? {
-        let format_permissions = |key: &Value| {
-            let text =
-                |permission: &Value, name: &str| permission[name].as_str().unwrap_or_default().to_owned();
-            let permissions = key["permissions"].as_array().into_iter().flatten();
-            permissions
-                .map(|permission| format!("{}={}", text(permission, "resource"), text(permission, "action")))
-                .collect::<Vec<_>>()
-                .join(", ")
+async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
+    let keys = server.call(&ListKeys {}).await?;
+    if !output.print(&keys.json)? {
+        let row = |key: ApiKey| {
+            let permissions: Vec<_> = key
+                .permissions
+                .iter()
+                .map(|permission| format!("{}={}", permission.resource, permission.action))
+                .collect();
+            vec![key.name, permissions.join(", "), key.until.map_or_else(|| "never".into(), date)]
         };
-        let to_row = |key: &Value| {
-            let until = if key["until"].is_null() { "never".into() } else { date(&key["until"]) };
-            vec![key["name"].as_str().unwrap_or_default().to_owned(), format_permissions(key), until]
-        };
-        rows(["KEY", "PERMISSIONS", "EXPIRES"], keys.as_array().into_iter().flatten().map(to_row));
+        rows(["KEY", "PERMISSIONS", "EXPIRES"], keys.data.into_iter().map(row));
     }
     Ok(())
 }

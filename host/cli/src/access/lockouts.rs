@@ -1,8 +1,7 @@
 //! The part of `muster status` that lists the clients that are locked out, or would be if logins were required.
 
-use serde::Deserialize;
+use muster_api::access::{AccessStatus, ClientAccess, LockedOutClient, LockoutReason};
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
 /// Maximum number of clients printed.
 const MAX_PRINTED: usize = 20;
@@ -10,67 +9,35 @@ const MAX_PRINTED: usize = 20;
 /// request.
 const MIN_OBSERVED_SECONDS: u64 = 60;
 
-/// The `access` part of a member's status.
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct AccessStatus {
-    clients: String,
-    observed_seconds: u64,
-    locked_out: Vec<LockedOutClient>,
-    locked_out_count: usize,
-    incomplete: bool,
-    /// Older releases do not report it.
-    has_administrator: Option<bool>,
+/// Returns whether this is the CLI on the node's machine, which falls back to the node's key file.
+fn is_local_cli(client: &LockedOutClient) -> bool {
+    client.reason == LockoutReason::NoCredentials
+        && client.agent.starts_with("muster/")
+        && client.address.is_loopback()
 }
 
-impl AccessStatus {
-    /// Returns whether access control may have been set up. Until then, every client would be locked out.
-    pub(crate) fn is_in_use(&self) -> bool {
-        self.clients != "open" || self.has_administrator != Some(false)
-    }
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct LockedOutClient {
-    address: String,
-    agent: String,
-    reason: String,
-    user: String,
-    action: String,
-    resource: String,
-}
-
-impl LockedOutClient {
-    /// Returns whether this is the CLI on the node's machine, which falls back to the node's key file.
-    fn is_local_cli(&self) -> bool {
-        self.reason == "no-credentials"
-            && self.agent.starts_with("muster/")
-            && self.address.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-    }
-
-    fn line(&self) -> String {
-        let Self { address, agent, user, action, resource, .. } = self;
-        let reason = match self.reason.as_str() {
-            "no-credentials" => "sends no credentials".to_owned(),
-            "invalid-token" => "sends an invalid token".to_owned(),
-            "failed-login" => format!("fails to log in as {user:?}"),
-            "no-permission" => format!("is {user:?}, who may not {action} {resource:?}"),
-            other => format!("{other:?}"),
-        };
-        let agent = if agent.is_empty() { String::new() } else { format!(" ({})", agent.escape_debug()) };
-        format!("- {address}{agent} {reason}")
-    }
+fn line(client: &LockedOutClient) -> String {
+    let LockedOutClient { address, agent, user, action, resource, .. } = client;
+    let [user, action, resource] = [user, action, resource].map(|text| text.as_deref().unwrap_or_default());
+    let reason = match client.reason {
+        LockoutReason::NoCredentials => "sends no credentials".to_owned(),
+        LockoutReason::InvalidToken => "sends an invalid token".to_owned(),
+        LockoutReason::FailedLogin => format!("fails to log in as {user:?}"),
+        LockoutReason::NoPermission => format!("is {user:?}, who may not {action} {resource:?}"),
+        LockoutReason::Unknown => "is refused for another reason (see -o json)".to_owned(),
+    };
+    let agent = if agent.is_empty() { String::new() } else { format!(" ({})", agent.escape_debug()) };
+    format!("- {address}{agent} {reason}")
 }
 
 /// Returns the lines to print for all members. `None` stands for a member that is down or too old to report.
 pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
     let reports = || members.iter().flatten();
-    let is_open = reports().any(|report| report.clients == "open");
+    let is_open = reports().any(|report| report.clients == ClientAccess::Open);
     let clients: BTreeSet<String> = reports()
         .flat_map(|report| &report.locked_out)
-        .filter(|client| !client.is_local_cli())
-        .map(LockedOutClient::line)
+        .filter(|client| !is_local_cli(client))
+        .map(line)
         .collect();
     let unlisted: usize =
         reports().map(|report| report.locked_out_count.saturating_sub(report.locked_out.len())).sum();
@@ -112,9 +79,10 @@ mod tests {
 
     #[test]
     fn clients_are_deduplicated_and_missing_reports_are_noted() {
-        let client =
-            serde_json::json!({"address": "127.0.0.9", "agent": "a\u{1b}", "reason": "no-credentials"});
-        let report = serde_json::json!({"clients": "open", "observedSeconds": 300, "lockedOut": [client]});
+        let client = serde_json::json!({"address": "127.0.0.9", "agent": "a\u{1b}", "secondsAgo": 0, "reason": "no-credentials"});
+        let report = serde_json::json!({
+            "clients": "open", "observedSeconds": 300, "lockedOut": [client], "lockedOutCount": 1, "incomplete": false,
+        });
         let report: AccessStatus = serde_json::from_value(report).unwrap();
         assert_eq!(
             lines(&[Some(&report), Some(&report), None])[1..],

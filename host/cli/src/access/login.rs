@@ -1,14 +1,15 @@
 //! Login, logout and bootstrap of the first administrator.
 
-use super::{form, run_async};
-use crate::identity::{self, KEY_FILE_PATH, password};
+use crate::identity::{self, password};
 use crate::node_api::NodeClient;
-use crate::{Failure, eprint_line, exit, print_line};
-use http::Method;
+use crate::{Failure, eprint_line, exit, print_line, runtime};
+use http::header::AUTHORIZATION;
+use muster_api::Route;
+use muster_api::access::{BootstrapAdministrator, GetCredentialFiles, LogIn, LoginToken};
+use muster_api::common::Verbatim;
 use muster_base::text::decode_bom;
-use std::path::{Path, PathBuf};
-
-const LOGIN: &str = "/v3/auth/user/login";
+use serde_json::Value;
+use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct LoginArgs {
@@ -20,7 +21,7 @@ pub(crate) struct LoginArgs {
 }
 
 pub(crate) fn log_in(login: &LoginArgs) -> Result<u8, Failure> {
-    run_async(async {
+    runtime()?.block_on(async {
         let LoginArgs { user, server } = login;
         let secret = password(&format!("password for {user}: "))?;
         let token = token(server, user, secret.reveal()).await?;
@@ -30,13 +31,19 @@ pub(crate) fn log_in(login: &LoginArgs) -> Result<u8, Failure> {
     })
 }
 
-async fn token(server: &NodeClient, user: &str, password: &str) -> Result<String, String> {
-    let response = server.log_in(LOGIN, &[("username", user), ("password", password)]).await?;
+async fn token(server: &NodeClient, user: &str, password: &str) -> Result<String, Failure> {
+    let request = LogIn { username: user.into(), password: Verbatim(password.into()) };
+    let pairs = muster_api::form::parameters(&request).map_err(Failure::failed)?;
+    let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    // A rejection is plain text, as on v1. The form carries the credentials, so disable the key file fallback.
+    let body = server.post_query(LogIn::PATH, form, vec![(AUTHORIZATION.as_str(), "none".into())]).await?;
+    let token: LoginToken =
+        serde_json::from_slice(&body).map_err(|error| Failure::failed(format!("{}: {error}", server.url)))?;
     // With authentication disabled, a node accepts any password so that SDKs can connect.
-    if response["anonymous"] == true {
-        return Err(format!("{}: wrong user or password", server.url));
+    if token.anonymous {
+        return Err(Failure::failed(format!("{}: wrong user or password", server.url)));
     }
-    response["accessToken"].as_str().map(str::to_owned).ok_or_else(|| "the node returned no token".to_owned())
+    Ok(token.access_token)
 }
 
 #[derive(Debug, clap::Args)]
@@ -46,9 +53,7 @@ pub(crate) struct LogoutArgs {
 }
 
 pub(crate) fn log_out(logout: &LogoutArgs) -> Result<u8, Failure> {
-    let removed =
-        identity::remove_login(&logout.server.url).map_err(|reason| Failure::new(exit::FAILED, reason))?;
-    match removed {
+    match identity::remove_login(&logout.server.url)? {
         Some(user) => {
             print_line(&format!("removed the stored token of {user}; it stays valid until it expires"))
         }
@@ -70,29 +75,34 @@ pub(crate) struct BootstrapArgs {
 }
 
 impl BootstrapArgs {
-    pub(super) async fn run(self) -> Result<(), String> {
+    pub(super) async fn run(self) -> Result<(), Failure> {
         let Self { user, token_file, server } = self;
         let path = match token_file {
             Some(path) => path,
             None => bootstrap_token_path(&server).await?,
         };
         let token = std::fs::read(&path).map_err(|error| {
-            format!("{}: {error}; run this command as the user that runs the node", path.display())
+            let path = path.display();
+            Failure::failed(format!("{path}: {error}; run this command as the user that runs the node"))
         })?;
         let token = String::from_utf8_lossy(&decode_bom(&token)).into_owned();
         let secret = password(&format!("new password for {user}: "))?;
-        let fields =
-            [("username", user.as_str()), ("password", secret.reveal()), ("bootstrapToken", token.trim())];
-        let created = form(&server, Method::POST, "/v3/auth/user/admin", &fields).await?;
+        let request = BootstrapAdministrator {
+            bootstrap_token: Verbatim(token.trim().into()),
+            username: Some(user.clone()),
+            password: Some(Verbatim(secret.reveal().into())),
+        };
+        let created = server.call(&request).await?.data;
         server.print(&format!(
             "{user} is now the administrator of this cluster. Administration now requires a login: \
              `muster login {user}`"
         ));
-        for (field, kind) in [("users", "user"), ("keys", "key")] {
-            if let Some(names) = created["existing"][field].as_array().filter(|names| !names.is_empty()) {
-                let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+        let Some(existing) = created.and_then(|created| created.existing) else { return Ok(()) };
+        for (names, kind) in [(existing.users, "user"), (existing.keys, "key")] {
+            if !names.is_empty() {
+                let names: Vec<_> = names.into_iter().map(|name| Value::from(name).to_string()).collect();
                 eprint_line(&format!(
-                    "warning: these {field} were created before there was an administrator, and stay valid: {}. Review them with \
+                    "warning: these {kind}s were created before there was an administrator, and stay valid: {}. Review them with \
                      `muster access {kind} list`, and remove those you do not know with `muster access {kind} remove NAME`.",
                     names.join(", ")
                 ));
@@ -103,12 +113,12 @@ impl BootstrapArgs {
 }
 
 /// Asks the node for the path of its bootstrap token. Rejects any other file name.
-async fn bootstrap_token_path(server: &NodeClient) -> Result<PathBuf, String> {
-    let files = form(server, Method::GET, KEY_FILE_PATH, &[]).await?;
-    let path = files["first"].as_str().map(Path::new);
-    let path = path.ok_or("this cluster already has an administrator; use `muster login`")?;
+async fn bootstrap_token_path(server: &NodeClient) -> Result<PathBuf, Failure> {
+    let Some(path) = server.call(&GetCredentialFiles {}).await?.data.first else {
+        return Err(Failure::failed("this cluster already has an administrator; use `muster login`"));
+    };
     match path.file_name() {
-        Some(name) if name == muster_access::files::BOOTSTRAP_TOKEN_FILE => Ok(path.to_owned()),
-        _ => Err("the node returned an unexpected token file path".into()),
+        Some(name) if name == muster_access::files::BOOTSTRAP_TOKEN_FILE => Ok(path),
+        _ => Err(Failure::failed("the node returned an unexpected token file path")),
     }
 }

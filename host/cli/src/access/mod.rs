@@ -14,10 +14,9 @@ pub(super) use login::{LoginArgs, LogoutArgs, log_in, log_out};
 use super::node_api::NodeClient;
 use super::{Failure, exit, print_line, runtime};
 use crate::output::OutputArgs;
-use form_urlencoded::Serializer;
-use http::Method;
+use muster_api::access::{AccountPage, Caller, CheckAccess, GetCaller};
 use muster_server::permissions::{ApiPermission, apis};
-use serde_json::{Value, json};
+use serde_json::json;
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -78,18 +77,10 @@ pub(super) enum Command {
     },
 }
 
-/// Sends a form and returns the response data.
-async fn form(
-    server: &NodeClient,
-    method: Method,
-    path: &str,
-    fields: &[(&str, &str)],
-) -> Result<Value, String> {
-    let form = Serializer::new(String::new()).extend_pairs(fields).finish();
-    server.send_form(method, path, form).await
-}
+/// A page that is large enough for any cluster.
+const SINGLE_PAGE: AccountPage = AccountPage { search: None, page_no: None, page_size: Some(1_000_000) };
 
-fn list_permissions(text: &str, output: OutputArgs) -> Result<(), String> {
+fn list_permissions(text: &str, output: OutputArgs) -> Result<(), Failure> {
     let (mut lines, mut objects) = (Vec::new(), Vec::new());
     for ApiPermission { method, target, permission } in apis() {
         let line = format!("{method:<6}  {permission:<18}  {target}");
@@ -104,32 +95,27 @@ fn list_permissions(text: &str, output: OutputArgs) -> Result<(), String> {
     Ok(())
 }
 
-fn run_async(work: impl Future<Output = Result<u8, String>>) -> Result<u8, Failure> {
-    runtime()?.block_on(work).map_err(|reason| Failure::new(exit::FAILED, reason))
-}
-
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
-    run_async(async {
+    runtime()?.block_on(async {
         match command {
             Command::Bootstrap(bootstrap) => bootstrap.run().await?,
             Command::Disconnect(disconnect) => disconnect.run().await?,
             Command::Whoami { server, output } => {
-                let principal = form(&server, Method::GET, "/v3/admin/muster/access/me", &[]).await?;
-                let name = principal["name"].as_str().unwrap_or("anonymous");
-                let target = if principal["administrator"] == true { " (administrator)" } else { "" };
-                if !output.print(&principal)? {
-                    server.print(&format!("{name}{target}"));
+                let caller = server.call(&GetCaller {}).await?;
+                if !output.print(&caller.json)? {
+                    let Caller { name, administrator } = caller.data;
+                    let suffix = if administrator { " (administrator)" } else { "" };
+                    server.print(&format!("{}{suffix}", name.as_deref().unwrap_or("anonymous")));
                 }
             }
             Command::Check { user, action, resource, server, output } => {
-                let fields = [("user", user.as_str()), ("action", &action), ("resource", &resource)];
-                let response = form(&server, Method::GET, "/v3/admin/muster/access/check", &fields).await?;
-                let is_allowed = response["allowed"] == true;
-                let decision = if is_allowed { "yes" } else { "no" };
-                if !output.print(&response)? {
-                    print_line(&format!("{decision}: {}", response["why"].as_str().unwrap_or_default()));
+                let decision = server.call(&CheckAccess { user, resource, action }).await?;
+                let (answer, code) =
+                    if decision.data.allowed { ("yes", exit::OK) } else { ("no", exit::FAILED) };
+                if !output.print(&decision.json)? {
+                    print_line(&format!("{answer}: {}", decision.data.why));
                 }
-                return Ok(if is_allowed { exit::OK } else { exit::FAILED });
+                return Ok(code);
             }
             Command::Permissions { text, output } => list_permissions(&text.unwrap_or_default(), output)?,
             Command::User { command } => command.run().await?,

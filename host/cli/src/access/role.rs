@@ -1,14 +1,13 @@
 //! `muster access role`.
 
-use super::form;
+use super::SINGLE_PAGE;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, rows};
-use crate::print_line;
-use http::Method;
-use serde_json::Value;
-
-const ROLE_PATH: &str = "/v3/auth/role";
-const PERMISSION_PATH: &str = "/v3/auth/permission";
+use crate::{Failure, print_line};
+use muster_api::access::{
+    AssignRole, GrantPermission, ListPermissions, Permission, RevokePermission, RolePermission, UnassignRole,
+};
+use serde_json::json;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -59,45 +58,43 @@ pub(crate) struct PermissionArgs {
 }
 
 impl Command {
-    pub(super) async fn run(self) -> Result<(), String> {
-        match self {
-            Self::List { server, output } => list(&server, output).await,
-            Self::Assign(binding) => change_binding(binding, Method::POST, "assigned to").await,
-            Self::Unassign(binding) => change_binding(binding, Method::DELETE, "unassigned from").await,
-            Self::Grant(permission) => change_permission(permission, Method::POST, "granted").await,
-            Self::Revoke(permission) => change_permission(permission, Method::DELETE, "revoked").await,
-        }
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let outcome = match self {
+            Self::List { server, output } => return list(&server, output).await,
+            Self::Assign(RoleBindingArgs { role, user, server }) => {
+                server.call(&AssignRole { role: role.clone(), username: user.clone() }).await?;
+                format!("{role}: assigned to {user}")
+            }
+            Self::Unassign(RoleBindingArgs { role, user, server }) => {
+                server.call(&UnassignRole { role: role.clone(), username: Some(user.clone()) }).await?;
+                format!("{role}: unassigned from {user}")
+            }
+            Self::Grant(args) => {
+                args.server.call(&GrantPermission { grant: args.grant() }).await?;
+                format!("{}: granted {} {}", args.role, args.resource, args.action)
+            }
+            Self::Revoke(args) => {
+                args.server.call(&RevokePermission { grant: args.grant() }).await?;
+                format!("{}: revoked {} {}", args.role, args.resource, args.action)
+            }
+        };
+        print_line(&outcome);
+        Ok(())
     }
 }
 
-async fn change_binding(
-    RoleBindingArgs { role, user, server }: RoleBindingArgs,
-    method: Method,
-    outcome: &str,
-) -> Result<(), String> {
-    form(&server, method, ROLE_PATH, &[("role", &role), ("username", &user)]).await?;
-    print_line(&format!("{role}: {outcome} {user}"));
-    Ok(())
+impl PermissionArgs {
+    fn grant(&self) -> RolePermission {
+        let permission = Permission { resource: self.resource.clone(), action: self.action.clone() };
+        RolePermission { role: self.role.clone(), permission }
+    }
 }
 
-async fn change_permission(permission: PermissionArgs, method: Method, outcome: &str) -> Result<(), String> {
-    let PermissionArgs { role, resource, action, server } = permission;
-    form(&server, method, PERMISSION_PATH, &[("role", &role), ("resource", &resource), ("action", &action)])
-        .await?;
-    print_line(&format!("{role}: {outcome} {resource} {action}"));
-    Ok(())
-}
-
-async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
-    let fields = [("pageSize", "1000000")];
-    let page = form(server, Method::GET, "/v3/auth/permission/list", &fields).await?;
-    if !output.print(&page["pageItems"])? {
-        let text = |item: &Value, name: &str| item[name].as_str().unwrap_or_default().to_owned();
-        let items = page["pageItems"].as_array().into_iter().flatten();
-        rows(
-            ["ROLE", "RESOURCE", "ACTION"],
-            items.map(|item| ["role", "resource", "action"].map(|name| text(item, name)).to_vec()),
-        );
+async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
+    let items = server.call(&ListPermissions { role: None, page: SINGLE_PAGE }).await?.data.page_items;
+    if !output.print(&json!(items))? {
+        let row = |RolePermission { role, permission }| vec![role, permission.resource, permission.action];
+        rows(["ROLE", "RESOURCE", "ACTION"], items.into_iter().map(row));
     }
     Ok(())
 }

@@ -1,18 +1,17 @@
 //! `muster access user`.
 
-use super::form;
+use super::SINGLE_PAGE;
 use crate::identity::password;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, rows};
-use crate::print_line;
-use http::Method;
-use serde_json::{Value, json};
+use crate::{Failure, print_line};
+use muster_api::Route;
+use muster_api::access::{
+    CreateUser, DeleteUser, DemoteUser, ListRoles, ListUsers, PromoteUser, SetPassword,
+};
+use muster_api::common::Verbatim;
+use serde_json::json;
 use std::collections::BTreeMap;
-
-const USER_PATH: &str = "/v3/auth/user";
-const ADMINISTRATOR_PATH: &str = "/v3/admin/muster/access/administrator";
-/// A page size large enough for any cluster.
-const SINGLE_PAGE: (&str, &str) = ("pageSize", "1000000");
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -46,42 +45,48 @@ pub(crate) struct UserArgs {
 }
 
 impl Command {
-    pub(super) async fn run(self) -> Result<(), String> {
-        let (args, method, path, outcome) = match self {
-            Self::List { server, output } => return list(&server, output).await,
-            Self::Add(args) => {
-                (args, Method::POST, USER_PATH, "created; assign a role with `muster access role assign`")
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        match self {
+            Self::List { server, output } => list(&server, output).await,
+            Self::Add(user) => {
+                let password = user.new_password()?;
+                let outcome = "created; assign a role with `muster access role assign`";
+                user.change(|username| CreateUser { username, password }, outcome).await
             }
-            Self::Password(args) => (args, Method::PUT, USER_PATH, "password changed"),
-            Self::Remove(args) => (args, Method::DELETE, USER_PATH, "removed"),
-            Self::Promote(args) => (args, Method::POST, ADMINISTRATOR_PATH, "promoted to administrator"),
-            Self::Demote(args) => (args, Method::DELETE, ADMINISTRATOR_PATH, "no longer an administrator"),
-        };
-        let UserArgs { name, server } = args;
-        let field = match (&method, path) {
-            (&Method::POST, USER_PATH) => Some("password"),
-            (&Method::PUT, USER_PATH) => Some("newPassword"),
-            _ => None,
-        };
-        let secret = field.map(|_| password(&format!("new password for {name}: "))).transpose()?;
-        let mut fields = vec![("username", name.as_str())];
-        fields.extend(field.zip(secret.as_ref().map(|secret| secret.reveal())));
-        form(&server, method, path, &fields).await?;
-        print_line(&format!("{name}: {outcome}"));
+            Self::Password(user) => {
+                let new_password = user.new_password()?;
+                user.change(|username| SetPassword { username, new_password }, "password changed").await
+            }
+            Self::Remove(user) => user.change(|username| DeleteUser { username }, "removed").await,
+            Self::Promote(user) => {
+                user.change(|username| PromoteUser { username }, "promoted to administrator").await
+            }
+            Self::Demote(user) => {
+                user.change(|username| DemoteUser { username }, "no longer an administrator").await
+            }
+        }
+    }
+}
+
+impl UserArgs {
+    fn new_password(&self) -> Result<Verbatim, Failure> {
+        Ok(Verbatim(password(&format!("new password for {}: ", self.name))?.reveal().into()))
+    }
+
+    async fn change<R: Route>(self, request: impl FnOnce(String) -> R, outcome: &str) -> Result<(), Failure> {
+        self.server.call(&request(self.name.clone())).await?;
+        print_line(&format!("{}: {outcome}", self.name));
         Ok(())
     }
 }
 
-async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), String> {
-    let users = form(server, Method::GET, "/v3/auth/user/list", &[SINGLE_PAGE]).await?;
-    let bindings = form(server, Method::GET, "/v3/auth/role/list", &[SINGLE_PAGE]).await?;
-    let text = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
-    let mut roles_by_user: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for user in users["pageItems"].as_array().into_iter().flatten() {
-        roles_by_user.entry(text(user, "username")).or_default();
-    }
-    for role in bindings["pageItems"].as_array().into_iter().flatten() {
-        roles_by_user.entry(text(role, "username")).or_default().push(text(role, "role"));
+async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
+    let users = server.call(&ListUsers { username: None, page: SINGLE_PAGE }).await?.data;
+    let assignments = server.call(&ListRoles { role: None, username: None, page: SINGLE_PAGE }).await?.data;
+    let mut roles_by_user: BTreeMap<_, _> =
+        users.page_items.into_iter().map(|user| (user.username, Vec::new())).collect();
+    for assignment in assignments.page_items {
+        roles_by_user.entry(assignment.username).or_default().push(assignment.role);
     }
     if !output.print(&json!(roles_by_user))? {
         rows(["USER", "ROLES"], roles_by_user.into_iter().map(|(name, roles)| vec![name, roles.join(", ")]));
