@@ -1,11 +1,9 @@
 //! `muster access disconnect`.
 
-use super::form;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, rows};
-use crate::print_line;
-use http::Method;
-use serde_json::Value;
+use crate::{Failure, print_line};
+use muster_api::views::{ClientSummaries, ClientSummary, DisconnectClients};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct DisconnectArgs {
@@ -21,28 +19,26 @@ pub(crate) struct DisconnectArgs {
 }
 
 impl DisconnectArgs {
-    pub(super) async fn run(self) -> Result<(), String> {
-        let mut fields = vec![("dryRun", if self.dry_run { "true" } else { "false" })];
-        fields.extend(self.user.as_deref().map(|user| ("user", user)));
-        let data = form(&self.server, Method::POST, "/v3/admin/muster/clients/disconnect", &fields).await?;
-        let text = |value: &Value, key: &str| value[key].as_str().unwrap_or_default().to_owned();
-        if !self.output.print(&data)? {
-            let clients = data["clients"].as_array().map_or(&[][..], Vec::as_slice);
-            if !clients.is_empty() {
-                let row =
-                    |client| ["user", "clientId", "app", "member"].map(|key| text(client, key)).to_vec();
-                rows(["USER", "CONNECTION", "APP", "MEMBER"], clients.iter().map(row));
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let response =
+            self.server.call(&DisconnectClients { user: self.user, dry_run: self.dry_run }).await?;
+        let ClientSummaries { clients, missing_members } = response.data;
+        if !self.output.print(&response.json)? {
+            let count = clients.len();
+            if count > 0 {
+                let row = |client: ClientSummary| {
+                    vec![client.user.unwrap_or_default(), client.client_id, client.app, client.member]
+                };
+                rows(["USER", "CONNECTION", "APP", "MEMBER"], clients.into_iter().map(row));
             }
             let verb = if self.dry_run { "to close" } else { "closed" };
-            print_line(&format!("connections {verb}: {}", clients.len()));
+            print_line(&format!("connections {verb}: {count}"));
         }
-        let missing = data["missingMembers"].as_array().into_iter().flatten();
+        if missing_members.is_empty() {
+            return Ok(());
+        }
         let missing: Vec<_> =
-            missing.map(|member| format!("{}: {}", text(member, "member"), text(member, "reason"))).collect();
-        if missing.is_empty() {
-            Ok(())
-        } else {
-            Err(format!("the result is incomplete: {}", missing.join("; ")))
-        }
+            missing_members.iter().map(|one| format!("{}: {}", one.member, one.reason)).collect();
+        Err(Failure::failed(format!("the result is incomplete: {}", missing.join("; "))))
     }
 }
