@@ -10,7 +10,7 @@ use muster_api::access::{
     ListRequirements, PromoteUser, RouteRequirement,
 };
 use muster_core::Millis;
-use muster_core::access::{ADMINISTRATOR, Action, Grant, Permission, ResourceKind, ResourceRef};
+use muster_core::access::{ADMINISTRATOR, Action, Grant, Permission, ResourceRef};
 use muster_protocols::access::AccessDenied;
 use muster_protocols::http::{ApiError, HttpRoutes, V3, codes};
 use muster_protocols::route;

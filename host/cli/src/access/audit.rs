@@ -90,7 +90,7 @@ fn format_entry(entry: &AuditEntry) -> String {
 
 /// Formats a field value; timestamps are shown as dates.
 fn format_field(name: &str, text: &str) -> String {
-    match text.parse() {
+    match text.parse::<u64>() {
         Ok(millis) if name == "created" || name == "until" => date(millis),
         _ => text.to_owned(),
     }
