@@ -1,10 +1,9 @@
 //! `muster lookup`: tries the lookup in each member's settings file, and switches to it.
 
 use super::node_api::NodeClient;
-use super::{Failure, eprint_line, escaped, exit, print_line, runtime};
+use super::{Failure, eprint_line, exit, print_line, runtime};
 use crate::output::{OutputArgs, rows};
-use http::Method;
-use serde_json::Value;
+use muster_api::lookup::{LookupRefusal, LookupReport, MemberLookup, PreviewLookup, SwitchLookup};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
@@ -38,52 +37,48 @@ pub(super) enum Command {
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
-    let failed = |message: String| Failure::new(exit::FAILED, message);
-    let mut form = form_urlencoded::Serializer::new(String::new());
-    let (action, kind, server, output) = match command {
-        Command::Show { server, output } => ("preview", None, server, output),
+    let (report, kind, output) = match command {
+        Command::Show { server, output } => {
+            (runtime()?.block_on(server.call(&PreviewLookup {}))?, None, output)
+        }
         Command::Switch { kind, force, server, output } => {
-            form.append_pair("type", &kind).append_pair("force", &force.to_string());
-            ("switch", Some(kind), server, output)
+            let request = SwitchLookup { kind, force };
+            (runtime()?.block_on(server.call(&request))?, Some(request.kind), output)
         }
     };
-    let path = format!("/v3/admin/muster/lookup/{action}");
-    let report = runtime()?.block_on(server.send_form(Method::POST, &path, form.finish())).map_err(failed)?;
-    let shown = escaped(&report);
-    let members = shown["members"].as_array().map_or(&[][..], Vec::as_slice);
-    if !output.print(&report)? {
-        print_members(members, kind.as_deref());
+    let shown = report.escaped()?;
+    if !output.print(&report.json)? {
+        print_members(&shown.members, kind.as_deref());
     }
-    warn_of_missing_files(members);
-    match problem(&shown["refused"], members, kind.as_deref()) {
-        Some(message) => Err(failed(message)),
-        None => Ok(exit::OK),
-    }
+    warn_of_missing_files(&shown.members);
+    problem(&shown, kind.as_deref()).map_or(Ok(exit::OK), |message| Err(Failure::failed(message)))
 }
 
-fn print_members(members: &[Value], requested: Option<&str>) {
-    let row = |member: &Value| {
-        let lookup = &member["lookup"];
-        let running = match lookup["consecutiveFailures"].as_u64() {
-            _ if member["switched"] == true => {
-                format!("{} -> {}", text(&lookup["running"]), text(&lookup["configured"]))
-            }
-            Some(failures @ 1..) => format!("{} (failed {failures} times)", text(&lookup["running"])),
-            _ => text(&lookup["running"]),
+fn print_members(members: &[MemberLookup], requested: Option<&str>) {
+    let row = |member: &MemberLookup| {
+        let (name, change) = (member.member.clone(), change(member, requested));
+        let Some(lookup) = &member.lookup else {
+            return vec![name, "-".into(), "-".into(), "-".into(), change];
         };
-        let count = lookup["members"].as_array().map_or("-".into(), |members| members.len().to_string());
-        vec![text(&member["member"]), running, text(&lookup["configured"]), count, change(member, requested)]
+        let configured = lookup.configured.as_deref().unwrap_or("-");
+        let running = match lookup.consecutive_failures {
+            _ if member.switched => format!("{} -> {configured}", lookup.running),
+            0 => lookup.running.clone(),
+            failures => format!("{} (failed {failures} times)", lookup.running),
+        };
+        vec![name, running, configured.into(), lookup.members.len().to_string(), change]
     };
     rows(["MEMBER", "RUNNING", "CONFIGURED", "MEMBERS", "CHANGE"], members.iter().map(row));
-    let switched = members.iter().filter(|member| member["switched"] == true).count();
+    let switched = members.iter().filter(|member| member.switched).count();
     if let Some(kind) = requested.filter(|_| switched > 0) {
         print_line(&format!("\nSwitched {switched} of {} members to {kind}.", members.len()));
     }
 }
 
-fn warn_of_missing_files(members: &[Value]) {
-    let lacking = members.iter().filter(|member| member["lookup"]["lacksPluginFile"] == true);
-    let lacking: Vec<String> = lacking.map(|member| text(&member["member"])).collect();
+fn warn_of_missing_files(members: &[MemberLookup]) {
+    let lacking =
+        members.iter().filter(|member| member.lookup.as_ref().is_some_and(|lookup| lookup.lacks_plugin_file));
+    let lacking: Vec<&str> = lacking.map(|member| &*member.member).collect();
     if !lacking.is_empty() {
         eprint_line(&format!(
             "warning: the lookup's plugin is not in plugins.directory on {}. Copy its files there: without \
@@ -94,47 +89,47 @@ fn warn_of_missing_files(members: &[Value]) {
 }
 
 /// Describes how a member's list changes.
-fn change(member: &Value, requested: Option<&str>) -> String {
-    let lookup = &member["lookup"];
-    if let Some(error) = member["error"].as_str() {
+fn change(member: &MemberLookup, requested: Option<&str>) -> String {
+    if let Some(error) = &member.error {
         return format!("error: {error}");
     }
-    if requested.zip(lookup["configured"].as_str()).is_some_and(|(requested, name)| requested != name) {
+    let lookup = member.lookup.clone().unwrap_or_default();
+    if requested.zip(lookup.configured).is_some_and(|(requested, name)| requested != name) {
         return "skipped: its settings name another lookup".into();
     }
-    if let Some(failure) = lookup["failure"].as_str() {
+    if let Some(failure) = lookup.failure {
         return format!("error: {failure}");
     }
-    let change = &lookup["change"];
-    let list = |key: &str| change[key].as_array().into_iter().flatten();
-    let added = list("added").map(|address| format!("adds {}", text(address)));
-    let dropped = list("dropped").map(|address| {
-        let state = if list("droppedUp").any(|up| up == address) { " (up)" } else { "" };
-        format!("drops {}{state}", text(address))
+    let Some(change) = lookup.change else { return "none".into() };
+    let added = change.added.iter().map(|address| format!("adds {address}"));
+    let dropped = change.dropped.iter().map(|address| {
+        format!("drops {address}{}", if change.dropped_up.contains(address) { " (up)" } else { "" })
     });
-    let unlisted = (change["includesSelf"] == false).then(|| "does not list this member".to_owned());
+    let unlisted = (!change.includes_self).then(|| "does not list this member".to_owned());
     let all: Vec<String> = added.chain(dropped).chain(unlisted).collect();
     if all.is_empty() { "none".into() } else { all.join(", ") }
 }
 
 /// Returns why the command did not succeed on all members.
-fn problem(refused: &Value, members: &[Value], requested: Option<&str>) -> Option<String> {
+fn problem(report: &LookupReport, requested: Option<&str>) -> Option<String> {
     let kind = requested.unwrap_or_default();
-    if let Some(code) = refused.as_str() {
+    if let Some(code) = report.refused {
         let reason = match code {
-            "not-configured" => format!("set lookup.type = {kind:?} in the settings files first"),
-            "drops-members" => {
+            LookupRefusal::NotConfigured => format!("set lookup.type = {kind:?} in the settings files first"),
+            LookupRefusal::DropsMembers => {
                 format!("{kind} would drop members that are up; pass --force if that is intended")
             }
-            _ => format!("{kind} does not work on every member that names it"),
+            LookupRefusal::LookupFailed | LookupRefusal::Unknown => {
+                format!("{kind} does not work on every member that names it")
+            }
         };
         return Some(format!("no member was switched: {reason}"));
     }
-    let has_failed = |member: &&Value| {
-        !member["error"].is_null() || (requested.is_none() && !member["lookup"]["failure"].is_null())
+    let has_failed = |member: &&MemberLookup| {
+        let has_failure = member.lookup.as_ref().is_some_and(|lookup| lookup.failure.is_some());
+        member.error.is_some() || (requested.is_none() && has_failure)
     };
-    let failed: Vec<String> =
-        members.iter().filter(has_failed).map(|member| text(&member["member"])).collect();
+    let failed: Vec<&str> = report.members.iter().filter(has_failed).map(|member| &*member.member).collect();
     (!failed.is_empty()).then(|| match requested {
         Some(_) => format!(
             "the switch is not confirmed on {}; a member also switches when it restarts",
@@ -142,8 +137,4 @@ fn problem(refused: &Value, members: &[Value], requested: Option<&str>) -> Optio
         ),
         None => format!("no member list from {}", failed.join(", ")),
     })
-}
-
-fn text(value: &Value) -> String {
-    value.as_str().unwrap_or("-").to_owned()
 }

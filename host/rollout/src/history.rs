@@ -5,13 +5,13 @@
 //! ignored.
 
 use crate::plugins::PluginIdentity;
+use muster_api::plugins::{PluginHistoryActor, PluginHistoryEntry, PluginHistoryValues as Values};
 use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::Millis;
 use muster_core::audit::AuditActor;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage, RolloutStats};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -89,7 +89,7 @@ impl OperatorAction {
 }
 
 /// A formatted event.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct HistoryEntry {
     /// Wall-clock time.
     at: Millis,
@@ -98,8 +98,8 @@ struct HistoryEntry {
     #[serde(default)]
     code: String,
     /// The values in the text.
-    #[serde(default, skip_serializing_if = "Value::is_null")]
-    values: Value,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    values: Option<Values>,
     /// The member that reported the reason. Displayed with its current address.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     member: Option<u64>,
@@ -109,7 +109,7 @@ struct HistoryEntry {
 }
 
 /// The history of one version.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct VersionHistory {
     pub(crate) digests: PluginDigests,
     /// The version string that the plugin reports, once known.
@@ -169,21 +169,17 @@ impl RolloutHistory {
 
 impl VersionHistory {
     /// Returns the entries for the API. `member` maps a member id to its name.
-    pub(crate) fn to_json(&self, member: impl Fn(u64) -> String) -> Value {
+    pub(crate) fn story(&self, member: impl Fn(u64) -> String) -> Vec<PluginHistoryEntry> {
         let entry = |entry: &HistoryEntry| {
             let member = entry.member.map(&member);
             let prefix = member.as_ref().map(|name| format!("member {name}: ")).unwrap_or_default();
-            let mut values = entry.values.as_object().cloned().unwrap_or_default();
-            values.extend(member.map(|name| ("member".to_owned(), name.into())));
-            if !entry.reason.is_empty() {
-                values.insert("message".into(), entry.reason.as_str().into());
+            let message = Some(entry.reason.clone()).filter(|reason| !reason.is_empty());
+            PluginHistoryEntry {
+                time: entry.at.0,
+                text: format!("{}{prefix}{}", entry.text, entry.reason),
+                code: Some(if entry.code.is_empty() { "text" } else { &entry.code }.to_owned()),
+                values: Values { member, message, ..entry.values.clone().unwrap_or_default() },
             }
-            json!({
-                "time": entry.at,
-                "text": format!("{}{prefix}{}", entry.text, entry.reason),
-                "code": if entry.code.is_empty() { "text" } else { &entry.code },
-                "values": values,
-            })
         };
         self.entries.iter().map(entry).collect()
     }
@@ -191,17 +187,19 @@ impl VersionHistory {
 
 impl HistoryEntry {
     fn new(at: Millis, event: HistoryEvent) -> Self {
-        let entry = |code: &str, values: Value, text: &str| Self {
+        let plain = |code: &str, text: &str| Self {
             at,
             text: text.to_owned(),
             code: code.to_owned(),
-            values,
+            values: None,
             member: None,
             reason: String::new(),
         };
-        let plain = |code: &str, text: &str| entry(code, Value::Null, text);
+        let entry = |code: &str, values, text: &str| Self { values: Some(values), ..plain(code, text) };
+        let none = Values::default();
         let by = |(code, action): (&str, &str), actor: &AuditActor| {
-            let values = json!({ "user": actor.name.as_deref(), "from": &*actor.from });
+            let (user, from) = (actor.name.as_deref().map(str::to_owned), actor.from.to_string());
+            let values = Values { actor: Some(PluginHistoryActor { user, from }), ..Values::default() };
             entry(code, values, &format!("{action} {}", describe_actor(actor)))
         };
         match event {
@@ -224,7 +222,7 @@ impl HistoryEntry {
                 };
                 entry(
                     "validated",
-                    json!({ "cases": cases }),
+                    Values { cases: Some(cases), ..none },
                     &format!("validated: accepts all settings in use{tests}"),
                 )
             }
@@ -233,8 +231,8 @@ impl HistoryEntry {
             }
             HistoryEvent::Canary(share, stats) => {
                 let share = f64::from(share) / 10.0;
-                let values =
-                    json!({ "share": share / 100.0, "agreed": stats.agreed, "disagreed": stats.disagreed });
+                let (agreed, disagreed) = (Some(stats.agreed), Some(stats.disagreed));
+                let values = Values { share: Some(share / 100.0), agreed, disagreed, ..none };
                 let mut comparison = describe_comparison(stats);
                 if stats.awaited_targets > 0 {
                     comparison += &format!("{} not compared; ", count(stats.awaited_targets, "target"));
@@ -248,7 +246,8 @@ impl HistoryEntry {
             HistoryEvent::Paused => plain("paused", "paused: differs from the active version"),
             HistoryEvent::Ready => plain("ready", "ready on this member; activates once ready on all"),
             HistoryEvent::Activated(Some(previous)) => {
-                entry("activated", json!({ "version": previous }), &format!("active, replacing {previous}"))
+                let text = format!("active, replacing {previous}");
+                entry("activated", Values { version: Some(previous), ..none }, &text)
             }
             HistoryEvent::Activated(None) => plain("activated", "active, the first version"),
             HistoryEvent::ProbationPassed(0) => {
@@ -256,10 +255,14 @@ impl HistoryEntry {
             }
             HistoryEvent::ProbationPassed(calls) => {
                 let text = format!("passed probation after {}", count(calls, "call"));
-                entry("probation-passed", json!({ "calls": calls }), &text)
+                entry("probation-passed", Values { calls: Some(calls), ..none }, &text)
             }
             HistoryEvent::Failed(stage, reason, example) => {
-                let values = json!({ "stage": stage.as_str(), "reason": reason.as_str() });
+                let values = Values {
+                    stage: Some(stage.as_str().into()),
+                    reason: Some(reason.as_str().into()),
+                    ..none
+                };
                 let example = example.map(|text| format!(" ({text})")).unwrap_or_default();
                 let (member, reason) = match reason {
                     RollbackReason::Member { node, reason } => (Some(node), reason),
@@ -272,7 +275,7 @@ impl HistoryEntry {
                 Self { member, reason, ..entry("rolled-back", values, &format!("rolled back{stage}: ")) }
             }
             HistoryEvent::Replaced(by) => {
-                entry("replaced", json!({ "version": by }), &format!("replaced by {by}"))
+                entry("replaced", Values { version: Some(by.clone()), ..none }, &format!("replaced by {by}"))
             }
             HistoryEvent::Restored => plain("restored", "active again"),
         }
@@ -384,8 +387,7 @@ mod tests {
     fn entry_texts(history: &RolloutHistory, name: &str) -> Vec<String> {
         let all = history.all();
         let history = all.iter().find(|item| item.digests == version(name)).unwrap();
-        let entries = history.to_json(|id| format!("10.0.0.{id}:8848"));
-        entries.as_array().unwrap().iter().map(|entry| entry["text"].as_str().unwrap().to_owned()).collect()
+        history.story(|id| format!("10.0.0.{id}:8848")).into_iter().map(|entry| entry.text).collect()
     }
 
     #[test]

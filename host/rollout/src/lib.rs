@@ -20,7 +20,7 @@
 //! - `preparation`, `validation`: fetch, compile and validate a candidate, and compare it with the active version.
 //! - `candidate`, `trial`: the state of a candidate, and its calls in shadow, canary and probation.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
-//! - `history`, `status`, `report`: the status shown to operators, and its JSON form.
+//! - `history`, `status`, `report`: the status shown to operators, and its form in the API.
 
 mod backup;
 mod candidate;
@@ -49,7 +49,7 @@ pub use file_transfer::{FETCH_FILE, PluginChunkRequest, PluginFileChunk};
 pub use handle::{RolloutHandle, RolloutInbox, RolloutRequest};
 pub use package::PluginPackage;
 pub use registry::RolloutRegistry;
-pub use report::{PLUGIN_VERSIONS, VersionReporter, VersionsRequest, retry_in, setting_json};
+pub use report::{PLUGIN_VERSIONS, VersionReporter, VersionsRequest};
 pub use samples::{ProbeSample, ProbeSamples, SampleKey};
 pub use selection::{PluginSelection, SkippedFile};
 pub use status::{CandidateView, MembersView, RollbackRecord, RolloutView};

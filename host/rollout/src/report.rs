@@ -1,18 +1,19 @@
-//! Status of plugin versions as JSON, for the HTTP API and for other members.
+//! Status of plugin versions, for the HTTP API and for other members.
 
 use crate::RolloutHandle;
-use crate::history::{VersionHistory, describe_reason};
-use crate::status::{CandidateView, MembersView, RollbackRecord, RolloutView};
+use crate::history::describe_reason;
+use crate::status::{CandidateView, RollbackRecord, RolloutView};
 use crate::version_store::signing_statement;
 use arc_swap::ArcSwap;
+use muster_api::plugins::{self as api, PluginPermissionValue, PluginVersionState, PluginVersions};
 use muster_base::clock::Clock;
 use muster_base::member::Member;
 use muster_cluster::RequestKind;
-use muster_core::plugin::{PluginKind, SettingKind, SettingSpec};
+use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage};
-use muster_wasm::{PluginHost, PluginInfo, PluginManifest, PluginState, PluginVersion};
+use muster_wasm::{ComponentInfo, PluginHost, PluginInfo, PluginManifest, PluginState, PluginVersion};
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Request for the status of plugin versions. Supported by all releases.
@@ -52,101 +53,103 @@ impl VersionReporter {
         Self { plugins, rollouts, members, clock }
     }
 
-    /// Returns the fields that describe the versions and the rollout of one plugin.
-    pub fn plugin_status(&self, info: &PluginInfo) -> Map<String, Value> {
-        self.status_fields(Some(info), find_view(&self.rollouts.views(), info.kind, &info.name))
+    /// Describes a loaded plugin.
+    pub fn plugin(&self, info: &PluginInfo) -> api::Plugin {
+        let ComponentInfo { kind, world, api, imports, exports, size, sha256 } = info.inspection.clone();
+        let kind = kind.world().into();
+        api::Plugin {
+            status: self.status((info.kind, &info.name), Some(info), &self.rollouts.views()),
+            version: info.version.clone(),
+            summary: info.descriptor.summary.clone(),
+            settings: info.descriptor.settings.iter().map(Into::into).collect(),
+            inspection: api::PluginInspection { kind, world, api, imports, exports, size, sha256 },
+            state: if info.state == PluginState::Ready { "ready" } else { "quarantined" }.into(),
+            called_off: info.state == PluginState::Disabled,
+            retry_in_seconds: retry_in(info),
+            calls: info.counters.calls,
+            faults: owned(&info.counters.faults),
+            p50_micros: info.counters.p50_us,
+            p99_micros: info.counters.p99_us,
+        }
     }
 
     /// Returns the status of all plugins, or of those called `name`, including ones that were never
     /// activated.
-    pub fn versions(&self, name: Option<&str>) -> Vec<Value> {
+    pub fn versions(&self, name: Option<&str>) -> Vec<PluginVersions> {
         let (views, infos) = (self.rollouts.views(), self.plugins.list());
-        let is_requested = |item: &str| name.is_none_or(|requested| requested == item);
-        let mut all = Vec::new();
-        for info in infos.iter().filter(|info| is_requested(&info.name)) {
-            let view = find_view(&views, info.kind, &info.name);
-            all.push(entry(info.kind, &info.name, self.status_fields(Some(info), view)));
-        }
         let is_loaded =
-            |view: &&RolloutView| infos.iter().any(|info| info.kind == view.kind && info.name == view.name);
-        for view in views.iter().filter(|view| is_requested(&view.name) && !is_loaded(view)) {
-            all.push(entry(view.kind, &view.name, self.status_fields(None, Some(view))));
-        }
-        all
+            |view: &RolloutView| infos.iter().any(|info| info.kind == view.kind && info.name == view.name);
+        let loaded = infos.iter().map(|info| ((info.kind, &*info.name), Some(info)));
+        let others =
+            views.iter().filter(|view| !is_loaded(view)).map(|view| ((view.kind, &*view.name), None));
+        let requested = loaded.chain(others).filter(|((_, item), _)| name.is_none_or(|name| name == *item));
+        requested.map(|(identity, info)| self.status(identity, info, &views)).collect()
     }
 
-    fn status_fields(&self, info: Option<&PluginInfo>, view: Option<&RolloutView>) -> Map<String, Value> {
+    fn status(
+        &self,
+        (kind, name): (PluginKind, &str),
+        info: Option<&PluginInfo>,
+        views: &[RolloutView],
+    ) -> PluginVersions {
+        let view = views.iter().find(|view| view.kind == kind && view.name == name);
         let candidate = view.and_then(|view| view.candidate.as_ref());
-        let mut versions: Vec<Value> = info
-            .map(|info| {
-                let state = if info.state == PluginState::Ready { "active" } else { "quarantined" };
-                let manifest = self.plugins.active(info.kind, &info.name).map(|active| active.manifest());
-                version(state, view.and_then(|view| view.active.as_ref()), Some(info), manifest.as_ref())
-            })
-            .into_iter()
-            .collect();
-        if let Some(candidate) = candidate.filter(|item| item.rollout.stage() != RolloutStage::Probation) {
-            let state = match candidate.rollout.stage() {
-                stage @ (RolloutStage::Shadow | RolloutStage::Canary | RolloutStage::Paused) => {
-                    stage.as_str()
-                }
-                stage if stage.is_preparing() => "preparing",
-                _ => "ready",
-            };
-            let manifest = candidate.version.as_ref().map(PluginVersion::manifest);
-            versions.push(version(
-                state,
-                Some(&candidate.digests),
-                candidate.info().as_ref(),
-                manifest.as_ref(),
-            ));
-        }
         let rolled_back = view.map(|view| view.rolled_back.as_slice()).unwrap_or_default();
-        for record in rolled_back.iter().rev() {
-            let is_withdrawn = matches!(record.reason, RollbackReason::Operator | RollbackReason::Replaced);
-            let state = if is_withdrawn { "withdrawn" } else { "failed" };
-            let mut item = version(state, Some(&record.digests), None, None);
-            (item["version"], item["failed"]) = (record.version.clone().into(), self.failure_json(record));
-            versions.push(item);
-        }
-        let mut past_versions = Vec::new();
+        let active = info.map(|info| self.active_version(info, view.and_then(|view| view.active.as_ref())));
+        let mut versions: Vec<_> = active.into_iter().chain(candidate.and_then(candidate_version)).collect();
+        versions.extend(rolled_back.iter().rev().map(|record| self.rolled_back_version(record)));
+        let mut former = Vec::new();
         for history in view.iter().flat_map(|view| view.history.iter().rev()) {
-            let matches = |item: &&mut Value| {
-                item["sha256"] == *history.digests.component
-                    && item["manifestSha256"] == *history.digests.manifest
-            };
-            match versions.iter_mut().find(matches) {
-                Some(item) => item["story"] = self.history_json(history),
-                None => past_versions.push(self.past_version_json(history)),
+            let PluginDigests { component, manifest, .. } = &history.digests;
+            let story = history.story(|id| self.member_name(id));
+            match versions.iter_mut().find(|version| version.has_digests(component, manifest)) {
+                Some(version) => version.story = Some(story),
+                None => former.push(api::FormerPluginVersion {
+                    version: history.version.clone(),
+                    sha256: component.clone(),
+                    manifest_sha256: manifest.clone(),
+                    story,
+                }),
             }
         }
-        let members = view.and_then(|view| view.members.as_ref()).map(|members| self.member_names(members));
         let samples = info
-            .filter(|info| info.kind == PluginKind::HealthCheck)
-            .and_then(|info| self.rollouts.trials().samples(&info.name));
+            .filter(|_| kind == PluginKind::HealthCheck)
+            .and_then(|_| self.rollouts.trials().samples(name));
         let samples = samples.map(|samples| samples.all()).unwrap_or_default();
-        let recorded = samples.iter().map(|sample| json!({ "outcome": sample.outcome, "code": sample.code }));
-        let fields = json!({
-            "recorded": recorded.collect::<Vec<_>>(),
-            "versions": versions,
-            "former": past_versions,
-            "rollout": view.zip(candidate).map(|(view, candidate)| self.rollout_json(view, candidate, members.as_ref())),
-            "failed": rolled_back.last().map(|record| self.failure_json(record)),
-            "hasPrevious": view.is_some_and(|view| view.has_previous),
-            "previous": view.and_then(|view| view.previous.as_ref()).map(|item| &item.component),
-        });
-        match fields {
-            Value::Object(fields) => fields,
-            _ => Map::new(),
+        let recorded = samples
+            .iter()
+            .map(|sample| api::RecordedProbeVerdict { outcome: sample.outcome, code: sample.code.clone() });
+        PluginVersions {
+            kind: kind.world().into(),
+            name: name.into(),
+            versions,
+            former,
+            recorded: recorded.collect(),
+            rollout: view.zip(candidate).map(|(view, candidate)| self.rollout(view, candidate)),
+            failed: rolled_back.last().map(|record| self.rollback(record)),
+            has_previous: view.is_some_and(|view| view.has_previous),
+            previous: view.and_then(|view| view.previous.as_ref()).map(|item| item.component.clone()),
         }
     }
 
-    fn rollout_json(
-        &self,
-        view: &RolloutView,
-        candidate: &CandidateView,
-        members: Option<&MemberReadiness>,
-    ) -> Value {
+    fn active_version(&self, info: &PluginInfo, digests: Option<&PluginDigests>) -> api::PluginVersion {
+        let is_ready = info.state == PluginState::Ready;
+        let state = if is_ready { PluginVersionState::Active } else { PluginVersionState::Quarantined };
+        let manifest = self.plugins.active(info.kind, &info.name).map(|active| active.manifest());
+        version(state, digests, Some(info), manifest.as_ref())
+    }
+
+    fn rolled_back_version(&self, record: &RollbackRecord) -> api::PluginVersion {
+        let is_withdrawn = matches!(record.reason, RollbackReason::Operator | RollbackReason::Replaced);
+        let state = if is_withdrawn { PluginVersionState::Withdrawn } else { PluginVersionState::Failed };
+        api::PluginVersion {
+            version: record.version.clone(),
+            failed: Some(self.rollback(record)),
+            ..version(state, Some(&record.digests), None, None)
+        }
+    }
+
+    fn rollout(&self, view: &RolloutView, candidate: &CandidateView) -> api::Rollout {
         let (stage, stats) = (candidate.rollout.stage(), candidate.stats);
         let (limits, now) = (candidate.rollout.limits(), self.clock.now());
         let share = match stage {
@@ -154,78 +157,69 @@ impl VersionReporter {
             RolloutStage::Canary => Some(limits.canary_share),
             _ => None,
         };
-        let (runs, time) =
-            (limits.requirements(stage).0, candidate.rollout.min_duration(candidate.decisions));
-        let progress =
-            share.map(|_| json!({ "runs": candidate.rollout.progress(&stats), "neededRuns": runs, "neededMillis": time }));
+        let names = |ids: &[u64]| ids.iter().map(|id| self.member_name(*id)).collect();
+        let members = view.members.as_ref().map(|members| api::RolloutMembers {
+            ready: names(&members.ready),
+            waiting: names(&members.waiting),
+        });
         let (waiting, waits_for) = candidate
-            .waits_for((view.kind, &view.name), members.map_or(&[], |members| &members.waiting), now)
+            .waits_for((view.kind, &view.name), members.as_ref().map_or(&[], |members| &members.waiting), now)
             .unzip();
         let fraction = |permille: u16| f64::from(permille) / 1000.0;
-        json!({
-            "stage": stage.as_str(),
-            "since": self.clock.date_of(candidate.rollout.entered_at()),
-            "sha256": candidate.digests.component,
-            "share": share.map(fraction),
-            "progress": progress,
-            "remainingMillis": candidate.remaining(now),
-            "hasTrial": candidate.rollout.has_trial(),
-            "limits": {
-                "mismatches": fraction(limits.max_mismatches),
-                "faults": fraction(limits.max_faults),
-                "slowdown": limits.max_slowdown,
-                "canaryShare": fraction(limits.canary_share),
-                "probationMillis": limits.probation,
-            },
-            "tests": { "cases": stats.test_cases, "differences": stats.test_differences },
-            "differences": candidate.differences,
-            "accepted": candidate.decisions.accepts_differences(),
-            "answers": stats.responses,
-            "agreed": stats.agreed,
-            "disagreed": stats.disagreed,
-            "traps": stats.traps,
-            "deadlines": stats.timeouts,
-            "faults": stats.faults,
-            "p99Micros": stats.p99_us,
-            "activeP99Micros": stats.active_p99_us,
-            "quiet": candidate.rollout.is_stalled(now),
-            "waitsFor": waits_for,
-            "waiting": waiting,
-            "members": members.map(|members| json!({ "ready": members.ready, "waiting": members.waiting })),
-        })
+        let differences = candidate.differences.iter().cloned().map(Box::new);
+        api::Rollout {
+            stage: stage.as_str().into(),
+            since: self.clock.date_of(candidate.rollout.entered_at()).0,
+            sha256: candidate.digests.component.clone(),
+            share: share.map(fraction),
+            progress: share.map(|_| api::RolloutProgress {
+                runs: candidate.rollout.progress(&stats),
+                needed_runs: limits.requirements(stage).0,
+                needed_millis: candidate.rollout.min_duration(candidate.decisions).0,
+            }),
+            remaining_millis: candidate.remaining(now).map(|time| time.0),
+            has_trial: candidate.rollout.has_trial(),
+            limits: Some(api::RolloutThresholds {
+                mismatches: fraction(limits.max_mismatches),
+                faults: fraction(limits.max_faults),
+                slowdown: limits.max_slowdown,
+                canary_share: fraction(limits.canary_share),
+                probation_millis: limits.probation.0,
+            }),
+            tests: Some(api::RolloutTests { cases: stats.test_cases, differences: stats.test_differences }),
+            differences: differences.map(api::RolloutDifference::Known).collect(),
+            accepted: candidate.decisions.accepts_differences(),
+            answers: stats.responses,
+            agreed: stats.agreed,
+            disagreed: stats.disagreed,
+            traps: stats.traps,
+            deadlines: stats.timeouts,
+            faults: stats.faults,
+            p99_micros: stats.p99_us,
+            active_p99_micros: stats.active_p99_us,
+            quiet: candidate.rollout.is_stalled(now),
+            waits_for,
+            waiting: waiting.map(str::to_owned),
+            members,
+        }
     }
 
-    fn failure_json(&self, record: &RollbackRecord) -> Value {
+    fn rollback(&self, record: &RollbackRecord) -> api::PluginRollback {
         let message = describe_reason(&record.reason, |id| self.member_name(id));
         // Another member's reason arrives as text.
         let approve =
             Some(signing_statement(&record.digests).digest()).filter(|digest| message.contains(digest));
-        json!({
-            "sha256": record.digests.component,
-            "manifestSha256": record.digests.manifest,
-            "version": record.version,
-            "stage": record.stage.as_str(),
-            "reason": record.reason.as_str(),
-            "message": message,
-            "approve": approve,
-            "example": record.example,
-            "time": self.clock.date_of(record.at),
-        })
-    }
-
-    /// Returns the rollout history of a version.
-    fn history_json(&self, history: &VersionHistory) -> Value {
-        history.to_json(|id| self.member_name(id))
-    }
-
-    /// Describes a version that is not active, not a candidate, and was not rolled back since startup.
-    fn past_version_json(&self, history: &VersionHistory) -> Value {
-        json!({
-            "version": history.version,
-            "sha256": history.digests.component,
-            "manifestSha256": history.digests.manifest,
-            "story": self.history_json(history),
-        })
+        api::PluginRollback {
+            sha256: record.digests.component.clone(),
+            manifest_sha256: record.digests.manifest.clone(),
+            version: record.version.clone(),
+            stage: record.stage.as_str().into(),
+            reason: record.reason.as_str().into(),
+            message,
+            approve,
+            example: record.example.clone(),
+            time: self.clock.date_of(record.at).0,
+        }
     }
 
     /// Returns a member's address, or its Raft id if it has not been reached yet.
@@ -234,101 +228,84 @@ impl VersionReporter {
         let known = list.iter().find(|member| member.id.is_some_and(|known| known.0 == id));
         known.map_or_else(|| id.to_string(), |member| member.address.clone())
     }
-
-    fn member_names(&self, members: &MembersView) -> MemberReadiness {
-        let names = |ids: &[u64]| ids.iter().map(|id| self.member_name(*id)).collect();
-        MemberReadiness { ready: names(&members.ready), waiting: names(&members.waiting) }
-    }
 }
 
-/// The members on which a candidate is ready, and those it is waiting for.
-struct MemberReadiness {
-    ready: Vec<String>,
-    waiting: Vec<String>,
-}
-
-fn entry(kind: PluginKind, name: &str, mut fields: Map<String, Value>) -> Value {
-    fields.insert("kind".into(), kind.world().into());
-    fields.insert("name".into(), name.into());
-    fields.into()
-}
-
-fn find_view<'a>(views: &'a [RolloutView], kind: PluginKind, name: &str) -> Option<&'a RolloutView> {
-    views.iter().find(|view| view.kind == kind && view.name == name)
+/// Describes a candidate, unless it is on probation and so the active version.
+fn candidate_version(candidate: &CandidateView) -> Option<api::PluginVersion> {
+    let state = match candidate.rollout.stage() {
+        RolloutStage::Probation => return None,
+        RolloutStage::Shadow => PluginVersionState::Shadow,
+        RolloutStage::Canary => PluginVersionState::Canary,
+        RolloutStage::Paused => PluginVersionState::Paused,
+        stage if stage.is_preparing() => PluginVersionState::Preparing,
+        _ => PluginVersionState::Ready,
+    };
+    let manifest = candidate.version.as_ref().map(PluginVersion::manifest);
+    Some(version(state, Some(&candidate.digests), candidate.info().as_ref(), manifest.as_ref()))
 }
 
 /// Describes a version.
 fn version(
-    state: &str,
+    state: PluginVersionState,
     digests: Option<&PluginDigests>,
     info: Option<&PluginInfo>,
     manifest: Option<&PluginManifest>,
-) -> Value {
+) -> api::PluginVersion {
     let counters = info.map(|info| &info.counters);
-    json!({
-        "state": state,
-        "version": info.map(|info| &info.version),
-        "sha256": digests.map(|item| &item.component).or(info.map(|info| &info.inspection.sha256)),
-        "manifestSha256": digests.map(|item| &item.manifest),
-        "retryInSeconds": info.and_then(retry_in),
-        "calls": counters.map(|counters| counters.calls),
-        "verdicts": counters.map(|counters| &counters.verdicts),
-        "faults": counters.map(|counters| &counters.faults),
-        "p50Micros": counters.map(|counters| counters.p50_us),
-        "p99Micros": counters.map(|counters| counters.p99_us),
-        "cpuMillis": counters.map(|counters| counters.cpu_ms),
-        "memoryBytes": counters.map(|counters| counters.memory),
-        "summary": info.map(|info| &info.descriptor.summary),
-        "settings": info.map(|info| info.descriptor.settings.iter().map(setting_json).collect::<Vec<_>>()),
-        "permissions": info.zip(manifest).map(|(info, manifest)| permissions(info, manifest)),
-    })
+    let sha256 = digests.map(|item| &item.component).or(info.map(|info| &info.inspection.sha256));
+    api::PluginVersion {
+        state,
+        version: info.map(|info| info.version.clone()),
+        sha256: sha256.cloned().unwrap_or_default(),
+        manifest_sha256: digests.map(|item| item.manifest.clone()),
+        retry_in_seconds: info.and_then(retry_in),
+        calls: counters.map(|counters| counters.calls),
+        verdicts: counters.map(|counters| owned(&counters.verdicts)),
+        faults: counters.map(|counters| owned(&counters.faults)),
+        p50_micros: counters.map(|counters| counters.p50_us),
+        p99_micros: counters.map(|counters| counters.p99_us),
+        cpu_millis: counters.map(|counters| counters.cpu_ms),
+        memory_bytes: counters.map(|counters| counters.memory),
+        summary: info.map(|info| info.descriptor.summary.clone()),
+        settings: info.map(|info| info.descriptor.settings.iter().map(Into::into).collect()),
+        permissions: info.zip(manifest).map(|(info, manifest)| permissions(info, manifest)),
+        story: None,
+        failed: None,
+    }
+}
+
+fn owned(counts: &BTreeMap<&str, u64>) -> BTreeMap<String, u64> {
+    counts.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect()
 }
 
 /// Lists what a version requests, one entry per item, so that two versions can be compared as sets.
-fn permissions(info: &PluginInfo, manifest: &PluginManifest) -> Vec<Value> {
+fn permissions(info: &PluginInfo, manifest: &PluginManifest) -> Vec<api::PluginPermission> {
+    use PluginPermissionValue::{Count, Millis, Text};
     let (grants, limits) = (&manifest.grants, &manifest.limits);
     let mut all = Vec::new();
-    let mut add = |code: &str, value: Value| all.push(json!({ "code": code, "value": value }));
+    let mut add = |code: &str, value| all.push(api::PluginPermission { code: code.into(), value });
     for (code, _) in
         [("dial", grants.dial), ("wasi-sockets", grants.wasi_sockets)].iter().filter(|flag| flag.1)
     {
-        add(code, Value::Null);
+        add(code, None);
     }
-    grants.hosts.iter().for_each(|host| add("host", host.to_string().into()));
+    grants.hosts.iter().for_each(|host| add("host", Some(Text(host.to_string()))));
     for (code, values) in [("fetch", &grants.fetch), ("file", &grants.files), ("name", &grants.names)] {
-        values.iter().for_each(|value| add(code, value.as_str().into()));
+        values.iter().for_each(|value| add(code, Some(Text(value.clone()))));
     }
     for key in info.descriptor.secrets() {
         let is_sealed = grants.sealed_secrets.iter().any(|sealed| sealed == key);
-        add(if is_sealed { "sealed-secret" } else { "secret" }, key.into());
+        add(if is_sealed { "sealed-secret" } else { "secret" }, Some(Text(key.into())));
     }
-    add("memory", limits.memory.into());
-    add("traffic", limits.traffic.into());
-    add("connections", limits.connections.into());
-    limits.cpu.iter().for_each(|cpu| add("cpu", (cpu.as_secs_f64() * 1000.0).into()));
+    add("memory", Some(Count(limits.memory)));
+    add("traffic", Some(Count(limits.traffic)));
+    add("connections", Some(Count(limits.connections.into())));
+    limits.cpu.iter().for_each(|cpu| add("cpu", Some(Millis(cpu.as_secs_f64() * 1000.0))));
     all
 }
 
-/// Describes one setting of a plugin.
-pub fn setting_json(spec: &SettingSpec) -> Value {
-    let kind = match &spec.kind {
-        SettingKind::Text => json!("text"),
-        SettingKind::Integer(low, high) => json!({ "integer": { "from": low, "to": high } }),
-        SettingKind::Boolean => json!("boolean"),
-        SettingKind::Choice(choices) => json!({ "choice": choices }),
-        SettingKind::Secret => json!("secret"),
-    };
-    json!({
-        "key": spec.key,
-        "kind": kind,
-        "required": spec.required,
-        "default": spec.default,
-        "summary": spec.summary,
-    })
-}
-
 /// Returns the seconds until a quarantined plugin is retried.
-pub fn retry_in(info: &PluginInfo) -> Option<f64> {
+fn retry_in(info: &PluginInfo) -> Option<f64> {
     match info.state {
         PluginState::Ready | PluginState::Disabled => None,
         PluginState::Quarantined { retry_in } => Some(retry_in.as_secs_f64()),

@@ -2,13 +2,13 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, namespace, print_line, runtime};
-use super::failed;
-use super::versions::{PATH, encode};
 use crate::arguments::deadline;
 use crate::output::OutputArgs;
-use http::Method;
-use hyper::body::Bytes;
-use serde_json::Value;
+use muster_api::Route;
+use muster_api::plugins::{
+    BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
+};
+use serde_json::json;
 use std::time::Duration;
 
 /// Scope of a binding. An omitted field matches everything.
@@ -62,97 +62,82 @@ pub(crate) struct FilterListArgs {
 }
 
 impl FilterScopeArgs {
-    fn query(&self, namespace_id: Option<&str>) -> String {
-        let pair = |(key, value): (&str, Option<&str>)| Some(format!("&{key}={}", encode(value?)));
-        let scope = [
-            ("namespace", namespace_id),
-            ("group", self.group.as_deref()),
-            ("service", self.service.as_deref()),
-        ];
-        format!("name={}{}", encode(&self.name), scope.into_iter().filter_map(pair).collect::<String>())
+    fn params(&self, server: &NodeClient) -> Result<FilterBindingParams, Failure> {
+        let (name, group, service) = (self.name.clone(), self.group.clone(), self.service.clone());
+        Ok(FilterBindingParams { name, namespace: self.namespace_id(server)?, group, service })
     }
 
     /// Resolves `--namespace`. An ID that a binding uses wins over a name, even if nothing else uses it.
     fn namespace_id(&self, server: &NodeClient) -> Result<Option<String>, Failure> {
         let Some(argument) = &self.namespace else { return Ok(None) };
-        let resolved = runtime()?.block_on(async {
-            let bindings = server.request(Method::GET, &format!("{PATH}/filters"), Bytes::new()).await;
-            let bindings = bindings.unwrap_or_default();
-            if bindings.as_array().into_iter().flatten().any(|binding| binding["namespace"] == **argument) {
-                return Ok(argument.clone());
+        runtime()?.block_on(async {
+            let bindings = server.call(&ListFilterBindings {}).await.map(|bindings| bindings.data);
+            if bindings.iter().flatten().any(|binding| binding.namespace == self.namespace) {
+                return Ok(Some(argument.clone()));
             }
-            namespace::resolve(server, argument).await.map_err(String::from)
-        });
-        resolved.map(Some).map_err(failed)
+            Ok(Some(namespace::resolve(server, argument).await?))
+        })
     }
 }
 
 pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
-    let scope = bind.scope.query(bind.scope.namespace_id(&bind.server)?.as_deref());
-    let mut query = format!("{scope}&settings={}", encode(&bind.settings));
-    if let Some(policy) = &bind.on_fault {
-        query.push_str(&format!("&onFault={policy}"));
-    }
-    if let Some(timeout) = bind.timeout {
-        query.push_str(&format!("&timeout={}ms", timeout.as_millis()));
-    }
-    request_and_print(&bind.server, Method::POST, &format!("bind?{query}"), OutputArgs::default(), FORMAT)
+    let request = BindFilter {
+        binding: bind.scope.params(&bind.server)?,
+        settings: Some(bind.settings.clone()),
+        on_fault: bind.on_fault.clone(),
+        timeout: bind.timeout.map(|timeout| format!("{}ms", timeout.as_millis())),
+    };
+    request_and_print(&bind.server, &request, OutputArgs::default(), FORMAT)
 }
 
-pub(super) fn unbind(unbind: &FilterUnbindArgs) -> Result<u8, Failure> {
-    request_and_print(
-        &unbind.server,
-        Method::POST,
-        &format!("unbind?{}", unbind.scope.query(unbind.scope.namespace_id(&unbind.server)?.as_deref())),
-        OutputArgs::default(),
-        FORMAT,
-    )
+pub(super) fn unbind(FilterUnbindArgs { scope, server }: &FilterUnbindArgs) -> Result<u8, Failure> {
+    request_and_print(server, &UnbindFilter { binding: scope.params(server)? }, OutputArgs::default(), FORMAT)
 }
 
 pub(super) fn show(show: &FilterListArgs) -> Result<u8, Failure> {
-    request_and_print(&show.server, Method::GET, "filters", show.output, FORMAT)
+    request_and_print(&show.server, &ListFilterBindings {}, show.output, FORMAT)
 }
 
 /// Formatter for one entry, and the message for an empty list.
-pub(super) type ListFormat = (fn(&Value) -> String, &'static str);
-const FORMAT: ListFormat = (as_text, "no push filters are bound");
+pub(super) type ListFormat<T> = (fn(&T) -> String, &'static str);
+const FORMAT: ListFormat<PushFilterBinding> = (as_text, "no push filters are bound");
 
 /// Sends a request and prints the effective entries that it returns.
-pub(super) fn request_and_print(
+pub(super) fn request_and_print<T>(
     server: &NodeClient,
-    method: Method,
-    path: &str,
+    request: &impl Route<Response = Vec<T>>,
     output: OutputArgs,
-    (as_text, empty_message): ListFormat,
+    (as_text, empty_message): ListFormat<T>,
 ) -> Result<u8, Failure> {
-    let path = format!("{PATH}/{path}");
-    let data = runtime()?.block_on(server.request(method, &path, Bytes::new())).map_err(failed)?;
-    let lines: Vec<String> = data.as_array().into_iter().flatten().map(as_text).collect();
+    let entries = runtime()?.block_on(server.call(request))?;
+    let lines: Vec<String> = entries.data.iter().map(as_text).collect();
     match (output.is_structured(), lines.is_empty()) {
-        (true, _) => print_line(&output.format(&data)),
+        (true, _) => print_line(&output.format(&entries.json)),
         (false, true) => server.print(empty_message),
         (false, false) => server.print(&lines.join("\n")),
     }
     Ok(exit::OK)
 }
 
-fn as_text(binding: &Value) -> String {
-    let text = |key: &str| binding[key].as_str();
-    let scope: Vec<String> = ["namespace", "group", "service"]
+pub(super) fn source_text(source: FilterSource) -> &'static str {
+    if source == FilterSource::Cluster { "on all members" } else { "from this node's settings" }
+}
+
+fn as_text(binding: &PushFilterBinding) -> String {
+    let PushFilterBinding { plugin, namespace, group, service, settings, on_fault, timeout_millis, by } =
+        binding;
+    let scope: Vec<String> = [("namespace", namespace), ("group", group), ("service", service)]
         .into_iter()
-        .filter_map(|key| Some(format!("{key} {}", text(key)?)))
+        .filter_map(|(key, value)| Some(format!("{key} {}", value.as_ref()?)))
         .collect();
     let scope = if scope.is_empty() { "every service".to_owned() } else { scope.join(", ") };
-    let source = if text("by") == Some("cluster") { "on all members" } else { "from this node's settings" };
-    let (plugin, policy) = (text("plugin").unwrap_or("-"), text("onFault").unwrap_or("-"));
-    let (settings, timeout) = (&binding["settings"], &binding["timeoutMillis"]);
-    format!("{plugin:<20} {scope}; {settings}; on-fault {policy}; {timeout} ms; {source}")
+    let (settings, source) = (json!(settings), source_text(*by));
+    format!("{plugin:<20} {scope}; {settings}; on-fault {on_fault}; {timeout_millis} ms; {source}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn line_shows_scope_settings_and_source() {
@@ -160,8 +145,11 @@ mod tests {
             "plugin": "canary", "namespace": null, "group": "G", "service": "orders", "settings": {"percent": "5"},
             "onFault": "last", "timeoutMillis": 200, "by": "cluster",
         });
+        let binding = serde_json::from_value(binding).unwrap();
         let expected = "canary               group G, service orders; {\"percent\":\"5\"}; on-fault last; 200 ms; on all members";
         assert_eq!(as_text(&binding), expected);
-        assert!(as_text(&json!({"plugin": "subset"})).contains("every service"));
+        assert!(
+            as_text(&PushFilterBinding { group: None, service: None, ..binding }).contains("every service")
+        );
     }
 }

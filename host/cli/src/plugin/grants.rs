@@ -2,12 +2,12 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
-use super::failed;
-use super::versions::{PATH, encode};
 use crate::output::OutputArgs;
-use http::Method;
-use hyper::body::Bytes;
-use serde_json::Value;
+use muster_api::Route;
+use muster_api::plugins::{
+    GrantPluginAccess, ListPluginGrants, PluginAccess, PluginGrantParams, PluginGrants, PluginLimits,
+    RevokePluginAccess,
+};
 use std::fmt::Write;
 
 #[derive(Debug, clap::Args)]
@@ -55,91 +55,76 @@ pub(crate) struct GrantListArgs {
 }
 
 impl GrantChangeArgs {
-    fn is_empty(&self) -> bool {
-        self.hosts.is_empty() && self.secrets.is_empty()
+    fn params(&self) -> PluginGrantParams {
+        let (hosts, secrets) = (Some(self.hosts.join(",")), Some(self.secrets.join(",")));
+        PluginGrantParams { name: self.name.clone(), hosts, secrets }
     }
 
-    async fn request(&self, action: &str, extra_query: &str) -> Result<Value, Failure> {
-        let (name, hosts) = (encode(&self.name), encode(&self.hosts.join(",")));
-        let secrets = encode(&self.secrets.join(","));
-        let path = format!("{PATH}/{action}?name={name}&hosts={hosts}&secrets={secrets}{extra_query}");
-        self.server.request(Method::POST, &path, Bytes::new()).await.map_err(failed)
+    /// Sends a change and prints the resulting access.
+    fn send(&self, request: &impl Route<Response = PluginGrants>) -> Result<u8, Failure> {
+        let grants = runtime()?.block_on(self.server.call(request))?;
+        self.server.print(&as_text(&grants.data));
+        Ok(exit::OK)
     }
 }
 
-pub(super) fn grant(grant: &GrantArgs) -> Result<u8, Failure> {
-    let change = &grant.change;
-    let response = runtime()?.block_on(async {
-        match (grant.clear, change.is_empty()) {
-            (true, true) => change.request("revoke", "&all=true").await,
-            (true, false) => Err(Failure::new(
-                exit::USAGE,
-                "--clear revokes all grants and cannot be combined with --hosts or --secrets",
-            )),
-            (false, _) => change.request("grant", "").await,
+pub(super) fn grant(GrantArgs { change, clear }: &GrantArgs) -> Result<u8, Failure> {
+    match (clear, change.hosts.is_empty() && change.secrets.is_empty()) {
+        (true, true) => change.send(&RevokePluginAccess { grant: change.params(), all: true }),
+        (true, false) => {
+            Err(Failure::usage("--clear revokes all grants and cannot be combined with --hosts or --secrets"))
         }
-    })?;
-    change.server.print(&as_text(&response));
-    Ok(exit::OK)
+        (false, _) => change.send(&GrantPluginAccess { grant: change.params() }),
+    }
 }
 
-pub(super) fn revoke(revoke: &RevokeArgs) -> Result<u8, Failure> {
-    let extra_query = if revoke.all { "&all=true" } else { "" };
-    let response = runtime()?.block_on(revoke.change.request("revoke", extra_query))?;
-    revoke.change.server.print(&as_text(&response));
-    Ok(exit::OK)
+pub(super) fn revoke(RevokeArgs { change, all }: &RevokeArgs) -> Result<u8, Failure> {
+    change.send(&RevokePluginAccess { grant: change.params(), all: *all })
 }
 
 pub(super) fn show(show: &GrantListArgs) -> Result<u8, Failure> {
-    let name = show.name.as_deref().map(|name| format!("?name={}", encode(name))).unwrap_or_default();
-    let path = format!("{PATH}/grants{name}");
-    let data = runtime()?.block_on(show.server.request(Method::GET, &path, Bytes::new())).map_err(failed)?;
+    let grants = runtime()?.block_on(show.server.call(&ListPluginGrants { name: show.name.clone() }))?;
     if show.output.is_structured() {
-        print_line(&show.output.format(&data));
-        return Ok(exit::OK);
+        print_line(&show.output.format(&grants.json));
+    } else {
+        show.server.print(&grants.data.iter().map(as_text).collect::<Vec<_>>().join("\n"));
     }
-    let sections: Vec<String> = data.as_array().into_iter().flatten().map(as_text).collect();
-    show.server.print(&sections.join("\n"));
     Ok(exit::OK)
 }
 
 /// Formats a plugin's requested, granted and effective access.
-fn as_text(plugin: &Value) -> String {
-    let name = plugin["name"].as_str().unwrap_or("-");
-    let mut text = name.to_owned();
-    if plugin["loaded"] == false {
-        text.push_str("  (not loaded)");
+fn as_text(plugin: &PluginGrants) -> String {
+    let PluginGrants { name, loaded, requested, by_file, by_cluster, in_force } = plugin;
+    let mut text = format!("{name}{}", if *loaded { "" } else { "  (not loaded)" });
+    let (hosts, settings) = (list(&requested.hosts), list(&requested.secret_settings));
+    let _ = write!(text, "\n  requested       hosts {hosts}; secrets in the settings {settings}");
+    if let Some(sealed) = requested.sealed_secrets.as_ref().filter(|sealed| !sealed.is_empty()) {
+        let _ = write!(text, " (sealed: {})", list(sealed));
     }
-    let requested = &plugin["requested"];
-    let sealed = list(&requested["sealedSecrets"]);
-    let mut requests = format!(
-        "hosts {}; secrets in the settings {}",
-        list(&requested["hosts"]),
-        list(&requested["secretSettings"])
-    );
-    if sealed != "-" {
-        let _ = write!(requests, " (sealed: {sealed})");
-    }
-    let _ = write!(text, "\n  requested       {requests}");
-    for (label, key) in [("node grants", "byFile"), ("cluster grants", "byCluster"), ("effective", "inForce")]
-    {
-        let (hosts, secrets) = (list(&plugin[key]["hosts"]), list(&plugin[key]["secrets"]));
-        let _ = write!(text, "\n  {label:<15} hosts {hosts}; secrets {secrets}");
-        if plugin[key]["taken"] == false {
-            text.push_str(" (ignored by this node: plugins.cluster-grants = false)");
-        }
-        let limits =
-            plugin[key]["limits"].as_object().into_iter().flatten().filter(|(_, max)| !max.is_null());
-        let limits: Vec<String> = limits.map(|(limit, max)| format!("{limit} {max}")).collect();
-        if !limits.is_empty() {
-            let _ = write!(text, "; at most {}", limits.join(", "));
-        }
-    }
+    let mut add = |label: &str, access: &PluginAccess, note: &str| {
+        let (hosts, secrets) = (list(&access.hosts), list(&access.secrets));
+        let _ = write!(text, "\n  {label:<15} hosts {hosts}; secrets {secrets}{note}");
+    };
+    let ignored =
+        if by_cluster.taken { "" } else { " (ignored by this node: plugins.cluster-grants = false)" };
+    add("node grants", &by_file.access, &limits_note(&by_file.limits));
+    add("cluster grants", &by_cluster.access, ignored);
+    add("effective", in_force, "");
     text
 }
 
-fn list(value: &Value) -> String {
-    let texts: Vec<&str> = value.as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+fn limits_note(limits: &PluginLimits) -> String {
+    let limits = [
+        limits.connections.map(|max| format!("connections {max}")),
+        limits.cpu_millis.map(|max| format!("cpuMillis {max:?}")),
+        limits.memory_bytes.map(|max| format!("memoryBytes {max}")),
+        limits.traffic_bytes.map(|max| format!("trafficBytes {max}")),
+    ];
+    let limits: Vec<String> = limits.into_iter().flatten().collect();
+    if limits.is_empty() { String::new() } else { format!("; at most {}", limits.join(", ")) }
+}
+
+fn list(texts: &[String]) -> String {
     if texts.is_empty() { "-".into() } else { texts.join(", ") }
 }
 
@@ -162,6 +147,6 @@ mod tests {
             node grants     hosts -; secrets one; at most connections 4\n  \
             cluster grants  hosts 10.0.0.0/8:443; secrets two\n  \
             effective       hosts auth.example:443 within 10.0.0.0/8; secrets one, two";
-        assert_eq!(as_text(&plugin), expected);
+        assert_eq!(as_text(&serde_json::from_value(plugin).unwrap()), expected);
     }
 }

@@ -2,11 +2,10 @@
 
 use super::super::Failure;
 use super::super::node_api::NodeClient;
-use super::filters::{ListFormat, request_and_print};
-use super::versions::encode;
+use super::filters::{ListFormat, request_and_print, source_text};
 use crate::output::OutputArgs;
-use http::Method;
-use serde_json::{Map, Value};
+use muster_api::plugins::{LabelSubscribers, ListSubscriberLabels, NetworkLabels, UnlabelSubscribers};
+use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct LabelArgs {
@@ -43,35 +42,25 @@ fn pair(text: &str) -> Result<(String, String), String> {
 }
 
 pub(super) fn label(label: &LabelArgs) -> Result<u8, Failure> {
-    let labels: Map<String, Value> =
-        label.labels.iter().map(|(name, value)| (name.clone(), value.clone().into())).collect();
-    let (network, labels) = (encode(&label.network), encode(&Value::Object(labels).to_string()));
-    request_and_print(
-        &label.server,
-        Method::POST,
-        &format!("label?network={network}&labels={labels}"),
-        OutputArgs::default(),
-        FORMAT,
-    )
+    let labels = label.labels.iter().cloned().collect::<Value>().to_string();
+    let request = LabelSubscribers { network: label.network.clone(), labels };
+    request_and_print(&label.server, &request, OutputArgs::default(), FORMAT)
 }
 
 pub(super) fn unlabel(unlabel: &UnlabelArgs) -> Result<u8, Failure> {
-    let path = format!("unlabel?network={}", encode(&unlabel.network));
-    request_and_print(&unlabel.server, Method::POST, &path, OutputArgs::default(), FORMAT)
+    let request = UnlabelSubscribers { network: unlabel.network.clone() };
+    request_and_print(&unlabel.server, &request, OutputArgs::default(), FORMAT)
 }
 
 pub(super) fn show(show: &LabelListArgs) -> Result<u8, Failure> {
-    request_and_print(&show.server, Method::GET, "labels", show.output, FORMAT)
+    request_and_print(&show.server, &ListSubscriberLabels {}, show.output, FORMAT)
 }
 
-const FORMAT: ListFormat = (as_text, "no subscriber labels are set");
+const FORMAT: ListFormat<NetworkLabels> = (as_text, "no subscriber labels are set");
 
-fn as_text(entry: &Value) -> String {
-    let pairs = entry["labels"].as_object().into_iter().flatten();
-    let labels: Vec<String> =
-        pairs.map(|(name, value)| format!("{name}={}", value.as_str().unwrap_or_default())).collect();
-    let source = if entry["by"] == "cluster" { "on all members" } else { "from this node's settings" };
-    format!("{:<20} {}; {source}", entry["network"].as_str().unwrap_or("-"), labels.join(" "))
+fn as_text(entry: &NetworkLabels) -> String {
+    let labels: Vec<String> = entry.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    format!("{:<20} {}; {}", entry.network, labels.join(" "), source_text(entry.by))
 }
 
 #[cfg(test)]
@@ -83,6 +72,7 @@ mod tests {
     fn line_shows_network_labels_and_source() {
         let entry =
             json!({"network": "10.1.0.0/16", "labels": {"zone": "a", "tier": "x=y"}, "by": "cluster"});
+        let entry = serde_json::from_value(entry).unwrap();
         assert_eq!(as_text(&entry), "10.1.0.0/16          tier=x=y zone=a; on all members");
     }
 

@@ -44,11 +44,20 @@ const fn default_true() -> bool {
     true
 }
 
+/// Why a list of instances is invalid.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum InstanceListError {
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    #[error("{0} instances exceed the limit of {MAX_INSTANCES}")]
+    TooLong(usize),
+}
+
 /// Parses a JSON list of instances.
-pub(super) fn read(text: &str) -> Result<CandidateList, String> {
-    let rows: Vec<CandidateRow> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+pub(super) fn read(text: &str) -> Result<CandidateList, InstanceListError> {
+    let rows: Vec<CandidateRow> = serde_json::from_str(text)?;
     if rows.len() > MAX_INSTANCES {
-        return Err(format!("{} instances exceed the limit of {MAX_INSTANCES}", rows.len()));
+        return Err(InstanceListError::TooLong(rows.len()));
     }
     Ok(CandidateList(rows))
 }
@@ -148,6 +157,6 @@ mod tests {
         assert_eq!((list.count(), list.states().to_vec()), (2, vec![7, 6]));
         assert_eq!(list.metadata("zone").codes, [0, 1]);
         assert_eq!(list.clusters().values, ["DEFAULT"]);
-        assert!(read(r#"[{"address":"x","port":80,"zone":"b"}]"#).unwrap_err().contains("zone"));
+        assert!(read(r#"[{"address":"x","port":80,"zone":"b"}]"#).unwrap_err().to_string().contains("zone"));
     }
 }

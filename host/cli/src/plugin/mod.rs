@@ -25,7 +25,7 @@ mod version_text;
 mod versions;
 mod wit;
 
-use super::{Failure, exit};
+use super::Failure;
 use crate::output::OutputArgs;
 use muster_core::plugin::PluginKind;
 use muster_registry::plugins::{self, PluginComponent};
@@ -218,8 +218,8 @@ async fn load_with_grants(
 }
 
 async fn load_one(host: &PluginHost, component: PluginComponent) -> Result<PluginInfo, Failure> {
-    let mut infos = plugins::load(host, vec![component]).await.map_err(failed)?;
-    infos.pop().ok_or_else(|| Failure::new(exit::FAILED, "no plugin was loaded"))
+    let mut infos = plugins::load(host, vec![component]).await.map_err(Failure::failed)?;
+    infos.pop().ok_or_else(|| Failure::failed("no plugin was loaded"))
 }
 
 fn host() -> Result<PluginHost, Failure> {
@@ -232,15 +232,16 @@ fn host_with(settings: &Settings, cache_dir: Option<PathBuf>) -> Result<PluginHo
     let defaults =
         PluginHostOptions { pool: 64, max_in_flight: 32, name_server, ..PluginHostOptions::default() };
     PluginHost::new(PluginHostOptions { hosts, limit_caps: bounds, cache_dir, ..defaults })
-        .map_err(|error| Failure::new(exit::FAILED, error))
+        .map_err(Failure::failed)
 }
 
+// TRANSITIONAL: `failed` and `usage` are removed once the local commands are converted.
 fn failed(error: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::FAILED, error)
+    Failure::failed(error)
 }
 
 fn usage(error: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::USAGE, error)
+    Failure::usage(error)
 }
 
 /// Where a plugin argument resolves to.
@@ -253,7 +254,7 @@ enum PluginLocation {
 
 /// Resolves a plugin argument: first as a bundled name, then as a project, then as a file.
 fn locate(plugin: &str) -> Result<PluginLocation, Failure> {
-    let mut bundled = plugins::bundled().map_err(failed)?;
+    let mut bundled = plugins::bundled().map_err(Failure::failed)?;
     if let Some(index) = bundled.iter().position(|component| component.manifest.plugin.name == plugin) {
         return Ok(PluginLocation::Bundled(Box::new(bundled.swap_remove(index))));
     }
@@ -267,7 +268,7 @@ fn locate(plugin: &str) -> Result<PluginLocation, Failure> {
             "{plugin:?} is neither a file nor a bundled plugin; the bundled plugins are: {}",
             names.join(", ")
         );
-        return Err(usage(text));
+        return Err(Failure::usage(text));
     }
     Ok(PluginLocation::File(path))
 }
@@ -276,7 +277,7 @@ fn find(plugin: &str) -> Result<PluginComponent, Failure> {
     match locate(plugin)? {
         PluginLocation::Bundled(component) => Ok(*component),
         PluginLocation::File(path) if path.with_extension("toml").is_file() => {
-            plugins::read_plugin(&path).map_err(failed)
+            plugins::read_plugin(&path).map_err(Failure::failed)
         }
         PluginLocation::File(path) => without_manifest(&path),
     }
@@ -284,8 +285,8 @@ fn find(plugin: &str) -> Result<PluginComponent, Failure> {
 
 /// Reads a component without a manifest, giving it the default grants of its kind.
 fn without_manifest(path: &Path) -> Result<PluginComponent, Failure> {
-    let wasm = plugins::read_component(path).map_err(failed)?;
-    let load_error = |error| failed(format!("{}: {error}", path.display()));
+    let wasm = plugins::read_component(path).map_err(Failure::failed)?;
+    let load_error = |error| Failure::failed(format!("{}: {error}", path.display()));
     let inspection = muster_wasm::inspect(&wasm).map_err(load_error)?;
     let mut manifest = PluginManifest::bundled("", inspection.kind);
     if matches!(inspection.kind, PluginKind::MemberLookup | PluginKind::EventHook) {

@@ -2,56 +2,55 @@
 
 use super::super::backup::date;
 use crate::escaped;
+use muster_api::plugins::{
+    FormerPluginVersion, MemberPlugins, PluginHistoryEntry, PluginRollback, PluginVersion,
+    PluginVersionState as State, PluginVersions, Rollout,
+};
 use muster_core::rollout::{Difference, MAX_DIFFERENCES};
-use serde_json::Value;
+use serde_json::json;
 
 /// Maximum number of earlier versions to show, besides the previous one.
 const MAX_EARLIER_VERSIONS: usize = 1;
 
-pub(super) fn all_as_text(plugins: &Value) -> String {
-    plugins.as_array().into_iter().flatten().map(as_text).collect::<Vec<_>>().join("\n")
+pub(super) fn all_as_text(plugins: &[PluginVersions]) -> String {
+    plugins.iter().map(as_text).collect::<Vec<_>>().join("\n")
 }
 
 /// Formats each member with its plugins or its error.
-pub(super) fn members_as_text(members: &Value) -> String {
-    let member = |entry: &Value| {
-        let heading =
-            format!("member {} ({})", display_value(&entry["member"]), display_value(&entry["state"]));
-        let plugins = match entry["error"].as_str() {
+pub(super) fn members_as_text(members: &[MemberPlugins]) -> String {
+    let member = |entry: &MemberPlugins| {
+        let heading = format!("member {} ({})", entry.member, entry.state.as_deref().unwrap_or("-"));
+        let plugins = match &entry.error {
             Some(error) => format!("{error}\n"),
-            None => all_as_text(&entry["plugins"]) + "\n",
+            None => all_as_text(entry.plugins.as_deref().unwrap_or_default()) + "\n",
         };
         plugins.lines().fold(heading, |text, line| text + "\n  " + line)
     };
-    members.as_array().into_iter().flatten().map(member).collect::<Vec<_>>().join("\n")
+    members.iter().map(member).collect::<Vec<_>>().join("\n")
 }
 
-/// Formats a version's rollout history, one line per event. Older nodes report none.
-pub(super) fn history_lines(version: &Value) -> Vec<String> {
-    let line = |event: &Value| {
-        format!("{}  {}", date(event["time"].as_u64().unwrap_or_default()), display_value(&event["text"]))
-    };
-    version["story"].as_array().into_iter().flatten().map(line).collect()
+/// Formats a version's rollout history, one line per event.
+pub(super) fn history_lines(story: &[PluginHistoryEntry]) -> Vec<String> {
+    story.iter().map(|event| format!("{}  {}", date(event.time), event.text)).collect()
 }
 
 /// Describes what a rollout is waiting for. The text does not change with the progress.
-pub(super) fn waiting_for(rollout: &Value) -> String {
+pub(super) fn waiting_for(rollout: &Rollout) -> String {
     awaited(rollout).map(|(text, _)| format!("    waiting for {text}")).unwrap_or_default()
 }
 
 /// Returns what a rollout is waiting for, and how many of them it has if they are counted.
-fn awaited(rollout: &Value) -> Option<(&str, Option<&str>)> {
-    let text = rollout["waitsFor"].as_str()?;
+fn awaited(rollout: &Rollout) -> Option<(&str, Option<&str>)> {
+    let text = rollout.waits_for.as_deref()?;
     let counted = text.split_once(" of ").filter(|(count, _)| count.bytes().all(|c| c.is_ascii_digit()));
     Some(counted.map_or((text, None), |(count, rest)| (rest, Some(count))))
 }
 
 /// Lists the differences of a paused candidate, and the commands that decide. `arguments` select the plugin.
-pub(super) fn decision_lines(rollout: &Value, arguments: &str) -> Vec<String> {
+pub(super) fn decision_lines(rollout: &Rollout, arguments: &str) -> Vec<String> {
     let mut lines = vec!["With the new version:".to_owned()];
-    let differences = rollout["differences"].as_array().map(Vec::as_slice).unwrap_or_default();
-    for value in differences {
-        let value = escaped(value);
+    for difference in &rollout.differences {
+        let value = escaped(&json!(difference));
         // A newer node may report a kind that this program does not know.
         let Ok(difference) = serde_json::from_value::<Difference>(value.clone()) else {
             lines.push(format!("  {value}"));
@@ -65,7 +64,7 @@ pub(super) fn decision_lines(rollout: &Value, arguments: &str) -> Vec<String> {
             ]);
         }
     }
-    if differences.len() >= MAX_DIFFERENCES {
+    if rollout.differences.len() >= MAX_DIFFERENCES {
         lines.push(format!("  Only the first {MAX_DIFFERENCES} differences are listed."));
     }
     lines.push(format!("If that is intended:  muster plugin accept {arguments}"));
@@ -74,12 +73,11 @@ pub(super) fn decision_lines(rollout: &Value, arguments: &str) -> Vec<String> {
 }
 
 /// Describes the stage of a rollout, its progress and how long it may take.
-fn rollout_lines(plugin: &Value) -> Vec<String> {
-    let rollout = &plugin["rollout"];
-    let summary = match rollout["stage"].as_str().unwrap_or_default() {
+fn rollout_lines(rollout: &Rollout, name: &str) -> Vec<String> {
+    let summary = match rollout.stage.as_str() {
         "paused" => {
             let heading = "paused: the new version differs from the active one".to_owned();
-            return [vec![heading], decision_lines(rollout, &display_value(&plugin["name"]))].concat();
+            return [vec![heading], decision_lines(rollout, name)].concat();
         }
         "received" => "verifying the new version",
         "verified" => "compiling the new version",
@@ -90,128 +88,142 @@ fn rollout_lines(plugin: &Value) -> Vec<String> {
         format!(": waiting for {text}{}", count.map(|count| format!(" ({count} so far)")).unwrap_or_default())
     });
     let mut lines = vec![format!("{summary}{}", waiting.unwrap_or_default())];
-    let count = |key: &str| rollout[key].as_u64().unwrap_or_default();
-    let (compared, disagreed) = (count("agreed") + count("disagreed"), count("disagreed"));
+    let (compared, disagreed) = (rollout.agreed + rollout.disagreed, rollout.disagreed);
     if compared > 0 {
-        let accepted = if rollout["accepted"] == true { "; differences are accepted" } else { "" };
+        let accepted = if rollout.accepted { "; differences are accepted" } else { "" };
         lines.push(format!("{disagreed} of {compared} compared results differ{accepted}"));
     }
-    if let Some(millis) = rollout["remainingMillis"].as_u64().filter(|_| rollout["quiet"] != true) {
-        let end = if rollout["stage"] == "probation" { "probation ends" } else { "active" };
+    if let Some(millis) = rollout.remaining_millis.filter(|_| !rollout.quiet) {
+        let end = if rollout.stage == "probation" { "probation ends" } else { "active" };
         lines.push(format!("{end} in about {} s", millis.div_ceil(1000).max(1)));
     }
     lines
 }
 
-pub(super) fn rollback_reason(failed: &Value) -> String {
-    let example = failed["example"].as_str().map(|text| format!(" ({text})")).unwrap_or_default();
-    format!(
-        "rolled back in {}: {}{example}",
-        display_value(&failed["stage"]),
-        display_value(&failed["message"])
-    )
+pub(super) fn rollback_reason(failed: &PluginRollback) -> String {
+    let example = failed.example.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
+    format!("rolled back in {}: {}{example}", failed.stage, failed.message)
 }
 
 /// Formats the versions and rollout of one plugin.
-pub(super) fn as_text(plugin: &Value) -> String {
-    let mut text = format!("{} {}", display_value(&plugin["kind"]), display_value(&plugin["name"]));
+pub(super) fn as_text(plugin: &PluginVersions) -> String {
+    let mut text = format!("{} {}", plugin.kind, plugin.name);
     let mut add = |label: &str, heading: &str, details: &[String]| {
         text.push_str(format!("\n  {label:<12} {heading}").trim_end());
         details.iter().for_each(|line| text.extend(["\n      ", line]));
     };
-    for version in plugin["versions"].as_array().into_iter().flatten() {
-        let (state, history) = (display_value(&version["state"]), history_lines(version));
-        let number = version["version"].as_str().unwrap_or_default();
-        let (label, summary) = match state.as_str() {
-            "failed" | "withdrawn" if !history.is_empty() => ("rolled back", number.to_owned()),
-            // Older nodes report only the latest failure.
-            "failed" if version["failed"].is_null() => ("rolled back", rollback_reason(&plugin["failed"])),
-            "failed" | "withdrawn" => ("rolled back", rollback_reason(&version["failed"])),
-            state if version["calls"].is_null() => (state, number.to_owned()),
-            state => (state, format!("{number}, {}", call_statistics(version))),
+    for version in &plugin.versions {
+        let history = history_lines(version.story.as_deref().unwrap_or_default());
+        let number = version.version.clone().unwrap_or_default();
+        let (label, summary) = match (version.state, version.calls) {
+            (State::Failed | State::Withdrawn, _) => {
+                // Older nodes report no history, and only the latest failure.
+                let failed = version.failed.as_ref().or(plugin.failed.as_ref());
+                ("rolled back".into(), failed.filter(|_| history.is_empty()).map_or(number, rollback_reason))
+            }
+            (state, None) => (state.to_string(), number),
+            (state, Some(0)) => (state.to_string(), format!("{number}, no calls yet")),
+            (state, Some(calls)) => {
+                (state.to_string(), format!("{number}, {calls} calls, {}", call_statistics(version)))
+            }
         };
-        add(label, &format!("{}  {summary}", short_digest(&version["sha256"])), &history);
+        add(&label, &format!("{}  {summary}", short_digest(&version.sha256)), &history);
     }
-    let former = plugin["former"].as_array().into_iter().flatten();
-    let is_previous =
-        |version: &&Value| plugin["hasPrevious"] == true && version["sha256"] == plugin["previous"];
-    let heading = |version: &Value| {
-        format!("{}  {}", short_digest(&version["sha256"]), display_value(&version["version"]))
+    let is_previous = |version: &&FormerPluginVersion| {
+        plugin.has_previous && plugin.previous.as_ref() == Some(&version.sha256)
     };
-    match former.clone().find(is_previous) {
-        Some(previous) => add("previous", &heading(previous), &history_lines(previous)),
-        None if plugin["hasPrevious"] == true => add("previous", &short_digest(&plugin["previous"]), &[]),
+    let heading = |version: &FormerPluginVersion| {
+        format!("{}  {}", short_digest(&version.sha256), version.version.as_deref().unwrap_or("-"))
+    };
+    match plugin.former.iter().find(is_previous) {
+        Some(previous) => add("previous", &heading(previous), &history_lines(&previous.story)),
+        None if plugin.has_previous => {
+            add("previous", plugin.previous.as_deref().map_or("bundled", short_digest), &[])
+        }
         None => {}
     }
-    for version in former.filter(|version| !is_previous(version)).take(MAX_EARLIER_VERSIONS) {
-        add("earlier", &heading(version), &history_lines(version));
+    for version in plugin.former.iter().filter(|version| !is_previous(version)).take(MAX_EARLIER_VERSIONS) {
+        add("earlier", &heading(version), &history_lines(&version.story));
     }
-    if let Some((summary, details)) =
-        rollout_lines(plugin).split_first().filter(|_| !plugin["rollout"].is_null())
-    {
+    let lines =
+        plugin.rollout.as_ref().map(|rollout| rollout_lines(rollout, &plugin.name)).unwrap_or_default();
+    if let Some((summary, details)) = lines.split_first() {
         add("rollout", summary, details);
     }
     text
 }
 
-fn call_statistics(version: &Value) -> String {
-    let faults: u64 =
-        version["faults"].as_object().into_iter().flatten().filter_map(|(_, count)| count.as_u64()).sum();
-    let scaled = |key: &str, unit: f64| version[key].as_f64().unwrap_or_default() / unit;
-    if version["calls"] == 0 {
-        return "no calls yet".into();
-    }
+fn call_statistics(version: &PluginVersion) -> String {
+    let faults: u64 = version.faults.iter().flatten().map(|(_, count)| count).sum();
+    let scaled = |value: Option<u64>, unit: f64| value.unwrap_or_default() as f64 / unit;
     format!(
-        "{} calls, {faults} faults, median {:.2} ms, p99 {:.2} ms, CPU {} ms, memory {:.1} MiB",
-        version["calls"],
-        scaled("p50Micros", 1000.0),
-        scaled("p99Micros", 1000.0),
-        version["cpuMillis"],
-        scaled("memoryBytes", 1024.0 * 1024.0),
+        "{faults} faults, median {:.2} ms, p99 {:.2} ms, CPU {} ms, memory {:.1} MiB",
+        scaled(version.p50_micros, 1000.0),
+        scaled(version.p99_micros, 1000.0),
+        version.cpu_millis.unwrap_or_default(),
+        scaled(version.memory_bytes, 1024.0 * 1024.0),
     )
 }
 
-fn short_digest(sha256: &Value) -> String {
-    sha256.as_str().map_or_else(|| "bundled     ".into(), |text| text.chars().take(12).collect())
-}
-
-pub(super) fn display_value(value: &Value) -> String {
-    match value {
-        Value::Null => "-".into(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    }
+fn short_digest(sha256: &str) -> &str {
+    sha256.get(..12).unwrap_or(sha256)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+
+    fn plugin(versions: Vec<PluginVersion>) -> PluginVersions {
+        PluginVersions { kind: "health-check".into(), name: "PING".into(), versions, ..Default::default() }
+    }
+
+    fn version(state: State, digest: &str, number: &str) -> PluginVersion {
+        PluginVersion { state, sha256: digest.repeat(16), version: Some(number.into()), ..Default::default() }
+    }
+
+    fn rollback(stage: &str, message: &str, example: Option<&str>) -> Option<PluginRollback> {
+        let (stage, message, example) = (stage.into(), message.into(), example.map(Into::into));
+        Some(PluginRollback { stage, message, example, ..Default::default() })
+    }
+
+    fn rollout(stage: &str, waits_for: &str) -> Rollout {
+        Rollout { stage: stage.into(), waits_for: Some(waits_for.into()), ..Default::default() }
+    }
 
     #[test]
     fn unreachable_member_is_listed_with_its_error() {
-        let plugin = json!({"kind": "health-check", "name": "PING", "versions": []});
         let members = json!([
-            {"member": "10.0.0.1:8848", "state": "UP", "plugins": [plugin], "error": null},
+            {"member": "10.0.0.1:8848", "state": "UP", "plugins": [plugin(vec![])], "error": null},
             {"member": "10.0.0.2:8848", "state": "DOWN", "plugins": null, "error": "it is not reached"},
         ]);
+        let members: Vec<MemberPlugins> = serde_json::from_value(members).unwrap();
         let text = "member 10.0.0.1:8848 (UP)\n  health-check PING\nmember 10.0.0.2:8848 (DOWN)\n  it is not reached";
         assert_eq!(members_as_text(&members), text);
     }
 
     #[test]
     fn output_shows_versions_and_rollout_progress() {
-        let version = |state: &str, sha: &str| {
-            json!({"state": state, "sha256": sha.repeat(16), "version": "1.2.0", "calls": 7,
-                "faults": {"plugin.trap": 2}, "p50Micros": 90, "p99Micros": 900, "cpuMillis": 3, "memoryBytes": 2 << 20})
+        let called = |state, digest| PluginVersion {
+            calls: Some(7),
+            faults: Some([("plugin.trap".into(), 2)].into()),
+            p50_micros: Some(90),
+            p99_micros: Some(900),
+            cpu_millis: Some(3),
+            memory_bytes: Some(2 << 20),
+            ..version(state, digest, "1.2.0")
         };
-        let data = json!({
-            "kind": "health-check", "name": "PING", "hasPrevious": true, "previous": null,
-            "versions": [version("active", "abcd"), version("shadow", "0123"), version("failed", "9876")],
-            "rollout": {"stage": "shadow", "waitsFor": "3 of 50 comparisons", "agreed": 3, "disagreed": 0,
-                "remainingMillis": 84_200},
-            "failed": {"stage": "canary", "message": "trapped in 1 of 3 calls", "example": "PING: trapped: oh"},
-        });
+        let rollout =
+            Rollout { agreed: 3, remaining_millis: Some(84_200), ..rollout("shadow", "3 of 50 comparisons") };
+        let data = PluginVersions {
+            has_previous: true,
+            rollout: Some(rollout),
+            failed: rollback("canary", "trapped in 1 of 3 calls", Some("PING: trapped: oh")),
+            ..plugin(vec![
+                called(State::Active, "abcd"),
+                called(State::Shadow, "0123"),
+                called(State::Failed, "9876"),
+            ])
+        };
         let expected = "health-check PING\n  \
             active       abcdabcdabcd  1.2.0, 7 calls, 2 faults, median 0.09 ms, p99 0.90 ms, CPU 3 ms, memory 2.0 MiB\n  \
             shadow       012301230123  1.2.0, 7 calls, 2 faults, median 0.09 ms, p99 0.90 ms, CPU 3 ms, memory 2.0 MiB\n  \
@@ -225,14 +237,14 @@ mod tests {
 
     #[test]
     fn each_rolled_back_version_shows_its_own_reason() {
-        let failed = |sha: &str, message: &str| {
-            let failure = json!({"stage": "active", "message": message, "example": null});
-            json!({"state": "failed", "sha256": sha.repeat(16), "failed": failure})
+        let failed = |digest, message| PluginVersion {
+            failed: rollback("active", message, None),
+            ..version(State::Failed, digest, "1.1.0")
         };
-        let data = json!({
-            "kind": "health-check", "name": "PING",
-            "versions": [failed("0123", "an operator rolled it back"), failed("4567", "trapped in 1 of 3 calls")],
-        });
+        let data = plugin(vec![
+            failed("0123", "an operator rolled it back"),
+            failed("4567", "trapped in 1 of 3 calls"),
+        ]);
         let expected = "health-check PING\n  \
             rolled back  012301230123  rolled back in active: an operator rolled it back\n  \
             rolled back  456745674567  rolled back in active: trapped in 1 of 3 calls";
@@ -241,13 +253,18 @@ mod tests {
 
     #[test]
     fn rollout_history_is_printed_below_its_version() {
-        let step = |seconds: u64, text: &str| json!({"time": seconds * 1_000, "text": text});
-        let failed = json!({"stage": "shadow", "message": "trapped", "example": null});
-        let bad = json!({"state": "failed", "sha256": "9876".repeat(16), "version": "1.1.0", "failed": failed,
-            "story": [step(1, "installed by dana at 10.0.0.9"), step(3, "rolled back in shadow: trapped")]});
-        let former =
-            json!({"version": "1.0.0", "sha256": "0123".repeat(16), "story": [step(4, "replaced by 1.2.0")]});
-        let data = json!({"kind": "health-check", "name": "PING", "versions": [bad], "former": [former]});
+        let step = |time, text: &str| PluginHistoryEntry { time, text: text.into(), ..Default::default() };
+        let story =
+            vec![step(1_000, "installed by dana at 10.0.0.9"), step(3_000, "rolled back in shadow: trapped")];
+        let failed = rollback("shadow", "trapped", None);
+        let bad = PluginVersion { failed, story: Some(story), ..version(State::Failed, "9876", "1.1.0") };
+        let former = FormerPluginVersion {
+            version: Some("1.0.0".into()),
+            sha256: "0123".repeat(16),
+            manifest_sha256: String::new(),
+            story: vec![step(4_000, "replaced by 1.2.0")],
+        };
+        let data = PluginVersions { former: vec![former], ..plugin(vec![bad]) };
         let expected = "health-check PING\n  \
             rolled back  987698769876  1.1.0\n      \
             1970-01-01 00:00:01 UTC  installed by dana at 10.0.0.9\n      \
@@ -260,7 +277,7 @@ mod tests {
     #[test]
     fn waiting_line_does_not_change_with_progress() {
         let line_at =
-            |count: u64| waiting_for(&json!({"waitsFor": format!("{count} of 50 checks, at least 60 s")}));
+            |count: u64| waiting_for(&rollout("canary", &format!("{count} of 50 checks, at least 60 s")));
         assert_eq!([line_at(0), line_at(49)], ["    waiting for 50 checks, at least 60 s"; 2]);
     }
 
@@ -271,8 +288,9 @@ mod tests {
         let difference = json!({"kind": "health", "namespace": "public", "group": "G", "service": "cache",
             "address": "10.0.0.5:6379", "recorded": false,
             "active": verdict("passed", "PONG"), "candidate": verdict("failed", "a replica\nforged")});
-        let rollout = json!({"stage": "paused", "differences": [difference]});
-        let text = as_text(&json!({"kind": "health-check", "name": "redis", "rollout": rollout}));
+        let differences = vec![serde_json::from_value(difference).unwrap()];
+        let rollout = Some(Rollout { differences, ..rollout("paused", "a decision") });
+        let text = as_text(&PluginVersions { name: "redis".into(), rollout, ..plugin(vec![]) });
         assert_eq!(
             text.lines().skip(1).map(str::trim).collect::<Vec<_>>(),
             [

@@ -2,21 +2,21 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
-use super::failed;
 use super::version_text::{
-    all_as_text, as_text, decision_lines, display_value, history_lines, members_as_text, rollback_reason,
-    waiting_for,
+    all_as_text, as_text, decision_lines, history_lines, members_as_text, rollback_reason, waiting_for,
 };
 use crate::output::OutputArgs;
-use http::Method;
-use hyper::body::Bytes;
+use muster_api::Route;
+use muster_api::common::Verbatim;
+use muster_api::plugins::{
+    AcceptPlugin, COMPONENT_MEDIA_TYPE, InstallPlugin, InstalledPlugin, ListPluginVersions, PluginParams,
+    PluginVersionList, PluginVersionState as State, PluginVersions, PromotePlugin, QuarantinePlugin,
+    RollBackPlugin,
+};
 use muster_registry::rollout::PluginPackage;
-use percent_encoding::{NON_ALPHANUMERIC, percent_encode, utf8_percent_encode};
-use serde_json::Value;
 use std::path::PathBuf;
 use std::time::Duration;
 
-pub(super) const PATH: &str = "/v3/admin/muster/plugins";
 /// Interval between polls of a rollout.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// Number of further polls after a pause, in which more differences arrive.
@@ -81,26 +81,41 @@ pub(crate) struct PluginStatusArgs {
     server: NodeClient,
 }
 
-pub(super) fn encode(text: &str) -> String {
-    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
+impl PluginNameArgs {
+    fn params(&self) -> PluginParams {
+        PluginParams { name: self.name.clone(), kind: self.kind.clone() }
+    }
+
+    /// Sends a command and prints the plugin's resulting status.
+    fn send(&self, command: &impl Route) -> Result<u8, Failure> {
+        runtime()?.block_on(async {
+            self.server.call(command).await?;
+            let plugins = fetch_plugins(&self.server, &self.name).await?;
+            self.server.print(&as_text(select(&plugins, self.kind.as_deref(), &self.name)?));
+            Ok(exit::OK)
+        })
+    }
 }
 
 pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
-    let package = PluginPackage::read(&install.file).map_err(|error| failed(error.to_string()))?;
-    let encode = |bytes: &[u8]| percent_encode(bytes, NON_ALPHANUMERIC).to_string();
-    let signature = package.files.signature.as_deref();
-    let signature = signature.map(|bytes| format!("&signature={}", encode(bytes))).unwrap_or_default();
-    let approve = install.approve.as_ref();
-    let approve = approve.map(|digest| format!("&approve={}", encode(digest.as_bytes()))).unwrap_or_default();
-    let path = format!("{PATH}/install?manifest={}{signature}{approve}", encode(&package.files.manifest));
+    let package = PluginPackage::read(&install.file).map_err(Failure::failed)?;
+    let text = |bytes: &[u8], extension: &str| {
+        let path = install.file.with_extension(extension);
+        let text = String::from_utf8(bytes.to_vec());
+        text.map(Verbatim).map_err(|error| Failure::failed(format!("{}: {error}", path.display())))
+    };
+    let request = InstallPlugin {
+        manifest: text(&package.files.manifest, "toml")?,
+        signature: package.files.signature.as_deref().map(|bytes| text(bytes, "sig")).transpose()?,
+        approve: install.approve.clone(),
+    };
     let (kind, name) = package.component.identity();
     let (server, wasm) = (&install.server, package.component.wasm);
     runtime()?.block_on(async {
-        let data = server.request(Method::POST, &path, wasm).await.map_err(failed)?;
-        let sha256 = display_value(&data["sha256"]);
-        server.print(&format!("{name}: stored, sha256 {sha256}"));
+        let stored = server.upload(&request, COMPONENT_MEDIA_TYPE, wasm).await?.data;
+        server.print(&format!("{name}: stored, sha256 {}", stored.sha256));
         if install.wait {
-            return wait_for_rollout(server, &name, kind.world(), &data).await;
+            return wait_for_rollout(server, &name, kind.world(), &stored).await;
         }
         print_line(&format!("follow the rollout with `muster plugin status {name} --server {}`", server.url));
         Ok(exit::OK)
@@ -112,38 +127,39 @@ async fn wait_for_rollout(
     server: &NodeClient,
     name: &str,
     kind: &str,
-    stored: &Value,
+    stored: &InstalledPlugin,
 ) -> Result<u8, Failure> {
-    // The same component with a different manifest is a different version.
-    let is_installed_version =
-        |plugin: &Value| ["sha256", "manifestSha256"].iter().all(|key| plugin[*key] == stored[*key]);
     let (mut last, mut printed, mut paused_polls) = (String::new(), Vec::new(), 0);
     loop {
         let plugins = fetch_plugins(server, name).await?;
         let plugin = select(&plugins, Some(kind), name)?;
-        let installed =
-            plugin["versions"].as_array().into_iter().flatten().find(|version| is_installed_version(version));
-        let history = installed.map(history_lines).unwrap_or_default();
+        let installed = plugin
+            .versions
+            .iter()
+            .find(|version| version.has_digests(&stored.sha256, &stored.manifest_sha256));
+        let history =
+            history_lines(installed.and_then(|version| version.story.as_deref()).unwrap_or_default());
         history.iter().filter(|line| !printed.contains(*line)).for_each(|line| print_line(line));
         printed = history;
-        match installed.and_then(|version| version["state"].as_str()) {
-            Some("active" | "quarantined") => return Ok(exit::OK),
-            Some("failed" | "withdrawn") => {
+        match installed.map(|version| version.state) {
+            Some(State::Active | State::Quarantined) => return Ok(exit::OK),
+            Some(State::Failed | State::Withdrawn) => {
                 // Older nodes report no history.
-                if printed.is_empty() {
-                    print_line(&format!("{name}: {}", rollback_reason(&plugin["failed"])));
+                if let Some(failed) = plugin.failed.as_ref().filter(|_| printed.is_empty()) {
+                    print_line(&format!("{name}: {}", rollback_reason(failed)));
                 }
                 return Ok(exit::FAILED);
             }
-            Some("paused") if paused_polls == POLLS_AFTER_PAUSE => {
+            Some(State::Paused) if paused_polls == POLLS_AFTER_PAUSE => {
                 let kind = if plugins.len() > 1 { format!(" --kind {kind}") } else { String::new() };
                 let arguments = format!("{name}{kind} --server {}", server.url);
-                decision_lines(&plugin["rollout"], &arguments).iter().for_each(|line| print_line(line));
+                let lines = plugin.rollout.iter().flat_map(|rollout| decision_lines(rollout, &arguments));
+                lines.for_each(|line| print_line(&line));
                 return Ok(exit::FAILED);
             }
-            Some("paused") => paused_polls += 1,
+            Some(State::Paused) => paused_polls += 1,
             _ => {
-                let current = waiting_for(&plugin["rollout"]);
+                let current = plugin.rollout.as_ref().map(waiting_for).unwrap_or_default();
                 if current != last && !current.is_empty() {
                     print_line(&current);
                 }
@@ -155,59 +171,56 @@ async fn wait_for_rollout(
 }
 
 /// Returns the plugins of all kinds with this name.
-async fn fetch_plugins(server: &NodeClient, name: &str) -> Result<Vec<Value>, Failure> {
-    let path = format!("{PATH}/versions?name={}", encode(name));
-    let data = server.request(Method::GET, &path, Bytes::new()).await.map_err(failed)?;
-    Ok(data.as_array().cloned().unwrap_or_default())
+async fn fetch_plugins(server: &NodeClient, name: &str) -> Result<Vec<PluginVersions>, Failure> {
+    match server.call(&ListPluginVersions { name: Some(name.into()), scope: None }).await?.data {
+        PluginVersionList::Node(plugins) => Ok(plugins),
+        PluginVersionList::Cluster(_) => Err(Failure::failed("the node listed members instead of plugins")),
+    }
 }
 
-fn select<'a>(plugins: &'a [Value], kind: Option<&str>, name: &str) -> Result<&'a Value, Failure> {
-    let found = plugins.iter().find(|plugin| kind.is_none_or(|kind| plugin["kind"] == kind));
-    found.ok_or_else(|| failed(format!("the node has no plugin {name:?}")))
+fn select<'a>(
+    plugins: &'a [PluginVersions],
+    kind: Option<&str>,
+    name: &str,
+) -> Result<&'a PluginVersions, Failure> {
+    let found = plugins.iter().find(|plugin| kind.is_none_or(|kind| plugin.kind == kind));
+    found.ok_or_else(|| unknown_plugin(name))
+}
+
+fn unknown_plugin(name: &str) -> Failure {
+    Failure::failed(format!("the node has no plugin {name:?}"))
 }
 
 pub(super) fn accept(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    send_command(plugin, "accept", "")
+    plugin.send(&AcceptPlugin { plugin: plugin.params() })
 }
 
-pub(super) fn promote(promote: &PromoteArgs) -> Result<u8, Failure> {
-    send_command(&promote.plugin, "rollout", &format!("&to={}", promote.to))
+pub(super) fn promote(PromoteArgs { plugin, to }: &PromoteArgs) -> Result<u8, Failure> {
+    plugin.send(&PromotePlugin { plugin: plugin.params(), to: Some(to.clone()) })
 }
 
 pub(super) fn rollback(plugin: &PluginNameArgs) -> Result<u8, Failure> {
-    send_command(plugin, "rollback", "")
+    plugin.send(&RollBackPlugin { plugin: plugin.params() })
 }
 
-pub(super) fn quarantine(quarantine: &QuarantineArgs) -> Result<u8, Failure> {
-    send_command(&quarantine.plugin, "quarantine", &format!("&on={}", !quarantine.release))
-}
-
-/// Sends a command and prints the plugin's resulting status.
-fn send_command(plugin: &PluginNameArgs, action: &str, extra_query: &str) -> Result<u8, Failure> {
-    let kind = plugin.kind.as_deref().map(|kind| format!("&kind={}", encode(kind))).unwrap_or_default();
-    let path = format!("{PATH}/{action}?name={}{kind}{extra_query}", encode(&plugin.name));
-    runtime()?.block_on(async {
-        plugin.server.request(Method::POST, &path, Bytes::new()).await.map_err(failed)?;
-        let plugins = fetch_plugins(&plugin.server, &plugin.name).await?;
-        plugin.server.print(&as_text(select(&plugins, plugin.kind.as_deref(), &plugin.name)?));
-        Ok(exit::OK)
-    })
+pub(super) fn quarantine(QuarantineArgs { plugin, release }: &QuarantineArgs) -> Result<u8, Failure> {
+    plugin.send(&QuarantinePlugin { plugin: plugin.params(), on: Some(!release) })
 }
 
 pub(super) fn status(status: &PluginStatusArgs) -> Result<u8, Failure> {
-    let name = status.name.as_deref().map(|name| format!("&name={}", encode(name))).unwrap_or_default();
-    let scope = if status.cluster { "cluster" } else { "node" };
-    let path = format!("{PATH}/versions?scope={scope}{name}");
-    let data =
-        runtime()?.block_on(status.server.request(Method::GET, &path, Bytes::new())).map_err(failed)?;
+    let request =
+        ListPluginVersions { name: status.name.clone(), scope: status.cluster.then(|| "cluster".into()) };
+    let list = runtime()?.block_on(status.server.call(&request))?;
     if status.output.is_structured() {
-        print_line(&status.output.format(&data));
+        print_line(&status.output.format(&list.json));
         return Ok(exit::OK);
     }
-    let text = if status.cluster { members_as_text(&data) } else { all_as_text(&data) };
+    let text = match &list.data {
+        PluginVersionList::Node(plugins) => all_as_text(plugins),
+        PluginVersionList::Cluster(members) => members_as_text(members),
+    };
     if text.is_empty() {
-        let name = status.name.as_deref().unwrap_or_default();
-        return Err(failed(format!("the node has no plugin {name:?}")));
+        return Err(unknown_plugin(status.name.as_deref().unwrap_or_default()));
     }
     status.server.print(&text);
     Ok(exit::OK)

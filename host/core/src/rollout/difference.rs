@@ -5,6 +5,7 @@
 use super::verdict::published_facts;
 use crate::ids::ServiceKey;
 use crate::plugin::{Outcome, Target, Verdict};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,7 +16,8 @@ pub const MAX_DIFFERENCES: usize = 50;
 const MAX_ADDRESSES: usize = 10;
 
 /// Something that would change if the candidate became active.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(inline)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
 pub enum Difference {
     /// The versions of a health check judge an instance differently.
@@ -72,7 +74,8 @@ pub enum Difference {
 }
 
 /// A verdict without its facts.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ComparedVerdict")]
 pub struct VerdictSummary {
     /// Effect on health.
     pub outcome: Outcome,
@@ -83,7 +86,7 @@ pub struct VerdictSummary {
 }
 
 /// The first of a set of `address:port` entries.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct AddressList {
     /// Size of the whole set.
     pub count: usize,

@@ -10,8 +10,9 @@ use super::params::is_true;
 use super::reply;
 use super::router::{ApiVersion, CompatSwitch, HttpResult, HttpRoutes, POST, PUT, RouteFamily};
 use crate::lookup::{LookupAdmin, LookupError, SwitchError};
-use muster_protocols::async_handler;
-use muster_protocols::http::HttpCall;
+use muster_api::lookup::{LookupReport, PreviewLookup, SwitchLookup, SwitchOwnLookup};
+use muster_protocols::http::{HttpCall, V3};
+use muster_protocols::{async_handler, route};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -19,29 +20,23 @@ const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest)
     .with_switch(CompatSwitch::Admin, "/v3/admin/core/cluster");
 const V2: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
     .with_switch(CompatSwitch::Admin, "/v3/admin/core/cluster");
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, LookupAdmin>) {
-    let families = [
-        (V1, POST, "/v1/core/cluster/switch/lookup"),
-        (V2, PUT, "/v2/core/cluster/lookup"),
-        (V3, PUT, "/v3/admin/core/cluster/lookup"),
-    ];
-    for (family, method, path) in families {
-        table.write(family, method, path, async_handler!(switch));
-    }
-    // A preview changes nothing, but it compiles a plugin and contacts its source on every member.
-    table.write(V3, POST, "/v3/admin/muster/lookup/preview", async_handler!(preview_all));
-    table.write(V3, POST, "/v3/admin/muster/lookup/switch", async_handler!(switch_all));
+    table.write(V1, POST, "/v1/core/cluster/switch/lookup", async_handler!(switch));
+    table.write(V2, PUT, "/v2/core/cluster/lookup", async_handler!(switch));
+    table.route::<SwitchOwnLookup>(V3, async_handler!(switch));
+    route!(table, V3, PreviewLookup => async preview_all);
+    route!(table, V3, untyped SwitchLookup => async switch_all);
 }
 
-async fn preview_all(call: &HttpCall<'_, LookupAdmin>) -> HttpResult {
-    reply::data(&call.app.preview_all().await)
+async fn preview_all(call: &HttpCall<'_, LookupAdmin>, _: PreviewLookup) -> Result<LookupReport, ApiError> {
+    Ok(call.app.preview_all().await)
 }
 
-async fn switch_all(call: &HttpCall<'_, LookupAdmin>) -> HttpResult {
+async fn switch_all(call: &HttpCall<'_, LookupAdmin>) -> Result<LookupReport, ApiError> {
+    // Unlike other flags, only `true` sets this one, and any other value clears it.
     let force = call.params.get("force").is_some_and(is_true);
-    reply::data(&call.app.switch_all(call.params.required("type")?, force).await)
+    Ok(call.app.switch_all(call.params.required("type")?, force).await)
 }
 
 /// A JSON body, as an alternative to the `type` parameter.

@@ -1,8 +1,9 @@
 //! Tries and switches the lookup on all members.
 
-use super::preview::{LookupPreview, LookupPreviewer};
+use super::preview::LookupPreviewer;
 use super::switch::{LookupHandle, SWITCH_TIMEOUT};
 use futures_util::future::join_all;
+use muster_api::lookup::{LookupPreview, LookupRefusal, LookupReport, MemberLookup};
 use muster_base::member::Member;
 use muster_cluster::{MemberLinks, MemberRoster, PeerRequestError, RequestHandlers, RequestKind};
 use muster_core::cluster::NodeId;
@@ -29,39 +30,6 @@ pub struct LookupAdmin {
     pub links: Option<MemberLinks>,
 }
 
-/// One member's part of a preview or switch.
-#[derive(Debug, Serialize)]
-pub(crate) struct MemberReport {
-    member: String,
-    #[serde(skip)]
-    id: Option<NodeId>,
-    /// `None` if the member did not respond.
-    lookup: Option<LookupPreview>,
-    switched: bool,
-    /// Why the member did not respond or failed to switch.
-    error: Option<String>,
-}
-
-/// The result of a preview or switch.
-#[derive(Debug, Serialize)]
-pub(crate) struct ClusterReport {
-    /// Why no member was switched.
-    refused: Option<SwitchRefusal>,
-    /// This node first.
-    members: Vec<MemberReport>,
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-#[serde(rename_all = "kebab-case")]
-enum SwitchRefusal {
-    /// No member's settings name the lookup.
-    NotConfigured,
-    /// It fails on a member whose settings name it, or a member's settings are invalid.
-    LookupFailed,
-    /// It would drop a member that is up.
-    DropsMembers,
-}
-
 impl LookupAdmin {
     /// Registers the handlers for requests from other members.
     pub fn member_requests(self: &Arc<Self>, handlers: &mut RequestHandlers) {
@@ -78,7 +46,12 @@ impl LookupAdmin {
     }
 
     /// Tries the configured lookup on every member.
-    pub(crate) async fn preview_all(&self) -> ClusterReport {
+    pub(crate) async fn preview_all(&self) -> LookupReport {
+        LookupReport { refused: None, members: self.preview_members().await.1 }
+    }
+
+    /// Returns the members' ids and their previews, in the same order, this node first.
+    async fn preview_members(&self) -> (Vec<Option<NodeId>>, Vec<MemberLookup>) {
         let (mut members, mut seen) = (self.members.members(|_| true), BTreeSet::new());
         // A member may be listed under several addresses.
         members.retain(|member| member.id.is_none_or(|id| seen.insert(id)));
@@ -86,30 +59,29 @@ impl LookupAdmin {
             let preview =
                 if index == 0 { Ok(self.preview().await) } else { self.request(id, PREVIEW, &()).await };
             let error = preview.as_ref().err().cloned();
-            MemberReport { member: address, id, lookup: preview.ok(), switched: false, error }
+            (id, MemberLookup { member: address, lookup: preview.ok(), switched: false, error })
         });
-        ClusterReport { refused: None, members: join_all(previews).await }
+        join_all(previews).await.into_iter().unzip()
     }
 
     /// Switches every member whose settings name the lookup `kind`, provided that it works on all of them.
     /// Members that are up are dropped only with `force`.
-    pub(crate) async fn switch_all(&self, kind: &str, force: bool) -> ClusterReport {
-        let mut report = self.preview_all().await;
-        report.refused = refusal(&report.members, kind, force);
-        let Some((this, others)) = report.members.split_first_mut().filter(|_| report.refused.is_none())
-        else {
-            return report;
-        };
-        let switches = others.iter_mut().filter(|other| other.is_configured(kind)).map(async |other| {
-            let result: Result<Result<(), String>, String> = self.request(other.id, SWITCH, &kind).await;
-            other.record_switch(result.and_then(|switched| switched));
-        });
-        join_all(switches).await;
-        // Last, because its new list may close the connections to the others.
-        if this.is_configured(kind) {
-            this.record_switch(self.switch(kind).await);
+    pub(crate) async fn switch_all(&self, kind: &str, force: bool) -> LookupReport {
+        let (ids, mut members) = self.preview_members().await;
+        let refused = refusal(&members, kind, force);
+        if let Some((this, others)) = members.split_first_mut().filter(|_| refused.is_none()) {
+            let others = others.iter_mut().zip(ids.into_iter().skip(1));
+            let switches = others.filter(|(other, _)| is_configured(other, kind)).map(async |(other, id)| {
+                let result: Result<Result<(), String>, String> = self.request(id, SWITCH, &kind).await;
+                record_switch(other, result.and_then(|switched| switched));
+            });
+            join_all(switches).await;
+            // Last, because its new list may close the connections to the others.
+            if is_configured(this, kind) {
+                record_switch(this, self.switch(kind).await);
+            }
         }
-        report
+        LookupReport { refused, members }
     }
 
     async fn preview(&self) -> LookupPreview {
@@ -137,25 +109,23 @@ impl LookupAdmin {
     }
 }
 
-impl MemberReport {
-    fn is_configured(&self, kind: &str) -> bool {
-        self.lookup.as_ref().is_some_and(|lookup| lookup.configured.as_deref() == Some(kind))
-    }
-
-    fn record_switch(&mut self, result: Result<(), String>) {
-        (self.switched, self.error) = (result.is_ok(), result.err());
-    }
+fn is_configured(member: &MemberLookup, kind: &str) -> bool {
+    member.lookup.as_ref().is_some_and(|lookup| lookup.configured.as_deref() == Some(kind))
 }
 
-fn refusal(members: &[MemberReport], kind: &str, force: bool) -> Option<SwitchRefusal> {
+fn record_switch(member: &mut MemberLookup, result: Result<(), String>) {
+    (member.switched, member.error) = (result.is_ok(), result.err());
+}
+
+fn refusal(members: &[MemberLookup], kind: &str, force: bool) -> Option<LookupRefusal> {
     // Invalid settings may have been meant to name it.
     let lookups = members.iter().filter_map(|member| member.lookup.as_ref());
     let affected = lookups.filter(|lookup| lookup.configured.as_deref().is_none_or(|name| name == kind));
     match affected.map(|lookup| lookup.change.as_ref()).collect::<Option<Vec<_>>>() {
-        None => Some(SwitchRefusal::LookupFailed),
-        Some(changes) if changes.is_empty() => Some(SwitchRefusal::NotConfigured),
+        None => Some(LookupRefusal::LookupFailed),
+        Some(changes) if changes.is_empty() => Some(LookupRefusal::NotConfigured),
         Some(changes) if !force && changes.iter().any(|change| !change.dropped_up.is_empty()) => {
-            Some(SwitchRefusal::DropsMembers)
+            Some(LookupRefusal::DropsMembers)
         }
         Some(_) => None,
     }

@@ -6,71 +6,37 @@ use super::switch::{SWITCH_TIMEOUT, SwitchError};
 use crate::plugins::{self, PluginComponent, PluginsError};
 use crate::rollout::PluginSelection;
 use crate::secrets::SecretStore;
+use muster_api::lookup::{LookupChange, LookupPreview};
 use muster_base::member::{Member, MemberState};
 use muster_cluster::MemberList;
 use muster_core::plugin::{FoundMember, PluginKind};
 use muster_settings::{STANDALONE, Settings};
 use muster_trust::sha256;
 use muster_wasm::{PluginHost, PluginVersion};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use tokio::sync::Mutex;
 
-/// The result of trying the configured lookup on one member.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(crate) struct LookupPreview {
-    /// The lookup in use.
-    pub(super) running: String,
-    /// Its failures since the last success.
-    pub(super) consecutive_failures: u32,
-    /// The lookup in the settings file; `None` if that is invalid.
-    pub(super) configured: Option<String>,
-    /// Whether its plugin is only in the data directory, so that the member could not start with an empty one.
-    lacks_plugin_file: bool,
-    /// The current member list.
-    members: Vec<String>,
-    /// How the configured lookup would change it; `None` if it failed.
-    pub(super) change: Option<MemberChange>,
-    /// Why it failed.
-    failure: Option<String>,
-}
-
-/// The difference between the current member list and a lookup's result. Members are `HOST:PORT`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct MemberChange {
-    added: Vec<String>,
-    dropped: Vec<String>,
-    /// Those of the dropped members that are up.
-    pub(super) dropped_up: Vec<String>,
-    /// Whether the result names this node, which stays a member either way.
-    includes_self: bool,
-}
-
-impl MemberChange {
-    /// Compares `found` with the current list. IPv6 members are kept if the result may lack them.
-    pub(super) fn new(members: &MemberList, found: &[FoundMember], lacks_ipv6: bool) -> Self {
-        let list = members.list().load_full();
-        let Some((this, current)) = list.split_first() else { return Self::default() };
-        let is_other = |item: &&FoundMember| members.count_others(std::slice::from_ref(item)) > 0;
-        let (others, own): (Vec<_>, Vec<_>) = found.iter().partition(is_other);
-        let others: BTreeSet<_> = others.into_iter().map(|item| member_address(item, this.port)).collect();
-        let is_kept = |member: &Member| {
-            others.contains(&member.address) || (lacks_ipv6 && member.ip.parse::<Ipv6Addr>().is_ok())
-        };
-        let dropped = current.iter().filter(|member| !is_kept(member));
-        // A member that was never reached is listed as up too, but has no id.
-        let up = dropped.clone().filter(|member| member.state == MemberState::Up && member.id.is_some());
-        let is_new = |address: &&String| current.iter().all(|member| member.address != **address);
-        Self {
-            added: others.iter().filter(is_new).cloned().collect(),
-            dropped: dropped.map(|member| member.address.clone()).collect(),
-            dropped_up: up.map(|member| member.address.clone()).collect(),
-            includes_self: !own.is_empty(),
-        }
+/// Compares `found` with the current list. IPv6 members are kept if the result may lack them.
+fn member_change(members: &MemberList, found: &[FoundMember], lacks_ipv6: bool) -> LookupChange {
+    let list = members.list().load_full();
+    let Some((this, current)) = list.split_first() else { return LookupChange::default() };
+    let is_other = |item: &&FoundMember| members.count_others(std::slice::from_ref(item)) > 0;
+    let (others, own): (Vec<_>, Vec<_>) = found.iter().partition(is_other);
+    let others: BTreeSet<_> = others.into_iter().map(|item| member_address(item, this.port)).collect();
+    let is_kept = |member: &Member| {
+        others.contains(&member.address) || (lacks_ipv6 && member.ip.parse::<Ipv6Addr>().is_ok())
+    };
+    let dropped = current.iter().filter(|member| !is_kept(member));
+    // A member that was never reached is listed as up too, but has no id.
+    let up = dropped.clone().filter(|member| member.state == MemberState::Up && member.id.is_some());
+    let is_new = |address: &&String| current.iter().all(|member| member.address != **address);
+    LookupChange {
+        added: others.iter().filter(is_new).cloned().collect(),
+        dropped: dropped.map(|member| member.address.clone()).collect(),
+        dropped_up: up.map(|member| member.address.clone()).collect(),
+        includes_self: !own.is_empty(),
     }
 }
 
@@ -132,7 +98,7 @@ impl LookupPreviewer {
         settings: &Settings,
         secrets: &SecretStore,
         selection: &PluginSelection,
-    ) -> Result<MemberChange, SwitchError> {
+    ) -> Result<LookupChange, SwitchError> {
         let kind = settings.lookup.kind.clone();
         let lookups =
             selection.components.iter().filter(|item| item.identity().0 == PluginKind::MemberLookup);
@@ -154,7 +120,7 @@ impl LookupPreviewer {
         if !self.clustered && self.members.count_others(&found) > 0 {
             return Err(SwitchError::NotClustered { kind });
         }
-        Ok(MemberChange::new(&self.members, &found, lacks_ipv6))
+        Ok(member_change(&self.members, &found, lacks_ipv6))
     }
 
     /// Returns the active version if it is `component`, and otherwise compiles that.
@@ -182,10 +148,10 @@ mod tests {
         let members = MemberList::new("n1", 8848);
         members.replace_from_lookup(&[found("n2", None), found("n3", None), found("fd00::1", None)]);
         let new = [found("n1", None), found("n2", Some(8848)), found("n3", Some(9848))];
-        let change = MemberChange::new(&members, &new, true);
+        let change = member_change(&members, &new, true);
         assert_eq!((change.added, change.dropped), (vec!["n3:9848".to_owned()], vec!["n3:8848".to_owned()]));
         assert!(change.includes_self && change.dropped_up.is_empty(), "n3 was never reached");
-        let change = MemberChange::new(&members, &new[1..], false);
+        let change = member_change(&members, &new[1..], false);
         assert!(!change.includes_self && change.dropped == ["fd00::1:8848", "n3:8848"]);
     }
 }

@@ -6,10 +6,10 @@ use crate::plugins::PluginIdentity;
 use crate::preparation::PreparationStep;
 use crate::report::{PLUGIN_VERSIONS, VersionsRequest};
 use futures_util::future::{FutureExt as _, join_all};
+use muster_api::plugins::{PluginHistoryEntry, PluginVersions};
 use muster_cluster::MemberLinks;
 use muster_core::cluster::NodeId;
 use muster_core::rollout::{PluginDigests, Rollout, RolloutStage};
-use serde_json::Value;
 use std::time::Duration;
 
 /// Interval and timeout of the requests for the other members' progress.
@@ -69,16 +69,15 @@ async fn has_passed_elsewhere(
 ) -> bool {
     tokio::time::sleep(ASK_INTERVAL).await;
     let request = VersionsRequest { name: Some(name.clone()) };
-    let ask = |id| links.request::<Vec<Value>>(NodeId(id), PLUGIN_VERSIONS, &request, ASK_INTERVAL);
+    let ask = |id| links.request::<Vec<PluginVersions>>(NodeId(id), PLUGIN_VERSIONS, &request, ASK_INTERVAL);
     let responses = join_all(links.connected().into_iter().map(ask).collect::<Vec<_>>()).await;
-    responses.into_iter().flatten().flatten().any(|plugin| {
-        let active = &plugin["versions"][0];
-        // Older releases end probation by time, and count no calls.
-        let is_proof =
-            |entry: &Value| entry["code"] == "probation-passed" && entry["values"]["calls"].is_u64();
-        plugin["kind"] == kind.world()
-            && active["sha256"] == *digests.component
-            && active["manifestSha256"] == *digests.manifest
-            && active["story"].as_array().is_some_and(|history| history.iter().any(is_proof))
+    // Older releases end probation by time, and count no calls.
+    let is_proof = |entry: &PluginHistoryEntry| {
+        entry.code.as_deref() == Some("probation-passed") && entry.values.calls.is_some()
+    };
+    let plugins = responses.iter().flatten().flatten().filter(|plugin| plugin.kind == kind.world());
+    plugins.filter_map(|plugin| plugin.versions.first()).any(|active| {
+        active.has_digests(&digests.component, &digests.manifest)
+            && active.story.iter().flatten().any(is_proof)
     })
 }

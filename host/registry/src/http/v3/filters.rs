@@ -1,80 +1,75 @@
 //! `/v3/admin/muster/plugins/filters`: lists and changes the bindings of push filters.
 
-use super::V3;
 use crate::filters::BindError;
 use crate::http::PluginApi;
 use crate::http::error::ApiError;
-use crate::http::reply;
-use crate::http::router::{GET, HttpResult, HttpRoutes, POST, RouteHandler};
+use crate::http::router::HttpRoutes;
 use crate::rollout::RolloutError;
+use muster_api::plugins::{
+    BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
+};
 use muster_core::Millis;
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::health::ServiceScope;
 use muster_core::persist::Command;
 use muster_core::plugin::{PluginKind, Settings};
 use muster_core::rollout::{FilterBinding, PluginOp};
-use muster_protocols::async_handler;
-use muster_protocols::http::HttpCall;
+use muster_protocols::http::{HttpCall, V3};
+use muster_protocols::route;
 use muster_settings::{self as settings, FILTER_TIMEOUT};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
-    let path = |end: &str| format!("/v3/admin/muster/plugins/{end}");
-    table.read(V3, GET, path("filters"), RouteHandler::Immediate(filters));
-    table.write(V3, POST, path("bind"), async_handler!(bind));
-    table.write(V3, POST, path("unbind"), async_handler!(unbind));
+    route!(table, V3, ListFilterBindings => filters);
+    route!(table, V3, BindFilter => async bind);
+    route!(table, V3, UnbindFilter => async unbind);
 }
 
-/// Lists the effective bindings, most specific first. The first that matches a service applies.
-fn filters(call: &HttpCall<'_, PluginApi>) -> HttpResult {
-    let is_visible = |(filter, _): &(settings::FilterSettings, bool)| {
-        call.may_read(ResourceRef::global(ResourceKind::Plugins, &filter.plugin))
-    };
-    let view = |(filter, is_cluster_wide): (settings::FilterSettings, bool)| {
-        json!({
-            "plugin": filter.plugin,
-            "namespace": filter.scope.namespace,
-            "group": filter.scope.group,
-            "service": filter.scope.service,
-            "settings": filter.settings,
-            "onFault": filter.on_fault.map(settings::FilterPolicy::as_str),
-            "timeoutMillis": u64::try_from(filter.timeout.as_millis()).unwrap_or(u64::MAX),
-            "by": if is_cluster_wide { "cluster" } else { "file" },
-        })
-    };
-    reply::data(
-        &call
-            .app
-            .binder
-            .filters
-            .active_bindings()
-            .into_iter()
-            .filter(is_visible)
-            .map(view)
-            .collect::<Vec<_>>(),
-    )
+fn filters(
+    call: &HttpCall<'_, PluginApi>,
+    _: ListFilterBindings,
+) -> Result<Vec<PushFilterBinding>, ApiError> {
+    let mut bindings = call.app.binder.filters.active_bindings();
+    bindings.retain(|(filter, _)| call.may_read(ResourceRef::global(ResourceKind::Plugins, &filter.plugin)));
+    let view = bindings.into_iter().map(|(filter, is_cluster_wide)| PushFilterBinding {
+        plugin: filter.plugin,
+        namespace: filter.scope.namespace,
+        group: filter.scope.group,
+        service: filter.scope.service,
+        settings: filter.settings,
+        on_fault: filter.on_fault.map(settings::FilterPolicy::as_str).unwrap_or_default().into(),
+        timeout_millis: u64::try_from(filter.timeout.as_millis()).unwrap_or(u64::MAX),
+        by: if is_cluster_wide { FilterSource::Cluster } else { FilterSource::File },
+    });
+    Ok(view.collect())
 }
 
-async fn bind(call: &HttpCall<'_, PluginApi>) -> HttpResult {
-    let name = call.params.required("name")?;
+async fn bind(
+    call: &HttpCall<'_, PluginApi>,
+    request: BindFilter,
+) -> Result<Vec<PushFilterBinding>, ApiError> {
+    let name = &request.binding.name;
     call.authorize(ResourceRef::global(ResourceKind::Plugins, name))?;
-    let timeout = match call.params.get("timeout") {
+    let timeout = match &request.timeout {
         None => FILTER_TIMEOUT,
         Some(text) => settings::parse_duration(text)
             .ok_or_else(|| ApiError::illegal("timeout: must be a duration such as 200ms or 1s"))?,
     };
     let bound = FilterBinding {
-        scope: scope(call),
-        settings: parse_settings(call.params.or("settings", "{}"))?,
-        on_fault: call.params.get("onFault").map(str::to_owned),
+        scope: scope(&request.binding),
+        settings: parse_settings(request.settings.as_deref().unwrap_or("{}"))?,
+        on_fault: request.on_fault,
         timeout: Millis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)),
     };
     call.app.binder.validate_binding(name, &bound).await?;
     commit(call, name, PluginOp::Bind(bound)).await
 }
 
-async fn unbind(call: &HttpCall<'_, PluginApi>) -> HttpResult {
-    let (name, scope) = (call.params.required("name")?, scope(call));
+async fn unbind(
+    call: &HttpCall<'_, PluginApi>,
+    request: UnbindFilter,
+) -> Result<Vec<PushFilterBinding>, ApiError> {
+    let (name, scope) = (&request.binding.name, scope(&request.binding));
     call.authorize(ResourceRef::global(ResourceKind::Plugins, name))?;
     let bindings = call.app.binder.desired.filter_bindings();
     if !bindings.iter().any(|(plugin, bound)| plugin == name && bound.scope == scope) {
@@ -86,7 +81,11 @@ async fn unbind(call: &HttpCall<'_, PluginApi>) -> HttpResult {
 }
 
 /// Commits a change, and responds once it is effective on this node.
-async fn commit(call: &HttpCall<'_, PluginApi>, name: &str, action: PluginOp) -> HttpResult {
+async fn commit(
+    call: &HttpCall<'_, PluginApi>,
+    name: &str,
+    action: PluginOp,
+) -> Result<Vec<PushFilterBinding>, ApiError> {
     tracing::info!(plugin = name, ?action, "changing a push filter binding");
     let command = Command::Plugin { kind: PluginKind::PushFilter, name: name.to_owned(), op: action };
     call.app.naming.propose_raw::<()>(command).await.map_err(RolloutError::from)?;
@@ -94,17 +93,12 @@ async fn commit(call: &HttpCall<'_, PluginApi>, name: &str, action: PluginOp) ->
     // down.
     let _ = call.app.naming.step(|_, _| ()).await;
     call.app.binder.sync_bindings().await;
-    filters(call)
+    filters(call, ListFilterBindings {})
 }
 
-fn scope(call: &HttpCall<'_, PluginApi>) -> ServiceScope {
-    let param = |key: &str| call.params.get(key).filter(|name| !name.is_empty()).map(str::to_owned);
-    ServiceScope {
-        namespace: param("namespace"),
-        group: param("group"),
-        service: param("service"),
-        cluster: None,
-    }
+fn scope(binding: &FilterBindingParams) -> ServiceScope {
+    let FilterBindingParams { namespace, group, service, .. } = binding.clone();
+    ServiceScope { namespace, group, service, cluster: None }
 }
 
 /// Flattens a JSON object to strings, as for checker settings.

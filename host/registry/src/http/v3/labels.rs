@@ -1,18 +1,18 @@
 //! `/v3/admin/muster/plugins/labels`: lists and changes the subscriber labels that push filters receive.
 
-use super::V3;
 use crate::http::PluginApi;
 use crate::http::error::ApiError;
-use crate::http::reply;
-use crate::http::router::{GET, HttpResult, HttpRoutes, POST, RouteHandler};
+use crate::http::router::HttpRoutes;
 use crate::rollout::RolloutError;
 use ipnet::IpNet;
+use muster_api::plugins::{
+    FilterSource, LabelSubscribers, ListSubscriberLabels, NetworkLabels, UnlabelSubscribers,
+};
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::persist::outcome::LabelsOutcome;
 use muster_core::persist::{Command, MAX_LABELLED_NETWORKS};
-use muster_protocols::async_handler;
-use muster_protocols::http::HttpCall;
-use serde_json::{Value, json};
+use muster_protocols::http::{HttpCall, V3};
+use muster_protocols::route;
 use std::collections::BTreeMap;
 
 /// Labels affect every filter.
@@ -22,28 +22,27 @@ const MAX_LABELS: usize = 32;
 const MAX_LABEL_CHARS: usize = 256;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
-    let path = |end: &str| format!("/v3/admin/muster/plugins/{end}");
-    table.read(V3, GET, path("labels"), RouteHandler::Immediate(show));
-    table.write(V3, POST, path("label"), async_handler!(label));
-    table.write(V3, POST, path("unlabel"), async_handler!(unlabel));
+    route!(table, V3, ListSubscriberLabels => show);
+    route!(table, V3, LabelSubscribers => async label);
+    route!(table, V3, UnlabelSubscribers => async unlabel);
 }
 
-/// Lists the effective labels, most specific network first. The first that contains an address applies.
-fn show(call: &HttpCall<'_, PluginApi>) -> HttpResult {
+fn show(call: &HttpCall<'_, PluginApi>, _: ListSubscriberLabels) -> Result<Vec<NetworkLabels>, ApiError> {
     call.authorize(ALL_PLUGINS)?;
     let networks = call.app.binder.filters.networks();
-    let view = networks.iter().map(|network| {
-        json!({
-            "network": network.cidr.to_string(),
-            "labels": network.labels,
-            "by": if network.is_cluster_wide { "cluster" } else { "file" },
-        })
+    let view = networks.iter().map(|network| NetworkLabels {
+        network: network.cidr.to_string(),
+        labels: network.labels.clone(),
+        by: if network.is_cluster_wide { FilterSource::Cluster } else { FilterSource::File },
     });
-    reply::data(&view.collect::<Vec<Value>>())
+    Ok(view.collect())
 }
 
-async fn label(call: &HttpCall<'_, PluginApi>) -> HttpResult {
-    let labels: BTreeMap<String, String> = serde_json::from_str(call.params.required("labels")?)
+async fn label(
+    call: &HttpCall<'_, PluginApi>,
+    request: LabelSubscribers,
+) -> Result<Vec<NetworkLabels>, ApiError> {
+    let labels: BTreeMap<String, String> = serde_json::from_str(&request.labels)
         .map_err(|error| ApiError::illegal(format!("labels: must be a JSON object of strings: {error}")))?;
     let is_long = |text: &String| text.chars().count() > MAX_LABEL_CHARS;
     if labels.is_empty() || labels.len() > MAX_LABELS {
@@ -55,17 +54,23 @@ async fn label(call: &HttpCall<'_, PluginApi>) -> HttpResult {
         );
         return Err(ApiError::illegal(text));
     }
-    commit(call, Some(labels)).await
+    commit(call, &request.network, Some(labels)).await
 }
 
-async fn unlabel(call: &HttpCall<'_, PluginApi>) -> HttpResult {
-    commit(call, None).await
+async fn unlabel(
+    call: &HttpCall<'_, PluginApi>,
+    request: UnlabelSubscribers,
+) -> Result<Vec<NetworkLabels>, ApiError> {
+    commit(call, &request.network, None).await
 }
 
 /// Commits a change, and responds once it is effective on this node.
-async fn commit(call: &HttpCall<'_, PluginApi>, labels: Option<BTreeMap<String, String>>) -> HttpResult {
+async fn commit(
+    call: &HttpCall<'_, PluginApi>,
+    network: &str,
+    labels: Option<BTreeMap<String, String>>,
+) -> Result<Vec<NetworkLabels>, ApiError> {
     call.authorize(ALL_PLUGINS)?;
-    let network = call.params.required("network")?;
     let network: IpNet = network.parse().map_err(|_| {
         let text =
             "network: must be one such as 10.1.0.0/16 or fd00::/8, with /32 or /128 for a single address";
@@ -86,7 +91,7 @@ async fn commit(call: &HttpCall<'_, PluginApi>, labels: Option<BTreeMap<String, 
             // shutting down.
             let _ = call.app.naming.step(|_, _| ()).await;
             call.app.binder.sync_bindings().await;
-            show(call)
+            show(call, ListSubscriberLabels {})
         }
     }
 }

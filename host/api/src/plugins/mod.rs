@@ -1,0 +1,119 @@
+//! Plugins: their versions and rollouts, grants, filter bindings and subscriber labels.
+
+mod filters;
+mod grants;
+mod history;
+mod rollout;
+mod versions;
+
+pub use filters::*;
+pub use grants::*;
+pub use history::*;
+pub use rollout::*;
+pub use versions::*;
+
+use crate::Input;
+use crate::common::Verbatim;
+use muster_core::plugin::PluginKind;
+
+/// The media type of a component.
+pub const COMPONENT_MEDIA_TYPE: &str = "application/wasm";
+
+routes! {
+    ListPlugins: Get "/v3/admin/muster/plugins", Read Plugins => Vec<Plugin>;
+    ListPluginVersions: Get "/v3/admin/muster/plugins/versions", Read Plugins => PluginVersionList;
+    InstallPlugin: Post "/v3/admin/muster/plugins/install", Write Plugins => InstalledPlugin,
+        input = Input::Upload(COMPONENT_MEDIA_TYPE);
+    AcceptPlugin: Post "/v3/admin/muster/plugins/accept", Write Plugins => String;
+    PromotePlugin: Post "/v3/admin/muster/plugins/rollout", Write Plugins => String;
+    RollBackPlugin: Post "/v3/admin/muster/plugins/rollback", Write Plugins => String;
+    QuarantinePlugin: Post "/v3/admin/muster/plugins/quarantine", Write Plugins => String;
+    ListPluginGrants: Get "/v3/admin/muster/plugins/grants", Read Plugins => Vec<PluginGrants>;
+    GrantPluginAccess: Post "/v3/admin/muster/plugins/grant", Write Plugins => PluginGrants;
+    RevokePluginAccess: Post "/v3/admin/muster/plugins/revoke", Write Plugins => PluginGrants;
+    ListFilterBindings: Get "/v3/admin/muster/plugins/filters", Read Plugins => Vec<PushFilterBinding>;
+    BindFilter: Post "/v3/admin/muster/plugins/bind", Write Plugins => Vec<PushFilterBinding>;
+    UnbindFilter: Post "/v3/admin/muster/plugins/unbind", Write Plugins => Vec<PushFilterBinding>;
+    ListSubscriberLabels: Get "/v3/admin/muster/plugins/labels", Read Plugins => Vec<NetworkLabels>;
+    LabelSubscribers: Post "/v3/admin/muster/plugins/label", Write Plugins => Vec<NetworkLabels>;
+    UnlabelSubscribers: Post "/v3/admin/muster/plugins/unlabel", Write Plugins => Vec<NetworkLabels>;
+}
+
+types! {
+    /// List the loaded plugins with their descriptions, settings, call statistics and versions.
+    ///
+    /// A plugin whose first version is not active yet is listed only by `versions`.
+    pub struct ListPlugins {}
+
+    /// List the versions and the rollout of each plugin.
+    ///
+    /// `versions` has the current versions, each with its rollout history (`story`), and `former` has earlier
+    /// ones. `rollout` (with its `differences`) and `failed` describe candidates. `recorded` lists the
+    /// recorded probes. Statistics are those of one member.
+    pub struct ListPluginVersions {
+        /// Only this plugin.
+        pub name: Option<String>,
+        /// `node` (default), or `cluster` for one entry per member, this one first: its `member`, its
+        /// `state`, and `plugins` or `error`.
+        #[schemars(extend("enum" = ["node", "cluster"]))]
+        pub scope: Option<String>,
+    }
+
+    /// Install a version on all members and start its rollout.
+    ///
+    /// The body is the component. Responds once the version is stored. If it requests more than the active
+    /// one, it is rolled back with `failed.approve` set; send it again with that digest.
+    pub struct InstallPlugin {
+        /// The text of `NAME.toml`.
+        pub manifest: Verbatim,
+        /// The text of `NAME.sig`.
+        pub signature: Option<Verbatim>,
+        /// The package digest of a version that may request more than the active one.
+        pub approve: Option<String>,
+    }
+
+    pub struct InstalledPlugin {
+        pub sha256: String,
+        pub manifest_sha256: String,
+    }
+
+    /// Identifies a plugin.
+    pub struct PluginParams {
+        pub name: String,
+        /// Needed only if plugins of several kinds have the name.
+        #[schemars(extend("enum" = PluginKind::ALL))]
+        pub kind: Option<String>,
+    }
+
+    /// Accept the differences of a paused candidate.
+    ///
+    /// The rollout continues on all members. The decision covers differences that are found later, and holds
+    /// through probation.
+    pub struct AcceptPlugin {
+        #[serde(flatten)]
+        pub plugin: PluginParams,
+    }
+
+    /// Promote the candidate on all members.
+    pub struct PromotePlugin {
+        #[serde(flatten)]
+        pub plugin: PluginParams,
+        /// `next` (default), or `active`, which skips the remaining stages and accepts all differences.
+        #[schemars(extend("enum" = ["next", "active"]))]
+        pub to: Option<String>,
+    }
+
+    /// Discard the candidate, or return to the previous version, on all members.
+    pub struct RollBackPlugin {
+        #[serde(flatten)]
+        pub plugin: PluginParams,
+    }
+
+    /// Stop calling a plugin on all members, or release it.
+    pub struct QuarantinePlugin {
+        #[serde(flatten)]
+        pub plugin: PluginParams,
+        /// `false` releases it. Default: `true`.
+        pub on: Option<bool>,
+    }
+}
