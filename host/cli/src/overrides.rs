@@ -1,27 +1,6 @@
 //! Shows the overrides of an instance beside the values that its client registered.
 
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-
-/// The values that operators set for an instance.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
-#[serde(default)]
-pub(crate) struct InstanceOverrides {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub enabled: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub weight: Option<f64>,
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub metadata: BTreeMap<String, String>,
-}
-
-/// The values of an instance that operators can override.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-pub(crate) struct InstanceValues {
-    pub weight: f64,
-    pub enabled: bool,
-    pub metadata: BTreeMap<String, String>,
-}
+use muster_api::naming::{InstanceOverrides, InstanceValues};
 
 pub(crate) const fn yes_or_no(flag: bool) -> &'static str {
     if flag { "yes" } else { "no" }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 pub const SWITCH_DOMAIN: &str = "00-00---000-NACOS_SWITCH_DOMAIN-000---00-00";
 
 /// How the interval between checks adapts, in milliseconds. Source: Nacos `SwitchDomain.HealthParams`.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct HealthParams {
     /// Longest interval, ms.
     pub max: u64,
@@ -18,7 +18,7 @@ pub struct HealthParams {
 }
 
 /// All switches, with Nacos's names and defaults. Source: Nacos `SwitchDomain`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Switches {
     /// Always [`SWITCH_DOMAIN`].

@@ -13,10 +13,10 @@ use std::sync::Arc;
 /// Source: Nacos `Constants.DEFAULT_INSTANCE_ID_GENERATOR`.
 const DEFAULT_ID_GENERATOR: &str = "simple";
 
-/// An instance with the field names of all client generations.
+/// [`NacosInstance`](muster_api::naming::NacosInstance), borrowed from the instance.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct Host<'a> {
+pub(crate) struct Host<'a> {
     instance_id: String,
     ip: &'a str,
     port: u16,
@@ -37,7 +37,7 @@ struct Host<'a> {
 }
 
 impl<'a> Host<'a> {
-    fn new(instance: &'a Instance, service: &'a ServiceKey, all_healthy: bool) -> Self {
+    pub(crate) fn new(instance: &'a Instance, service: &'a ServiceKey, all_healthy: bool) -> Self {
         let healthy = instance.is_shown_healthy(all_healthy);
         Self {
             instance_id: instance.instance_id(service),
@@ -229,6 +229,13 @@ mod tests {
             }],
         });
         assert_eq!(actual, expected);
+    }
+
+    #[test]
+    fn a_host_has_the_fields_of_the_admin_api() {
+        let host = encoded(Instance::new("10.0.0.5", 8080), false)["hosts"][0].take();
+        let typed: muster_api::naming::NacosInstance = serde_json::from_value(host.clone()).unwrap();
+        assert_eq!(json!(typed), host);
     }
 
     #[test]

@@ -1,102 +1,18 @@
-//! Requests for one service, and its state as a node reports it.
+//! Requests about one service.
 
-use crate::node_api::NodeClient;
-use crate::overrides::{InstanceOverrides, InstanceValues};
-use http::Method;
+use crate::Failure;
+use crate::node_api::{NodeClient, RequestFailure};
+use muster_api::Route;
+use muster_api::common::ServiceParams;
+use muster_api::naming::{
+    CreateService, DeleteService, DeregisterInstance, GetServiceState, InstanceParams, InstanceState, Pairs,
+    PatchInstance, ReadConsistency, RegisterInstance, RegistrationParams, RemoveCheck, RemoveOverrides,
+    ServiceSettingsParams, ServiceState, UpdateInstance, UpdateService, UpdateServiceCluster, ValidateCheck,
+};
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
 use muster_core::service::{CheckerSettings, ClusterSettings};
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
-
-pub(crate) type Pairs = BTreeMap<String, String>;
-
-/// A service with its checks and instances.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ServiceState {
-    pub namespace_id: String,
-    pub group_name: String,
-    pub service_name: String,
-    pub ephemeral: bool,
-    pub protect_threshold: f64,
-    pub metadata: Pairs,
-    pub selector: Value,
-    pub checks: Vec<CheckState>,
-    pub instances: Vec<InstanceState>,
-}
-
-impl ServiceState {
-    pub(crate) fn check(&self, cluster: &str) -> Option<&CheckState> {
-        self.checks.iter().find(|check| check.cluster_name == cluster)
-    }
-}
-
-/// The effective check of a service cluster.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct CheckState {
-    pub cluster_name: String,
-    pub health_checker: Value,
-    pub port: Option<u16>,
-    pub metadata: Pairs,
-    pub source: Value,
-    pub facts: Vec<String>,
-    pub metrics: Vec<String>,
-}
-
-impl CheckState {
-    /// Returns whether it was set through the API.
-    pub(crate) fn is_stored(&self) -> bool {
-        self.source["kind"] == "api"
-    }
-
-    pub(crate) fn kind(&self) -> &str {
-        self.health_checker["type"].as_str().unwrap_or_default()
-    }
-}
-
-/// An instance with its actual health.
-#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct InstanceState {
-    pub ip: String,
-    pub port: u16,
-    pub cluster_name: String,
-    pub healthy: bool,
-    /// As reported to consumers.
-    #[serde(flatten)]
-    pub values: InstanceValues,
-    /// The instance without operators' changes, if requested.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub registered: Option<InstanceValues>,
-    /// Operators' changes, if requested. Older nodes do not report them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub overrides: Option<InstanceOverrides>,
-}
-
-impl InstanceState {
-    pub(crate) fn address(&self) -> String {
-        format_address(&self.ip, self.port)
-    }
-
-    pub(crate) fn health(&self) -> &'static str {
-        if self.healthy { "healthy" } else { "unhealthy" }
-    }
-
-    fn fields(&self) -> Fields {
-        vec![
-            ("ip", self.ip.clone()),
-            ("port", self.port.to_string()),
-            ("clusterName", self.cluster_name.clone()),
-        ]
-    }
-}
-
-pub(crate) fn format_address(host: &str, port: u16) -> String {
-    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
+use serde_json::json;
 
 /// Formats pairs as `a=1 b=2`, or `-` if there are none.
 pub(crate) fn format_pairs(pairs: &Pairs) -> String {
@@ -107,33 +23,24 @@ pub(crate) fn or_dash(text: String) -> String {
     if text.is_empty() { "-".into() } else { text }
 }
 
-type Fields = Vec<(&'static str, String)>;
-
-/// A request about a service.
+/// A change to a service, which can be planned before it is sent.
 #[derive(Clone, Debug)]
-pub(crate) struct Request {
-    method: Method,
-    path: &'static str,
-    fields: Fields,
+pub(crate) enum Request {
+    SaveService { state: ServiceState, exists: bool },
+    DeleteService,
+    ReplaceCheck { cluster: String, check: ClusterSettings },
+    RemoveCheck { cluster: String },
+    Register { instance: InstanceState, ephemeral: bool },
+    Update { instance: InstanceState, ephemeral: bool },
+    Deregister { instance: InstanceState, ephemeral: bool },
+    Patch { instance: InstanceState, enabled: Option<bool>, weight: Option<f64>, metadata: Option<Pairs> },
+    RemoveOverrides { instance: InstanceState, fields: Vec<OverrideField> },
 }
-
-const SERVICE: &str = "/v3/admin/ns/service";
-const INSTANCE: &str = "/v3/admin/ns/instance";
 
 impl Request {
     /// Creates a service, or replaces its threshold, metadata and selector.
     pub(crate) fn save_service(state: &ServiceState, exists: bool) -> Self {
-        let mut fields = vec![
-            ("ephemeral", state.ephemeral.to_string()),
-            ("protectThreshold", state.protect_threshold.to_string()),
-            ("metadata", json!(state.metadata).to_string()),
-        ];
-        fields.extend(state.selector.is_object().then(|| ("selector", state.selector.to_string())));
-        Self { method: if exists { Method::PUT } else { Method::POST }, path: SERVICE, fields }
-    }
-
-    pub(crate) fn delete_service() -> Self {
-        Self { method: Method::DELETE, path: SERVICE, fields: Vec::new() }
+        Self::SaveService { state: state.clone(), exists }
     }
 
     /// Sets the check of a service cluster, and keeps the metadata that the cluster has in `state`.
@@ -147,42 +54,24 @@ impl Request {
 
     /// Sets the check and the metadata of a service cluster.
     pub(crate) fn replace_check(cluster: &str, check: &ClusterSettings) -> Self {
-        let mut fields = checker_fields(cluster, &check.checker);
-        fields.extend([
-            ("checkPort", check.check_port.to_string()),
-            ("useInstancePort4Check", check.use_instance_port.to_string()),
-            ("metadata", json!(check.metadata).to_string()),
-        ]);
-        Self { method: Method::PUT, path: "/v3/admin/ns/cluster", fields }
+        Self::ReplaceCheck { cluster: cluster.to_owned(), check: check.clone() }
     }
 
     pub(crate) fn remove_check(cluster: &str) -> Self {
-        let fields = vec![("clusterName", cluster.to_owned())];
-        Self { method: Method::DELETE, path: "/v3/admin/muster/check", fields }
+        Self::RemoveCheck { cluster: cluster.to_owned() }
     }
 
     pub(crate) fn register(instance: &InstanceState, ephemeral: bool) -> Self {
-        let InstanceValues { weight, enabled, metadata } = &instance.values;
-        let mut fields = instance.fields();
-        fields.extend([
-            ("ephemeral", ephemeral.to_string()),
-            ("healthy", instance.healthy.to_string()),
-            ("weight", weight.to_string()),
-            ("enabled", enabled.to_string()),
-            ("metadata", json!(metadata).to_string()),
-        ]);
-        Self { method: Method::POST, path: INSTANCE, fields }
+        Self::Register { instance: instance.clone(), ephemeral }
     }
 
     /// Overrides all values of an instance, which need not be registered.
     pub(crate) fn update(instance: &InstanceState, ephemeral: bool) -> Self {
-        Self { method: Method::PUT, ..Self::register(instance, ephemeral) }
+        Self::Update { instance: instance.clone(), ephemeral }
     }
 
     pub(crate) fn deregister(instance: &InstanceState, ephemeral: bool) -> Self {
-        let mut fields = instance.fields();
-        fields.push(("ephemeral", ephemeral.to_string()));
-        Self { method: Method::DELETE, path: INSTANCE, fields }
+        Self::Deregister { instance: instance.clone(), ephemeral }
     }
 
     /// Overrides the given values of an instance.
@@ -192,24 +81,18 @@ impl Request {
         weight: Option<f64>,
         metadata: Option<&Pairs>,
     ) -> Self {
-        let mut fields = instance.fields();
-        fields.extend(enabled.map(|enabled| ("enabled", enabled.to_string())));
-        fields.extend(weight.map(|weight| ("weight", weight.to_string())));
-        fields.extend(metadata.map(|metadata| ("metadata", json!(metadata).to_string())));
-        Self { method: Method::PUT, path: "/v3/admin/ns/instance/partial", fields }
+        Self::Patch { instance: instance.clone(), enabled, weight, metadata: metadata.cloned() }
     }
 
-    pub(crate) fn remove_overrides(instance: &InstanceState, removed: &[OverrideField]) -> Self {
-        let mut fields = instance.fields();
-        fields.push(("fields", removed.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(",")));
-        Self { method: Method::DELETE, path: "/v3/admin/muster/overrides", fields }
+    pub(crate) fn remove_overrides(instance: &InstanceState, fields: &[OverrideField]) -> Self {
+        Self::RemoveOverrides { instance: instance.clone(), fields: fields.to_vec() }
     }
 }
 
-fn checker_fields(cluster: &str, checker: &CheckerSettings) -> Fields {
-    let mut object = json!(checker.settings);
-    object["type"] = checker.kind.as_str().into();
-    vec![("clusterName", cluster.to_owned()), ("healthChecker", object.to_string())]
+fn checker_json(checker: &CheckerSettings) -> String {
+    let mut fields = checker.settings.clone();
+    fields.insert("type".into(), checker.kind.clone());
+    json!(fields).to_string()
 }
 
 /// Sends requests about one service.
@@ -229,46 +112,124 @@ impl ServiceClient<'_> {
         format!("{name} (group {group}, namespace {namespace})")
     }
 
-    pub(crate) async fn send(&self, request: &Request) -> Result<Value, String> {
-        let key = &self.key;
-        let service =
-            [("namespaceId", key.namespace()), ("groupName", key.group()), ("serviceName", key.name())];
-        let mut form = form_urlencoded::Serializer::new(String::new());
-        let form = form.extend_pairs(service).extend_pairs(&request.fields).finish();
-        self.server.send_form(request.method.clone(), request.path, form).await
+    pub(crate) async fn send(&self, request: &Request) -> Result<(), RequestFailure> {
+        let service = self.service();
+        match request {
+            Request::SaveService { state, exists } => {
+                let settings = ServiceSettingsParams {
+                    service,
+                    protect_threshold: Some(state.protect_threshold),
+                    metadata: Some(json!(state.metadata).to_string()),
+                    selector: Some(json!(state.selector).to_string()),
+                    ephemeral: Some(state.ephemeral),
+                };
+                if *exists {
+                    self.write(UpdateService { settings }).await
+                } else {
+                    self.write(CreateService { settings }).await
+                }
+            }
+            Request::DeleteService => self.write(DeleteService { service }).await,
+            Request::ReplaceCheck { cluster, check } => {
+                let request = UpdateServiceCluster {
+                    service,
+                    cluster_name: cluster.clone(),
+                    check_port: check.check_port,
+                    use_instance_port4_check: check.use_instance_port,
+                    health_checker: checker_json(&check.checker),
+                    metadata: Some(json!(check.metadata).to_string()),
+                };
+                self.write(request).await
+            }
+            Request::RemoveCheck { cluster } => {
+                self.write(RemoveCheck { service, cluster_name: Some(cluster.clone()) }).await
+            }
+            Request::Register { instance, ephemeral } => {
+                self.write(RegisterInstance { registration: self.registration(instance, *ephemeral) }).await
+            }
+            Request::Update { instance, ephemeral } => {
+                self.write(UpdateInstance { registration: self.registration(instance, *ephemeral) }).await
+            }
+            Request::Deregister { instance, ephemeral } => {
+                self.write(DeregisterInstance {
+                    instance: self.instance(instance),
+                    ephemeral: Some(*ephemeral),
+                })
+                .await
+            }
+            &Request::Patch { ref instance, enabled, weight, ref metadata } => {
+                let instance = self.instance(instance);
+                let metadata = metadata.as_ref().map(|metadata| json!(metadata).to_string());
+                self.write(PatchInstance { instance, ephemeral: None, weight, enabled, metadata }).await
+            }
+            Request::RemoveOverrides { instance, fields } => {
+                let fields = fields.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(",");
+                self.write(RemoveOverrides { instance: self.instance(instance), fields: Some(fields) }).await
+            }
+        }
     }
 
-    async fn fetch(&self, fields: Fields) -> Result<Option<ServiceState>, String> {
-        let request = Request { method: Method::GET, path: "/v3/admin/muster/service-state", fields };
-        serde_json::from_value(self.send(&request).await?)
-            .map_err(|error| format!("{}: unexpected response: {error}", self.server.url))
+    async fn write(&self, request: impl Route) -> Result<(), RequestFailure> {
+        self.server.call(&request).await.map(drop)
+    }
+
+    fn service(&self) -> ServiceParams {
+        ServiceParams {
+            namespace_id: Some(self.key.namespace().to_owned()),
+            group_name: Some(self.key.group().to_owned()),
+            service_name: self.key.name().to_owned(),
+        }
+    }
+
+    fn instance(&self, instance: &InstanceState) -> InstanceParams {
+        let cluster_name = Some(instance.cluster_name.clone());
+        InstanceParams { service: self.service(), ip: instance.ip.clone(), port: instance.port, cluster_name }
+    }
+
+    fn registration(&self, instance: &InstanceState, ephemeral: bool) -> RegistrationParams {
+        RegistrationParams {
+            instance: self.instance(instance),
+            ephemeral: Some(ephemeral),
+            weight: Some(instance.values.weight),
+            healthy: Some(instance.healthy),
+            enabled: Some(instance.values.enabled),
+            metadata: Some(json!(instance.values.metadata).to_string()),
+        }
+    }
+
+    async fn fetch(&self, options: GetServiceState) -> Result<Option<ServiceState>, RequestFailure> {
+        Ok(self.server.call(&GetServiceState { service: self.service(), ..options }).await?.data)
     }
 
     /// Returns this node's view of the service, or `None` if it does not exist.
-    pub(crate) async fn state(&self) -> Result<Option<ServiceState>, String> {
-        self.fetch(Vec::new()).await
+    pub(crate) async fn state(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        self.fetch(GetServiceState::default()).await
     }
 
     /// Returns a state to base a write on: it includes every acknowledged write.
-    pub(crate) async fn current_state(&self) -> Result<Option<ServiceState>, String> {
-        self.fetch(vec![("consistency", "strong".into()), ("registered", "true".into())]).await
+    pub(crate) async fn current_state(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        let consistency = Some(ReadConsistency::Strong);
+        self.fetch(GetServiceState { consistency, registered: true, ..GetServiceState::default() }).await
     }
 
     /// Like [`Self::state`], with the overrides of each instance.
-    pub(crate) async fn state_with_overrides(&self) -> Result<Option<ServiceState>, String> {
-        self.fetch(vec![("overrides", "true".into())]).await
+    pub(crate) async fn state_with_overrides(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        self.fetch(GetServiceState { overrides: true, ..GetServiceState::default() }).await
     }
 
     /// Like [`Self::state_with_overrides`], but includes every acknowledged write.
-    pub(crate) async fn current_state_with_overrides(&self) -> Result<Option<ServiceState>, String> {
-        self.fetch(vec![("consistency", "strong".into()), ("overrides", "true".into())]).await
+    pub(crate) async fn current_state_with_overrides(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        let consistency = Some(ReadConsistency::Strong);
+        self.fetch(GetServiceState { consistency, overrides: true, ..GetServiceState::default() }).await
     }
 
     /// Turns a missing service into an error.
-    pub(crate) fn existing(&self, state: Option<ServiceState>) -> Result<ServiceState, String> {
+    pub(crate) fn existing(&self, state: Option<ServiceState>) -> Result<ServiceState, Failure> {
         state.ok_or_else(|| {
             let (name, group, namespace) = (self.key.name(), self.key.group(), self.key.namespace());
-            format!("there is no service {name} in group {group} of namespace {namespace}; see `muster service list`")
+            Failure::failed(format!(
+                "there is no service {name} in group {group} of namespace {namespace}; see `muster service list`"
+            ))
         })
     }
 
@@ -277,9 +238,9 @@ impl ServiceClient<'_> {
         &self,
         cluster: &str,
         checker: &CheckerSettings,
-    ) -> Result<bool, String> {
-        let fields = checker_fields(cluster, checker);
-        let request = Request { method: Method::POST, path: "/v3/admin/muster/check/validate", fields };
-        Ok(self.send(&request).await?["stored"] == true)
+    ) -> Result<bool, RequestFailure> {
+        let (service, cluster_name) = (self.service(), Some(cluster.to_owned()));
+        let request = ValidateCheck { service, cluster_name, health_checker: checker_json(checker) };
+        Ok(self.server.call(&request).await?.data.stored)
     }
 }

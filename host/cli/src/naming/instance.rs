@@ -1,15 +1,17 @@
 //! `muster instance`: manages the instances of a service.
 
-use super::client::{InstanceState, Request, ServiceClient, ServiceState, format_address, format_pairs};
+use super::client::{Request, ServiceClient, format_pairs};
 use super::scope::{ServiceArgs, pair};
 use crate::explain::table;
 use crate::output::{OutputArgs, rows};
-use crate::overrides::{self, InstanceValues, yes_or_no};
+use crate::overrides::{self, yes_or_no};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use muster_api::naming::{InstanceState, InstanceValues, ServiceState, format_address};
 use muster_core::facts;
 use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::naming::OverrideField;
+use muster_core::validate::InvalidInstance;
 use muster_settings::declaration::parse_address;
 use serde_json::json;
 
@@ -111,7 +113,7 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::Reset { instance, only } => reset(instance, only).await,
         }
     });
-    result.map(|()| exit::OK).map_err(|reason| Failure::new(exit::FAILED, reason))
+    result.map(|()| exit::OK)
 }
 
 impl InstanceArgs {
@@ -131,17 +133,21 @@ impl InstanceArgs {
         &self,
         client: &ServiceClient<'_>,
         state: &'a ServiceState,
-    ) -> Result<&'a InstanceState, String> {
+    ) -> Result<&'a InstanceState, Failure> {
         let (service, address) = (client.label(), self.label());
         match self.matching(state)[..] {
             [instance] => Ok(instance),
-            [] => Err(format!("service {service} has no instance {address}; see `muster instance list`")),
-            _ => Err(format!("{address} is in several clusters of {service}; choose one with --cluster")),
+            [] => Err(Failure::failed(format!(
+                "service {service} has no instance {address}; see `muster instance list`"
+            ))),
+            _ => Err(Failure::failed(format!(
+                "{address} is in several clusters of {service}; choose one with --cluster"
+            ))),
         }
     }
 }
 
-async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) -> Result<(), String> {
+async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) -> Result<(), Failure> {
     let client = service.client().await?;
     let mut instances = client.existing(client.state().await?)?.instances;
     instances.retain(|instance| cluster.is_none_or(|cluster| cluster == instance.cluster_name));
@@ -169,7 +175,7 @@ pub(super) fn print_table(instances: &[InstanceState]) {
     rows(COLUMNS, instances.iter().map(cells));
 }
 
-async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), String> {
+async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
     let state = client.existing(client.state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
@@ -182,12 +188,16 @@ async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), String
     Ok(())
 }
 
-async fn register(arguments: &RegisterArgs) -> Result<(), String> {
+async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
     let RegisterArgs { instance: target, weight, metadata, disabled, ephemeral } = arguments;
     if let Some((key, _)) = metadata.iter().find(|(key, _)| facts::is_reserved(key)) {
-        return Err(format!(
+        return Err(Failure::failed(format!(
             "the metadata {key} is set by health checks; see `muster service update --facts`"
-        ));
+        )));
+    }
+    // JSON has no such numbers, so the request would omit the weight.
+    if !weight.is_finite() {
+        return Err(Failure::failed(InvalidInstance::Weight));
     }
     let client = target.service.client().await?;
     let before = client.state().await?.unwrap_or_default();
@@ -228,23 +238,23 @@ async fn register(arguments: &RegisterArgs) -> Result<(), String> {
     Ok(())
 }
 
-async fn deregister(arguments: &InstanceArgs) -> Result<(), String> {
+async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
     let state = client.existing(client.state().await?)?;
     let instance = arguments.find(&client, &state)?;
     client.send(&Request::deregister(instance, state.ephemeral)).await?;
     let (service, address) = (client.label(), arguments.label());
     if !arguments.matching(&client.state().await?.unwrap_or_default()).is_empty() {
-        return Err(format!(
+        return Err(Failure::failed(format!(
             "{address} is still in {service}, because a running client registers it; stop the client, or use \
              `muster instance disable`"
-        ));
+        )));
     }
     client.server.print(&format!("deregistered {address} from {service}"));
     Ok(())
 }
 
-async fn disable(arguments: &InstanceArgs) -> Result<(), String> {
+async fn disable(arguments: &InstanceArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
     let state = client.existing(client.state().await?)?;
     client.send(&Request::patch(arguments.find(&client, &state)?, Some(false), None, None)).await?;
@@ -252,7 +262,7 @@ async fn disable(arguments: &InstanceArgs) -> Result<(), String> {
     Ok(())
 }
 
-async fn enable(arguments: &InstanceArgs) -> Result<(), String> {
+async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
     let state = client.existing(client.current_state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
@@ -276,15 +286,15 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), String> {
     Ok(())
 }
 
-async fn reset(arguments: &InstanceArgs, only: &[OverrideField]) -> Result<(), String> {
+async fn reset(arguments: &InstanceArgs, only: &[OverrideField]) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
     let state = client.existing(client.current_state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
     if instance.overrides.is_none() {
-        return Err(format!(
+        return Err(Failure::failed(format!(
             "{} runs an older release, which cannot remove overrides; upgrade it, or pass an upgraded member with --server",
             client.server.url
-        ));
+        )));
     }
     let fields = if only.is_empty() { &OverrideField::ALL[..] } else { only };
     client.send(&Request::remove_overrides(instance, fields)).await?;

@@ -1,8 +1,8 @@
 //! Arguments that select a service.
 
 use super::client::ServiceClient;
-use crate::namespace;
 use crate::node_api::NodeClient;
+use crate::{Failure, namespace};
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 
 /// Selects a node, namespace and group.
@@ -19,7 +19,7 @@ pub(crate) struct NamingScopeArgs {
 }
 
 impl NamingScopeArgs {
-    pub(super) async fn namespace_id(&self) -> Result<String, String> {
+    pub(super) async fn namespace_id(&self) -> Result<String, Failure> {
         Ok(namespace::resolve(&self.server, &self.namespace).await?)
     }
 }
@@ -35,7 +35,7 @@ pub(crate) struct ServiceArgs {
 }
 
 impl ServiceArgs {
-    pub(super) async fn client(&self) -> Result<ServiceClient<'_>, String> {
+    pub(super) async fn client(&self) -> Result<ServiceClient<'_>, Failure> {
         let NamingScopeArgs { server, group, .. } = &self.scope;
         let (group, name) =
             self.name.split_once("@@").unwrap_or((group.as_deref().unwrap_or(DEFAULT_GROUP), &self.name));

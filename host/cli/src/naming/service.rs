@@ -1,20 +1,23 @@
 //! `muster service`: manages services and their health checks.
 
-use super::client::{CheckState, Pairs, Request, ServiceState, format_pairs, or_dash};
+use super::client::{Request, format_pairs, or_dash};
 use super::scope::{NamingScopeArgs, ServiceArgs, pair};
 use super::watch;
 use crate::explain::{check_source, display_value, table};
 use crate::output::{OutputArgs, WatchFormat, rows};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
-use http::Method;
+use muster_api::naming::{
+    CheckSourceKind, CheckState, ListNacosServices, ListedNacosService, NacosServiceSummary, Pairs,
+    ServiceState,
+};
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::service::{CheckerSettings, ClusterSettings};
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// Requested page size of the service list; the node may return less.
-const PAGE_SIZE: &str = "10000";
+const PAGE_SIZE: usize = 10_000;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -160,30 +163,34 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::Watch { service, output } => watch::run(&service.client().await?, *output).await,
         }
     });
-    result.map(|()| exit::OK).map_err(|reason| Failure::new(exit::FAILED, reason))
+    result.map(|()| exit::OK)
 }
 
-async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), String> {
+async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), Failure> {
     let (namespace, mut items) = (scope.namespace_id().await?, Vec::new());
-    for page in 1_u64.. {
-        let fields =
-            [("namespaceId", namespace.as_str()), ("pageNo", &page.to_string()), ("pageSize", PAGE_SIZE)];
-        let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-        let mut response = scope.server.send_form(Method::GET, "/v3/admin/ns/service/list", form).await?;
-        if let Some(Value::Array(page_items)) = response.get_mut("pageItems") {
-            items.append(page_items);
-        }
-        if response["pagesAvailable"].as_u64().is_none_or(|pages| page >= pages) {
+    for page in 1.. {
+        let request = ListNacosServices {
+            namespace_id: Some(namespace.clone()),
+            page_no: Some(page),
+            page_size: Some(PAGE_SIZE),
+            ..ListNacosServices::default()
+        };
+        let response = scope.server.call(&request).await?.data;
+        items.extend(response.page_items.into_iter().filter_map(|item| match item {
+            ListedNacosService::Summary(summary) => Some(summary),
+            ListedNacosService::WithInstances(_) => None,
+        }));
+        if page >= response.pages_available {
             break;
         }
     }
     let pattern = WildcardPattern::wildcard(pattern);
     items.retain(|item| {
-        pattern.matches(item["name"].as_str().unwrap_or_default())
-            && scope.group.as_ref().is_none_or(|group| item["groupName"] == **group)
+        pattern.matches(&item.name) && scope.group.as_ref().is_none_or(|group| item.group_name == *group)
     });
-    let to_row = |item: &Value| {
-        ["groupName", "name", "ipCount", "healthyInstanceCount"].map(|key| display_value(&item[key])).to_vec()
+    let to_row = |item: &NacosServiceSummary| {
+        let (total, healthy) = (item.ip_count.to_string(), item.healthy_instance_count.to_string());
+        vec![item.group_name.clone(), item.name.clone(), total, healthy]
     };
     if !output.print(&json!(items))? {
         rows(["GROUP", "NAME", "INSTANCES", "HEALTHY"], items.iter().map(to_row));
@@ -191,7 +198,7 @@ async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Res
     Ok(())
 }
 
-async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), String> {
+async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {
     let client = service.client().await?;
     let state = client.existing(client.state().await?)?;
     if output.print(&json!(state))? {
@@ -212,12 +219,13 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), String> {
 }
 
 fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
-    let settings = check.health_checker.as_object().into_iter().flatten();
-    let settings = settings.filter(|(key, value)| *key != "type" && !value.is_null() && **value != "");
+    let settings = check.health_checker.settings.iter();
+    let settings = settings.filter(|(_, value)| !value.is_null() && **value != "");
     let settings: Pairs = settings.map(|(key, value)| (key.clone(), display_value(value))).collect();
     vec![
         check.cluster_name.clone(),
-        if ephemeral && check.source["kind"] == "default" { "heartbeats" } else { check.kind() }.into(),
+        if ephemeral && check.source.kind == CheckSourceKind::Default { "heartbeats" } else { check.kind() }
+            .into(),
         or_dash(check.port.map(|port| port.to_string()).unwrap_or_default()),
         or_dash(check.facts.join(",")),
         or_dash(check.metrics.join(",")),
@@ -226,7 +234,7 @@ fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
     ]
 }
 
-async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges) -> Result<(), String> {
+async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges) -> Result<(), Failure> {
     let (client, mut state) =
         (service.client().await?, ServiceState { ephemeral, ..ServiceState::default() });
     changes.apply(&mut state);
@@ -235,7 +243,7 @@ async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges
     Ok(())
 }
 
-async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[String]) -> Result<(), String> {
+async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[String]) -> Result<(), Failure> {
     let client = service.client().await?;
     let before = client.existing(client.current_state().await?)?;
     let mut state = before.clone();
@@ -243,7 +251,7 @@ async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[Stri
         state
             .metadata
             .remove(key)
-            .ok_or_else(|| format!("service {} has no metadata {key}", client.label()))?;
+            .ok_or_else(|| Failure::failed(format!("service {} has no metadata {key}", client.label())))?;
     }
     changes.apply(&mut state);
     if (&state.metadata, state.protect_threshold) == (&before.metadata, before.protect_threshold) {
@@ -255,14 +263,14 @@ async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[Stri
     Ok(())
 }
 
-async fn delete(service: &ServiceArgs) -> Result<(), String> {
+async fn delete(service: &ServiceArgs) -> Result<(), Failure> {
     let client = service.client().await?;
-    client.send(&Request::delete_service()).await?;
+    client.send(&Request::DeleteService).await?;
     client.server.print(&format!("deleted service {}", client.label()));
     Ok(())
 }
 
-async fn check(arguments: &CheckArgs) -> Result<(), String> {
+async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
     let CheckArgs { service, kind, settings, cluster, port, reset: _ } = arguments;
     let client = service.client().await?;
     let state = client.existing(client.current_state().await?)?;
@@ -281,7 +289,7 @@ async fn check(arguments: &CheckArgs) -> Result<(), String> {
     };
     client.send(&request).await?;
     let state = client.existing(client.state().await?)?;
-    let check = state.check(cluster).filter(|check| check.source["kind"] != "default");
+    let check = state.check(cluster).filter(|check| check.source.kind != CheckSourceKind::Default);
     let check = check.map_or_else(
         || "the default check".to_owned(),
         |check| format!("the check {}: {}", check.kind(), check_source(&check.source)),

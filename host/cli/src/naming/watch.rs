@@ -1,8 +1,9 @@
 //! `muster service watch`: prints the changes of a service's instances.
 
-use super::client::{InstanceState, ServiceClient, format_pairs};
-use crate::eprint_line;
+use super::client::{ServiceClient, format_pairs};
 use crate::output::{WatchFormat, print_raw};
+use crate::{Failure, eprint_line};
+use muster_api::naming::InstanceState;
 use muster_base::clock::Clock;
 use muster_base::date::format_utc;
 use muster_base::escape;
@@ -16,7 +17,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 type Instances = BTreeMap<(String, String), InstanceState>;
 
 /// Prints the instances, then their changes. Returns only if the first request fails or the output is closed.
-pub(super) async fn run(client: &ServiceClient<'_>, format: WatchFormat) -> Result<(), String> {
+pub(super) async fn run(client: &ServiceClient<'_>, format: WatchFormat) -> Result<(), Failure> {
     let clock = Clock::system();
     let (mut known, mut is_connected) = (Instances::new(), true);
     let mut response = Ok(client.state().await?);
@@ -49,7 +50,7 @@ pub(super) async fn run(client: &ServiceClient<'_>, format: WatchFormat) -> Resu
                 }
                 known = current;
             }
-            Err::<_, String>(reason) => {
+            Err(reason) => {
                 if std::mem::take(&mut is_connected) {
                     eprint_line(&format!("muster: {reason}; retrying"));
                 }

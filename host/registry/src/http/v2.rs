@@ -19,7 +19,7 @@ use muster_core::access::ResourceKind;
 use muster_core::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
 use muster_protocols::{async_handler, fast_path_handler};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 /// Routes for SDKs.
 const CLIENT: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
@@ -172,32 +172,8 @@ pub(super) async fn delete_service(call: &Call<'_>) -> HttpResult {
     Ok(reply::data_ok())
 }
 
-/// Returns the namespace under its 2.x and 3.x field names, and no hosts.
-pub(super) fn service_detail(call: &Call<'_>) -> HttpResult {
-    let key = forms::service(call)?;
-    let detail = service::detail(call, service::existing(call, &key)?);
-    let clusters = detail.clusters.into_iter().map(|cluster| {
-        let view = json!({
-            "clusterName": cluster.name,
-            "healthChecker": cluster.checker,
-            "healthyCheckPort": cluster.settings.check_port,
-            "useInstancePortForCheck": cluster.settings.use_instance_port,
-            "metadata": cluster.settings.metadata,
-            "hosts": null,
-        });
-        (cluster.name, view)
-    });
-    reply::data(&json!({
-        "namespace": key.namespace(),
-        "namespaceId": key.namespace(),
-        "serviceName": key.name(),
-        "groupName": key.group(),
-        "clusterMap": clusters.collect::<Map<_, _>>(),
-        "metadata": detail.metadata,
-        "protectThreshold": detail.protect_threshold,
-        "selector": detail.selector,
-        "ephemeral": detail.snapshot.ephemeral,
-    }))
+fn service_detail(call: &Call<'_>) -> HttpResult {
+    reply::data(&service::nacos_service(call)?)
 }
 
 /// Maximum page size. Source: Nacos `ServiceControllerV2.MAX_PAGE_SIZE` (N139).
@@ -220,7 +196,7 @@ pub(super) async fn set_switch(call: &Call<'_>) -> HttpResult {
     Ok(reply::data_ok())
 }
 
-pub(super) async fn metrics(call: &Call<'_>) -> HttpResult {
+async fn metrics(call: &Call<'_>) -> HttpResult {
     reply::data(&operator::metrics(call).await?)
 }
 
@@ -320,9 +296,6 @@ async fn service_subscribers(call: &Call<'_>) -> HttpResult {
     list_response(client::subscribers(call).await?, view)
 }
 
-pub(super) fn list_response<T>(
-    items: Vec<T>,
-    view: impl Fn(&T) -> Value,
-) -> Result<reply::HttpResponse, ApiError> {
+fn list_response<T>(items: Vec<T>, view: impl Fn(&T) -> Value) -> Result<reply::HttpResponse, ApiError> {
     reply::data(&items.iter().map(view).collect::<Vec<_>>())
 }

@@ -1,11 +1,11 @@
 //! JSON shapes that several endpoints share.
 
+use muster_api::naming::HealthChecker;
 use muster_core::instance::{Instance, Metadata};
 use muster_core::naming::Subscription;
-use muster_core::service::{ClusterSettings, Selector};
+use muster_core::service::ClusterSettings;
 use muster_core::{ClientId, ServiceKey};
 use serde::Serialize;
-use serde_json::Value;
 
 /// An instance's details in v1 and v2, which differ in the name of the service field.
 #[derive(Serialize)]
@@ -43,42 +43,13 @@ impl<'a> InstanceDetail<'a> {
     }
 }
 
-/// A selector with Nacos's derived fields.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct SelectorView {
-    #[serde(rename = "type")]
-    kind: &'static str,
-    context_type: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    expression: Option<String>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    labels: Vec<String>,
-}
-
-impl From<&Selector> for SelectorView {
-    fn from(selector: &Selector) -> Self {
-        match selector {
-            Selector::None => {
-                Self { kind: "none", context_type: "NONE", expression: None, labels: Vec::new() }
-            }
-            Selector::Label { expression, labels } => Self {
-                kind: "label",
-                context_type: "CMDB",
-                expression: Some(expression.clone()),
-                labels: labels.clone(),
-            },
-        }
-    }
-}
-
 /// A service cluster with its settings.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ClusterView {
     service_name: String,
     name: String,
-    health_checker: Value,
+    health_checker: HealthChecker,
     default_port: u16,
     default_check_port: u16,
     use_ip_port4_check: bool,
@@ -89,7 +60,12 @@ pub(crate) struct ClusterView {
 
 impl ClusterView {
     /// `checker` must already be redacted.
-    pub(crate) fn new(service: &ServiceKey, name: &str, settings: &ClusterSettings, checker: Value) -> Self {
+    pub(crate) fn new(
+        service: &ServiceKey,
+        name: &str,
+        settings: &ClusterSettings,
+        checker: HealthChecker,
+    ) -> Self {
         Self {
             service_name: service.grouped(),
             name: name.to_owned(),
@@ -132,35 +108,6 @@ impl<'a> From<&'a Subscription> for SubscriberView<'a> {
     }
 }
 
-/// A subscriber as v3 shows it.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct SubscriberViewV3<'a> {
-    namespace_id: &'a str,
-    group_name: &'a str,
-    service_name: &'a str,
-    ip: &'a str,
-    port: u16,
-    agent: &'a str,
-    app_name: &'a str,
-    address: String,
-}
-
-impl<'a> From<&'a Subscription> for SubscriberViewV3<'a> {
-    fn from(subscription: &'a Subscription) -> Self {
-        Self {
-            namespace_id: subscription.service.namespace(),
-            group_name: subscription.service.group(),
-            service_name: subscription.service.name(),
-            ip: &subscription.ip,
-            port: subscription.port,
-            agent: &subscription.agent,
-            app_name: &subscription.app,
-            address: address_of(subscription),
-        }
-    }
-}
-
 /// Returns a subscriber's push address: `ip:port`, or only the IP address of a connection.
 pub(crate) fn address_of(subscription: &Subscription) -> String {
     match &subscription.client {
@@ -169,7 +116,7 @@ pub(crate) fn address_of(subscription: &Subscription) -> String {
     }
 }
 
-/// One page of a longer list, as v3 shows it.
+/// [`Page`](muster_api::common::Page) with items that are encoded one at a time.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct PageView<T> {
@@ -186,12 +133,15 @@ pub(crate) struct PageView<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use muster_api::naming::ServiceSelector;
+    use muster_core::service::Selector;
     use serde_json::json;
 
     #[test]
     fn n027_a_cluster_has_both_spellings_of_its_port_flag() {
         let settings = ClusterSettings { use_instance_port: false, ..ClusterSettings::default() };
-        let view = ClusterView::new(&ServiceKey::new("", "", "s"), "A", &settings, json!({"type": "TCP"}));
+        let checker = HealthChecker { kind: "TCP".into(), settings: serde_json::Map::new() };
+        let view = ClusterView::new(&ServiceKey::new("", "", "s"), "A", &settings, checker);
         let json = serde_json::to_value(view).unwrap();
         assert_eq!((&json["useIpPort4Check"], &json["useIPPort4Check"]), (&json!(false), &json!(false)));
         assert_eq!(
@@ -219,7 +169,7 @@ mod tests {
 
     #[test]
     fn selectors_carry_their_context() {
-        let none = serde_json::to_value(SelectorView::from(&Selector::None)).unwrap();
-        assert_eq!(none, json!({"type": "none", "contextType": "NONE"}));
+        let none = ServiceSelector::from(&Selector::None);
+        assert_eq!(json!(none), json!({"type": "none", "contextType": "NONE"}));
     }
 }

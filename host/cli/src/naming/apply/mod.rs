@@ -38,19 +38,20 @@ struct ServicePlan<'a> {
 }
 
 pub(crate) fn run(arguments: &ApplyArgs) -> Result<u8, Failure> {
-    let declared = declaration::load(&arguments.file).map_err(|error| Failure::new(exit::USAGE, error))?;
+    let declared = declaration::load(&arguments.file).map_err(Failure::usage)?;
     let result = runtime()?.block_on(apply(arguments, &declared));
-    result.map(|()| exit::OK).map_err(|reason| Failure::new(exit::FAILED, reason))
+    result.map(|()| exit::OK)
 }
 
-async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<(), String> {
+async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<(), Failure> {
     let ApplyArgs { dry_run, prune, server, output, .. } = arguments;
     let mut plans = Vec::new();
     for declared in services {
         let client = ServiceClient { server, key: declared.key.clone() };
         let changes = plan_service(&client, declared, *prune).await;
-        let changes =
-            changes.map_err(|reason| format!("service {}: {reason}\nnothing was changed", client.label()))?;
+        let changes = changes.map_err(|reason| {
+            Failure::failed(format!("service {}: {reason}\nnothing was changed", client.label()))
+        })?;
         plans.push(ServicePlan { declared, client, changes });
     }
 
@@ -87,9 +88,9 @@ async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<()
     let total = reports.len();
     output.print(&json!({ "dryRun": dry_run, "changes": reports, "error": failure }))?;
     if let Some(failure) = failure {
-        return Err(format!(
+        return Err(Failure::failed(format!(
             "{failure}\n{applied} of {total} changes were made; fix the cause and apply the file again"
-        ));
+        )));
     }
     if is_text {
         let changes = if total == 1 { "1 change".into() } else { format!("{total} changes") };
@@ -133,19 +134,19 @@ async fn plan_service(
     client: &ServiceClient<'_>,
     declared: &DeclaredService,
     prune: bool,
-) -> Result<Vec<Change>, String> {
+) -> Result<Vec<Change>, Failure> {
     let current = client.current_state().await?;
     if let Some(current) = current.as_ref().filter(|current| current.ephemeral != declared.ephemeral) {
         let kind = if current.ephemeral { "ephemeral" } else { "persistent" };
-        return Err(format!(
+        return Err(Failure::failed(format!(
             "it exists as a service of {kind} instances; declare `ephemeral = {}`, or delete it first",
             current.ephemeral
-        ));
+        )));
     }
     let mut stored_checkers = BTreeSet::new();
     for (cluster, check) in &declared.checks {
         let is_stored = client.validate_check(cluster, &check.checker).await;
-        if is_stored.map_err(|reason| format!("check of cluster {cluster}: {reason}"))? {
+        if is_stored.map_err(|reason| Failure::failed(format!("check of cluster {cluster}: {reason}")))? {
             stored_checkers.insert(cluster.as_str());
         }
     }
@@ -154,7 +155,7 @@ async fn plan_service(
 
 /// Verifies that a service matches its declaration. An operator's update of an instance may override the new
 /// registration, which shows only now; a second round corrects that.
-async fn converge(plan: &ServicePlan<'_>, prune: bool) -> Result<(), String> {
+async fn converge(plan: &ServicePlan<'_>, prune: bool) -> Result<(), Failure> {
     let ServicePlan { declared, client, .. } = plan;
     let mut remaining = plan_service(client, declared, prune).await?;
     if !remaining.is_empty() {
@@ -164,7 +165,10 @@ async fn converge(plan: &ServicePlan<'_>, prune: bool) -> Result<(), String> {
         remaining = plan_service(client, declared, prune).await?;
     }
     remaining.first().map_or(Ok(()), |change| {
-        Err(format!("it still differs from the file, which needs to {}", describe(client, change)))
+        Err(Failure::failed(format!(
+            "it still differs from the file, which needs to {}",
+            describe(client, change)
+        )))
     })
 }
 

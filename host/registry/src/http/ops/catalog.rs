@@ -1,6 +1,6 @@
 //! Catalog views of services and instances.
 
-use super::service::{self, ServiceDetail};
+use super::service;
 use crate::catalog::{MAX_INLINE_ITEMS, NamePattern, ServicePage, ServiceSearch};
 use crate::http::call::Call;
 use crate::http::error::ApiError;
@@ -8,43 +8,28 @@ use crate::http::{codes, forms, long_reply};
 use crate::naming::PublishedServices;
 use crate::wire::Hosts;
 use http::StatusCode;
+use muster_api::naming::NacosServiceSummary;
 use muster_core::access::Principal;
 use muster_core::ids::{DEFAULT_GROUP, ServiceKey};
-use muster_core::instance::{Instance, Metadata};
+use muster_core::instance::Instance;
 use muster_core::naming::ServiceSnapshot;
 use muster_protocols::http::PageRequest;
 use muster_wasm::PluginHost;
 use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
-use serde_json::Value;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Encoding this many names, or counting this many instances, costs about as much as encoding one instance.
 const CHEAP_ITEMS_PER_INSTANCE: usize = 10;
 
-/// One entry of the service list.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ServiceSummary<'a> {
-    name: &'a str,
-    group_name: &'a str,
-    cluster_count: usize,
-    ip_count: usize,
-    healthy_instance_count: usize,
-    trigger_flag: &'static str,
-}
-
-impl<'a> From<&'a ServiceSnapshot> for ServiceSummary<'a> {
-    fn from(snapshot: &'a ServiceSnapshot) -> Self {
-        Self {
-            name: snapshot.key.name(),
-            group_name: snapshot.key.group(),
-            cluster_count: snapshot.clusters().len(),
-            ip_count: snapshot.instances.len(),
-            healthy_instance_count: snapshot.healthy_count(),
-            trigger_flag: if is_protection_triggered(snapshot) { "true" } else { "false" },
-        }
+fn summary(snapshot: &ServiceSnapshot) -> NacosServiceSummary {
+    NacosServiceSummary {
+        name: snapshot.key.name().into(),
+        group_name: snapshot.key.group().into(),
+        cluster_count: snapshot.clusters().len(),
+        ip_count: snapshot.instances.len(),
+        healthy_instance_count: snapshot.healthy_count(),
+        trigger_flag: is_protection_triggered(snapshot).to_string(),
     }
 }
 
@@ -130,7 +115,7 @@ impl Serialize for ServiceNames {
 /// Services as a JSON array. Each is read when it is encoded, so a slow reader retains no snapshots.
 pub(crate) struct ServiceList {
     keys: Vec<ServiceKey>,
-    /// Whether to encode [`ServiceWithHosts`] instead of [`ServiceSummary`].
+    /// Whether to encode the clusters and hosts of each service instead of their numbers.
     with_hosts: bool,
     published: Arc<PublishedServices>,
     plugins: PluginHost,
@@ -164,64 +149,19 @@ impl Serialize for ServiceList {
                 );
                 let mut instances: Vec<_> = detail.snapshot.instances.iter().cloned().collect();
                 instances.sort_by(|a, b| a.cluster.cmp(&b.cluster));
-                array.serialize_element(&ServiceWithHosts::new(&detail, &instances))?;
+                let (key, mut clusters) =
+                    (detail.snapshot.key.clone(), instances.chunk_by(|a, b| a.cluster == b.cluster));
+                let hosts = || Hosts {
+                    service: &key,
+                    instances: clusters.next().unwrap_or_default(),
+                    all_healthy: false,
+                };
+                array.serialize_element(&detail.into_nacos(hosts))?;
             } else {
-                array.serialize_element(&ServiceSummary::from(&*snapshot))?;
+                array.serialize_element(&summary(&snapshot))?;
             }
         }
         array.end()
-    }
-}
-
-/// A service with its clusters and hosts, for the v1 catalog and the v3 list.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ServiceWithHosts<'a> {
-    namespace_id: &'a str,
-    service_name: &'a str,
-    group_name: &'a str,
-    cluster_map: BTreeMap<&'a str, ClusterWithHosts<'a>>,
-    metadata: &'a Metadata,
-    protect_threshold: f64,
-    ephemeral: bool,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ClusterWithHosts<'a> {
-    cluster_name: &'a str,
-    health_checker: &'a Value,
-    healthy_check_port: u16,
-    use_instance_port_for_check: bool,
-    metadata: &'a Metadata,
-    hosts: Hosts<'a>,
-}
-
-impl<'a> ServiceWithHosts<'a> {
-    /// `instances` must be sorted by cluster, like `detail.clusters`.
-    fn new(detail: &'a ServiceDetail, instances: &'a [Arc<Instance>]) -> Self {
-        let key = &detail.snapshot.key;
-        let clusters = detail.clusters.iter().zip(instances.chunk_by(|a, b| a.cluster == b.cluster));
-        let cluster_map = clusters.map(|(cluster, instances)| {
-            let view = ClusterWithHosts {
-                cluster_name: &cluster.name,
-                health_checker: &cluster.checker,
-                healthy_check_port: cluster.settings.check_port,
-                use_instance_port_for_check: cluster.settings.use_instance_port,
-                metadata: &cluster.settings.metadata,
-                hosts: Hosts { service: key, instances, all_healthy: false },
-            };
-            (view.cluster_name, view)
-        });
-        Self {
-            namespace_id: key.namespace(),
-            service_name: key.name(),
-            group_name: key.group(),
-            cluster_map: cluster_map.collect(),
-            metadata: &detail.metadata,
-            protect_threshold: detail.protect_threshold,
-            ephemeral: detail.snapshot.ephemeral,
-        }
     }
 }
 
@@ -267,10 +207,7 @@ mod tests {
 
     #[test]
     fn n144_the_flag_is_set_at_the_threshold_and_never_for_an_empty_service() {
-        let flag = |threshold, healthy: &[bool]| {
-            serde_json::to_value(ServiceSummary::from(&snapshot(threshold, healthy))).unwrap()["triggerFlag"]
-                .clone()
-        };
+        let flag = |threshold, healthy: &[bool]| summary(&snapshot(threshold, healthy)).trigger_flag;
         assert_eq!(flag(0.5, &[true, false]), "true");
         assert_eq!(flag(0.5, &[true, true, false]), "false");
         assert_eq!(flag(0.5, &[]), "false");

@@ -7,11 +7,13 @@ use super::checker_policy;
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use muster_api::naming::HealthChecker;
 use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, NO_CHECKER};
 use muster_wasm::PluginHost;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 /// Placeholder for a secret.
 pub(crate) const REDACTED: &str = "******";
@@ -137,57 +139,56 @@ pub(crate) fn kinds(app: &NamingApi) -> Vec<String> {
 }
 
 /// Returns every type with its default settings (`health/checkers`).
-pub(crate) fn all(app: &NamingApi) -> Value {
+pub(crate) fn all(app: &NamingApi) -> BTreeMap<String, HealthChecker> {
     let entry = |kind: String| {
         let checker = CheckerSettings { kind: kind.clone(), settings: Settings::new() };
         (kind, self::redacted_view(&app.plugins, &checker))
     };
-    Value::Object(kinds(app).into_iter().map(entry).collect())
+    kinds(app).into_iter().map(entry).collect()
 }
 
 /// Renders a checker with its secrets redacted.
-pub(crate) fn redacted_view(plugins: &PluginHost, checker: &CheckerSettings) -> Value {
+pub(crate) fn redacted_view(plugins: &PluginHost, checker: &CheckerSettings) -> HealthChecker {
     let descriptor = plugins.health_check(&checker.kind).map(|plugin| plugin.descriptor());
     render(checker, descriptor.as_deref())
 }
 
 /// Renders the check of a service cluster for a caller. The settings of a named check belong to the node's
 /// operator, so only its type is shown.
-pub(crate) fn selected_view(plugins: &PluginHost, check: &SelectedCheck, may_write: bool) -> Value {
+pub(crate) fn selected_view(plugins: &PluginHost, check: &SelectedCheck, may_write: bool) -> HealthChecker {
     let checker = &check.settings.checker;
     if matches!(check.source, CheckSource::Named { .. }) {
-        return json!({ "type": checker.kind });
+        return HealthChecker { kind: checker.kind.clone(), settings: Map::new() };
     }
     let mut view = redacted_view(plugins, checker);
     if !may_write {
-        redact_request(plugins, &checker.kind, &mut view);
+        redact_request(plugins, &mut view);
     }
     view
 }
 
 /// Redacts what a rendered checker sends, which often holds credentials: its request headers and privileged
 /// settings. Used for read-only callers.
-pub(crate) fn redact_request(plugins: &PluginHost, kind: &str, view: &mut Value) {
+fn redact_request(plugins: &PluginHost, view: &mut HealthChecker) {
     let privileged =
-        plugins.health_check(kind).map(|plugin| plugin.privileged_settings()).unwrap_or_default();
+        plugins.health_check(&view.kind).map(|plugin| plugin.privileged_settings()).unwrap_or_default();
     for key in privileged.iter().map(String::as_str).chain([HEADERS]) {
-        if let Some(value) = view.get_mut(key).filter(|value| **value != "") {
+        if let Some(value) = view.settings.get_mut(key).filter(|value| **value != "") {
             *value = REDACTED.into();
         }
     }
 }
 
 /// Renders Nacos's own fields with their defaults, overridden by the stored settings.
-fn render(checker: &CheckerSettings, descriptor: Option<&Descriptor>) -> Value {
+fn render(checker: &CheckerSettings, descriptor: Option<&Descriptor>) -> HealthChecker {
     let mut fields = match nacos_fields(&checker.kind) {
         Value::Object(fields) => fields,
         _ => Map::new(),
     };
-    fields.insert("type".into(), checker.kind.as_str().into());
     for (key, value) in &checker.settings {
         fields.insert(key.clone(), render_setting(&checker.kind, key, value, descriptor));
     }
-    Value::Object(fields)
+    HealthChecker { kind: checker.kind.clone(), settings: fields }
 }
 
 fn nacos_fields(kind: &str) -> Value {
@@ -220,6 +221,10 @@ mod tests {
 
     fn checker(text: &str) -> CheckerSettings {
         read(text).unwrap()
+    }
+
+    fn render(checker: &CheckerSettings, descriptor: Option<&Descriptor>) -> Value {
+        json!(super::render(checker, descriptor))
     }
 
     #[test]

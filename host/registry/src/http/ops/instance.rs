@@ -12,6 +12,7 @@ use crate::http::reply::ResponseBody;
 use crate::wire;
 use arcstr::ArcStr;
 use bytes::Bytes;
+use muster_api::naming::UpdatedInstances;
 use muster_core::Millis;
 use muster_core::ids::{ClientId, ServiceKey};
 use muster_core::instance::{Instance, Overlay};
@@ -306,13 +307,6 @@ pub(crate) async fn light_beat(call: &Call<'_>, service: ServiceKey) -> Result<H
     Ok(call.app.naming.beat(None, service, beat).await?)
 }
 
-/// The instances that a batch changed.
-#[derive(Debug, Serialize)]
-pub(crate) struct BatchResult {
-    /// Each formatted as `ip:port:unknown:cluster:ephemeral`.
-    pub(crate) updated: Vec<String>,
-}
-
 /// Whether a batch adds or removes metadata keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BatchEdit {
@@ -321,7 +315,7 @@ pub(crate) enum BatchEdit {
 }
 
 /// Adds or removes overlay keys of many instances (N082–N084).
-pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<BatchResult, ApiError> {
+pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<UpdatedInstances, ApiError> {
     let service = forms::service(call)?;
     let metadata = forms::metadata(Some(call.params.required("metadata")?))?;
     let published = call.app.lists.current(&service)?;
@@ -338,7 +332,7 @@ pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<B
         let limit = if limits.check { limits.metadata_length } else { usize::MAX };
         call.app.naming.batch_metadata(service, ids, edit, limit).await?;
     }
-    Ok(BatchResult { updated: instances.iter().map(|instance| describe(instance)).collect() })
+    Ok(UpdatedInstances { updated: instances.iter().map(|instance| describe(instance)).collect() })
 }
 
 /// Returns the existing instances that a batch names, or all if it names none.

@@ -8,35 +8,15 @@ use crate::http::params::is_true;
 use crate::http::router::ApiVersion;
 use crate::naming::WriteError;
 use http::StatusCode;
+use muster_api::naming::{NamingMetricCounts, NamingMetrics, ResponsibleMember};
 use muster_core::access::{AccessRequirement, Action, ResourceKind};
-use muster_core::naming::NamingCounters;
 use muster_core::switches::Switches;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// Returns the effective switches.
 pub(crate) fn switches(call: &Call<'_>) -> Arc<Switches> {
     arc_swap::Guard::into_inner(call.app.naming.switches())
-}
-
-/// Returns the switches with their 3.x names.
-pub(crate) fn switches_v3(call: &Call<'_>) -> Result<Value, ApiError> {
-    let renamed = [
-        ("pushGoVersion", "pushVersionOfGo"),
-        ("pushJavaVersion", "pushVersionOfJava"),
-        ("pushPythonVersion", "pushVersionOfPython"),
-        ("pushCVersion", "pushVersionOfC"),
-        ("pushCSharpVersion", "pushVersionOfCsharp"),
-    ];
-    let mut json = serde_json::to_value(&*switches(call)).map_err(|error| ApiError::server_error(&error))?;
-    if let Value::Object(fields) = &mut json {
-        for (old, new) in renamed {
-            if let Some(value) = fields.remove(old) {
-                fields.insert(new.to_owned(), value);
-            }
-        }
-    }
-    Ok(json)
 }
 
 /// Sets a switch; with `debug`, on this node only (N175–N181).
@@ -54,46 +34,52 @@ pub(crate) async fn set_switch(call: &Call<'_>) -> Result<(), ApiError> {
     })
 }
 
-/// Returns the node's status, and its statistics if `onlyStatus` is false (N172, N173).
-pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
-    let status = call.app.status.effective(&call.app.naming.switches()).as_str();
+/// Returns the node's status, and its statistics if `onlyStatus` is false (N172, N173). The number is that of the
+/// instances that this node is responsible for.
+async fn statistics(call: &Call<'_>) -> Result<(NamingMetrics, Option<usize>), ApiError> {
+    let status = call.app.status.effective(&call.app.naming.switches()).as_str().to_owned();
     if is_true(call.params.or("onlyStatus", "true")) {
-        return Ok(json!({ "status": status }));
+        return Ok((NamingMetrics { status, counts: None }, None));
     }
     // SDKs request the status automatically (`getServerStatus`), so only the statistics require a permission.
     call.require(AccessRequirement::Permission(Action::Read, ResourceKind::Node)).await?;
-    let (counters, (responsible_clients, responsible_instances)) =
+    let (counters, (responsible_client_count, responsible_instances)) =
         call.app.naming.step(|naming, _| (naming.counters(), naming.responsible_counts())).await?;
-    let mut fields = counter_fields(&counters);
-    fields.insert("responsibleClientCount".into(), responsible_clients.into());
-    fields.insert("status".into(), status.into());
-    if call.version == ApiVersion::V1 {
-        fields.insert("responsibleInstanceCount".into(), responsible_instances.into());
-    }
-    if call.version != ApiVersion::V3 {
-        let load = call.app.machine.load(call.app.clock.now());
-        fields.insert("cpu".into(), load.cpu.into());
-        fields.insert("load".into(), load.load.into());
-        fields.insert("mem".into(), load.memory.into());
-    }
-    Ok(Value::Object(fields))
+    let counts = NamingMetricCounts {
+        service_count: counters.services,
+        instance_count: counters.instances,
+        subscribe_count: counters.subscriptions,
+        client_count: counters.clients,
+        connection_based_client_count: counters.connections,
+        ephemeral_ip_port_client_count: counters.ephemeral_addresses,
+        persistent_ip_port_client_count: counters.persistent_addresses,
+        responsible_client_count,
+    };
+    Ok((NamingMetrics { status, counts: Some(counts) }, Some(responsible_instances)))
 }
 
-fn counter_fields(counters: &NamingCounters) -> Map<String, Value> {
-    let named = [
-        ("serviceCount", counters.services),
-        ("instanceCount", counters.instances),
-        ("subscribeCount", counters.subscriptions),
-        ("clientCount", counters.clients),
-        ("connectionBasedClientCount", counters.connections),
-        ("ephemeralIpPortClientCount", counters.ephemeral_addresses),
-        ("persistentIpPortClientCount", counters.persistent_addresses),
-    ];
-    named.into_iter().map(|(name, number)| (name.to_owned(), number.into())).collect()
+pub(crate) async fn metrics_v3(call: &Call<'_>) -> Result<NamingMetrics, ApiError> {
+    Ok(statistics(call).await?.0)
+}
+
+/// Returns the metrics of v1 and v2, whose statistics include the load of the machine.
+pub(crate) async fn metrics(call: &Call<'_>) -> Result<Value, ApiError> {
+    let (metrics, responsible_instances) = statistics(call).await?;
+    let mut fields = json!(metrics);
+    if let Some(responsible_instances) = responsible_instances {
+        if call.version == ApiVersion::V1 {
+            fields["responsibleInstanceCount"] = responsible_instances.into();
+        }
+        let load = call.app.machine.load(call.app.clock.now());
+        fields["cpu"] = load.cpu.into();
+        fields["load"] = load.load.into();
+        fields["mem"] = load.memory.into();
+    }
+    Ok(fields)
 }
 
 /// Returns the member that probes the client at `ip` and `port`, or tracks its heartbeats (N169).
-pub(crate) async fn responsible_for_client(call: &Call<'_>) -> Result<Value, ApiError> {
+pub(crate) async fn responsible_for_client(call: &Call<'_>) -> Result<ResponsibleMember, ApiError> {
     let (ip, port) = forms::address(call)?;
     responsible(call, ip.to_owned(), port).await
 }
@@ -102,7 +88,7 @@ pub(crate) async fn responsible_for_client(call: &Call<'_>) -> Result<Value, Api
 ///
 /// Members own addresses, not services, so this is the owner of the first instance. Without instances the
 /// name is hashed, so that all members still agree.
-pub(crate) async fn responsible_for_service(call: &Call<'_>) -> Result<Value, ApiError> {
+pub(crate) async fn responsible_for_service(call: &Call<'_>) -> Result<ResponsibleMember, ApiError> {
     let service = forms::service(call)?;
     let first = call.app.published().get(&service).and_then(|found| {
         found.snapshot.instances.iter().next().map(|instance| (instance.ip.to_string(), instance.port))
@@ -111,8 +97,8 @@ pub(crate) async fn responsible_for_service(call: &Call<'_>) -> Result<Value, Ap
     responsible(call, host, port).await
 }
 
-async fn responsible(call: &Call<'_>, ip: String, port: u16) -> Result<Value, ApiError> {
+async fn responsible(call: &Call<'_>, ip: String, port: u16) -> Result<ResponsibleMember, ApiError> {
     let peers = &call.app.peers;
     let member = call.app.naming.step(move |naming, _| naming.responsible_member(&ip, port)).await?;
-    Ok(json!({ "responsibleServer": peers.address_of(member.unwrap_or(peers.own_id())) }))
+    Ok(ResponsibleMember { responsible_server: peers.address_of(member.unwrap_or(peers.own_id())) })
 }

@@ -6,7 +6,9 @@ use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms::{self, ServiceForm};
-use crate::http::views::SelectorView;
+use muster_api::naming::{
+    HealthChecker, NacosCluster, NacosService, NacosServiceClusters, ServiceSelector, pairs,
+};
 use muster_core::access::{Action, Principal};
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::health::CheckRules;
@@ -15,7 +17,6 @@ use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::service::{CheckerSettings, ClusterSettings, ServiceMetadata};
 use muster_wasm::PluginHost;
-use serde_json::Value;
 use std::sync::Arc;
 
 /// Creates a service (N127–N129).
@@ -80,9 +81,44 @@ pub(crate) struct ServiceDetail {
     pub(crate) metadata: Metadata,
     /// Share of healthy instances at which protection begins.
     pub(crate) protect_threshold: f64,
-    pub(crate) selector: SelectorView,
+    pub(crate) selector: ServiceSelector,
     /// The clusters that have instances (N136), with their checkers.
     pub(crate) clusters: Vec<ClusterDetail>,
+}
+
+impl ServiceDetail {
+    /// Converts it to the format of v2 and v3. `hosts` is called for each cluster, in the order of their names.
+    pub(crate) fn into_nacos<H>(self, mut hosts: impl FnMut() -> H) -> NacosServiceClusters<H> {
+        let clusters = self.clusters.into_iter().map(|ClusterDetail { name, settings, checker }| {
+            let view = NacosCluster {
+                cluster_name: name.clone(),
+                health_checker: checker,
+                healthy_check_port: settings.check_port,
+                use_instance_port_for_check: settings.use_instance_port,
+                metadata: pairs(&settings.metadata),
+                hosts: hosts(),
+            };
+            (name, view)
+        });
+        let key = &self.snapshot.key;
+        NacosServiceClusters {
+            namespace_id: key.namespace().into(),
+            service_name: key.name().into(),
+            group_name: key.group().into(),
+            cluster_map: clusters.collect(),
+            metadata: pairs(&self.metadata),
+            protect_threshold: self.protect_threshold,
+            ephemeral: self.snapshot.ephemeral,
+        }
+    }
+}
+
+/// Returns the requested service in the format of v2 and v3, without hosts.
+pub(crate) fn nacos_service(call: &Call<'_>) -> Result<NacosService, ApiError> {
+    let key = forms::service(call)?;
+    let detail = detail(call, existing(call, &key)?);
+    let selector = detail.selector.clone();
+    Ok(NacosService { namespace: key.namespace().into(), service: detail.into_nacos(|| ()), selector })
 }
 
 /// One cluster of a service.
@@ -91,7 +127,7 @@ pub(crate) struct ClusterDetail {
     /// Its settings, or the default ones.
     pub(crate) settings: ClusterSettings,
     /// Its checker, with secrets redacted.
-    pub(crate) checker: Value,
+    pub(crate) checker: HealthChecker,
 }
 
 pub(crate) fn detail(call: &Call<'_>, snapshot: Arc<ServiceSnapshot>) -> ServiceDetail {
@@ -116,7 +152,7 @@ pub(crate) fn detail_for(
         clusters: clusters.collect(),
         metadata: stored.metadata.clone(),
         protect_threshold: decimal(stored.protect_threshold),
-        selector: SelectorView::from(&stored.selector),
+        selector: ServiceSelector::from(&stored.selector),
         snapshot,
     }
 }

@@ -7,8 +7,9 @@ use crate::http::error::ApiError;
 use crate::http::ops::{catalog, service as ops, subscribers};
 use crate::http::reply;
 use crate::http::router::{DELETE, GET, HttpResult, POST, PUT, RouteHandler, Table};
-use crate::http::views::{SelectorView, SubscriberView};
+use crate::http::views::SubscriberView;
 use crate::http::{forms, long_reply};
+use muster_api::naming::ServiceSelector;
 use muster_cluster::Aggregated;
 use muster_core::ServiceKey;
 use muster_core::instance::Metadata;
@@ -62,7 +63,7 @@ struct ServiceDetailView {
     name: String,
     protect_threshold: f64,
     metadata: Metadata,
-    selector: SelectorView,
+    selector: ServiceSelector,
     clusters: Vec<Value>,
 }
 

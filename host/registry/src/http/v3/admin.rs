@@ -1,99 +1,66 @@
 //! `/v3/admin/ns`.
 
-use super::V3;
 use crate::http::call::Call;
+use crate::http::error::ApiError;
 use crate::http::ops::instance::BatchEdit;
 use crate::http::ops::{catalog, checker, client, instance, operator, service, subscribers};
-use crate::http::reply;
-use crate::http::router::{DELETE, GET, HttpResult, POST, PUT, RouteHandler, Table};
-use crate::http::v2::{self, list_response};
-use crate::http::views::{PageView, SubscriberViewV3, address_of};
-use crate::http::{forms, long_reply};
-use crate::wire::Hosts;
+use crate::http::router::{HttpResult, RouteHandler, Table};
+use crate::http::views::{PageView, address_of};
+use crate::http::{forms, long_reply, reply, v2};
+use crate::wire::{Host, Hosts};
+use muster_api::common::{MissingMember, Page};
+use muster_api::naming::{
+    self as api, NacosClient, NacosPublication, NacosSubscriber, NacosSubscriberPage, NacosSubscription,
+    NamingSwitches, PublishingClient, SubscribingClient,
+};
 use muster_cluster::Aggregated;
-use muster_core::access::ResourceKind;
 use muster_core::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
-use muster_protocols::async_handler;
-use serde_json::{Value, json};
+use muster_protocols::http::V3;
+use muster_protocols::{async_handler, route};
 use std::sync::Arc;
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    instance_routes(table);
-    service_routes(table);
-    client_routes(table);
-    let path = |end: &str| format!("/v3/admin/ns/{end}");
-    table.write(V3, PUT, path("health/instance"), async_handler!(v2::set_health));
-    table.read(
-        V3,
-        GET,
-        path("health/checkers"),
-        RouteHandler::Immediate(|call| reply::data(&checker::all(call.app))),
-    );
-    let mut node = table.for_resource(ResourceKind::Node);
-    node.read(
-        V3,
-        GET,
-        path("ops/switches"),
-        RouteHandler::Immediate(|call| reply::data(&operator::switches_v3(call)?)),
-    );
-    node.write(V3, PUT, path("ops/switches"), async_handler!(v2::set_switch));
-    node.public(V3, GET, path("ops/metrics"), async_handler!(v2::metrics));
-}
+    table.route::<api::RegisterInstance>(V3, async_handler!(v2::register));
+    table.route::<api::DeregisterInstance>(V3, async_handler!(v2::deregister));
+    table.route::<api::UpdateInstance>(V3, async_handler!(v2::update));
+    table.route::<api::GetInstance>(V3, RouteHandler::Immediate(detail));
+    table.route::<api::PatchInstance>(V3, async_handler!(patch));
+    table.route::<api::ListInstances>(V3, RouteHandler::Immediate(list));
+    table.route::<api::SetInstanceMetadata>(V3, async_handler!(v2::batch_metadata, BatchEdit::Put));
+    table.route::<api::RemoveInstanceMetadata>(V3, async_handler!(v2::batch_metadata, BatchEdit::Remove));
 
-fn instance_routes(table: &mut Table<'_>) {
-    let path = |end: &str| format!("/v3/admin/ns/instance{end}");
-    table.write(V3, POST, path(""), async_handler!(v2::register));
-    table.write(V3, DELETE, path(""), async_handler!(v2::deregister));
-    table.write(V3, PUT, path(""), async_handler!(v2::update));
-    table.read(V3, GET, path(""), RouteHandler::Immediate(detail));
-    table.write(V3, PUT, path("/partial"), async_handler!(patch));
-    table.read(V3, GET, path("/list"), RouteHandler::Immediate(list));
-    let batch = path("/metadata/batch");
-    table.write(V3, PUT, batch.as_str(), async_handler!(v2::batch_metadata, BatchEdit::Put));
-    table.write(V3, DELETE, batch, async_handler!(v2::batch_metadata, BatchEdit::Remove));
-}
+    table.route::<api::CreateService>(V3, async_handler!(v2::create_service));
+    table.route::<api::UpdateService>(V3, async_handler!(v2::update_service));
+    table.route::<api::DeleteService>(V3, async_handler!(v2::delete_service));
+    route!(table, V3, untyped api::GetNacosService => service::nacos_service);
+    table.route::<api::ListNacosServices>(V3, async_handler!(service_list));
+    route!(table, V3, untyped api::ListNacosSubscribers => async subscribers);
+    table.route::<api::ListSelectorTypes>(V3, RouteHandler::Immediate(|_| reply::data(&["none", "label"])));
+    table.route::<api::UpdateServiceCluster>(V3, async_handler!(update_cluster));
 
-fn service_routes(table: &mut Table<'_>) {
-    let path = |end: &str| format!("/v3/admin/ns/service{end}");
-    table.write(V3, POST, path(""), async_handler!(v2::create_service));
-    table.write(V3, PUT, path(""), async_handler!(v2::update_service));
-    table.write(V3, DELETE, path(""), async_handler!(v2::delete_service));
-    table.read(V3, GET, path(""), RouteHandler::Immediate(v2::service_detail));
-    table.read(V3, GET, path("/list"), async_handler!(service_list));
-    table.read(V3, GET, path("/subscribers"), async_handler!(subscribers));
-    table.read(
-        V3,
-        GET,
-        path("/selector/types"),
-        RouteHandler::Immediate(|_| reply::data(&["none", "label"])),
-    );
-    table.write(V3, PUT, "/v3/admin/ns/cluster", async_handler!(update_cluster));
-}
+    table.route::<api::ListClientIds>(V3, async_handler!(v2::client_list));
+    route!(table, V3, untyped api::GetNacosClient => async client_detail);
+    route!(table, V3, untyped api::ListPublishedServices => async client_published);
+    route!(table, V3, untyped api::ListSubscribedServices => async client_subscribed);
+    route!(table, V3, untyped api::ListPublishingClients => async service_publishers);
+    route!(table, V3, untyped api::ListSubscribingClients => async service_subscribers);
+    route!(table, V3, untyped api::GetResponsibleMember => async operator::responsible_for_client);
 
-fn client_routes(table: &mut Table<'_>) {
-    let path = |end: &str| format!("/v3/admin/ns/client{end}");
-    table.read(V3, GET, path("/list"), async_handler!(v2::client_list));
-    table.read(V3, GET, path(""), async_handler!(client_detail));
-    table.read(V3, GET, path("/publish/list"), async_handler!(client_published));
-    table.read(V3, GET, path("/subscribe/list"), async_handler!(client_subscribed));
-    let publishers = path("/service/publisher/list");
-    table.read(V3, GET, publishers, async_handler!(service_publishers));
-    let subscribers = path("/service/subscriber/list");
-    table.read(V3, GET, subscribers, async_handler!(service_subscribers));
-    table.read(V3, GET, path("/distro"), async_handler!(responsible));
+    table.route::<api::SetInstanceHealth>(V3, async_handler!(v2::set_health));
+    table
+        .route::<api::ListCheckers>(V3, RouteHandler::Immediate(|call| reply::data(&checker::all(call.app))));
+    route!(table, V3, untyped api::GetSwitches => switches);
+    table.route::<api::SetSwitch>(V3, async_handler!(v2::set_switch));
+    route!(table, V3, untyped api::GetNamingMetrics => async operator::metrics_v3);
 }
 
 fn detail(call: &Call<'_>) -> HttpResult {
     let key = forms::service(call)?;
     let found = instance::find(call, &key)?;
-    let hosts = Hosts { service: &key, instances: &[found], all_healthy: false };
-    let hosts =
-        serde_json::to_value(&hosts).map_err(|error| crate::http::error::ApiError::server_error(&error))?;
-    reply::data(&hosts[0])
+    reply::data(&Host::new(&found, &key, false))
 }
 
-/// Omitted fields stay unchanged; Nacos resets them to their defaults.
 async fn patch(call: &Call<'_>) -> HttpResult {
     instance::patch(call, forms::service(call)?).await?;
     Ok(reply::data_ok())
@@ -124,20 +91,35 @@ async fn service_list(call: &Call<'_>) -> HttpResult {
     long_reply::json(call, items, reply::enveloped(view)).await
 }
 
-async fn subscribers(call: &Call<'_>) -> HttpResult {
+async fn subscribers(call: &Call<'_>) -> Result<NacosSubscriberPage, ApiError> {
     let page = forms::page(call, 1, 100)?;
     let Aggregated { value: found, missing } = subscribers::list(call).await?;
-    let value = PageView {
+    let view = |subscription: &Subscription| NacosSubscriber {
+        namespace_id: subscription.service.namespace().into(),
+        group_name: subscription.service.group().into(),
+        service_name: subscription.service.name().into(),
+        ip: subscription.ip.to_string(),
+        port: subscription.port,
+        agent: subscription.agent.to_string(),
+        app_name: subscription.app.to_string(),
+        address: address_of(subscription),
+    };
+    let page = Page {
         total_count: found.len(),
         page_number: page.number,
         pages_available: page.page_count(found.len()),
-        page_items: page
-            .slice(&found)
-            .iter()
-            .map(|entry| SubscriberViewV3::from(&*entry.subscription))
-            .collect::<Vec<_>>(),
+        page_items: page.slice(&found).iter().map(|entry| view(&entry.subscription)).collect(),
     };
-    reply::data(&Aggregated { value, missing })
+    Ok(NacosSubscriberPage { page, missing_members: missing_members(missing) })
+}
+
+fn missing_members(missing: Vec<muster_cluster::MissingMember>) -> Vec<MissingMember> {
+    let convert = |muster_cluster::MissingMember { member, code, reason }| MissingMember {
+        member,
+        reason,
+        code: Some(code.into()),
+    };
+    missing.into_iter().map(convert).collect()
 }
 
 async fn update_cluster(call: &Call<'_>) -> HttpResult {
@@ -145,79 +127,74 @@ async fn update_cluster(call: &Call<'_>) -> HttpResult {
     Ok(reply::data_ok())
 }
 
-async fn client_detail(call: &Call<'_>) -> HttpResult {
+async fn client_detail(call: &Call<'_>) -> Result<NacosClient, ApiError> {
     let (id, last_seen) = client::last_seen(call).await?;
     let (ip, port) = id.ip_and_port();
     let (kind, transport) = match &id {
         ClientId::Address { .. } => ("ipPort", None),
         ClientId::Connection(_) => ("connection", Some("GRPC")),
     };
-    let connection = client::connection(call.app, &id).await;
-    reply::data(&connection.map(|connection| {
-        json!({
-            "clientId": id.to_string(),
-            "ephemeral": id.is_ephemeral(),
-            "lastUpdatedTime": last_seen,
-            "clientType": kind,
-            "connectType": transport,
-            "appName": connection.as_ref().map(|details| &details.app),
-            "version": connection.as_ref().map(|details| &details.version),
-            "clientIp": ip,
-            "clientPort": port.parse::<u16>().unwrap_or(0),
-        })
-    }))
-}
-
-fn publisher(entry: &PublisherView) -> Value {
-    json!({
-        "clientId": entry.client.to_string(),
-        "ip": entry.instance.ip,
-        "port": entry.instance.port,
-        "clusterName": entry.instance.cluster,
+    let Aggregated { value: connection, missing } = client::connection(call.app, &id).await;
+    Ok(NacosClient {
+        client_id: id.to_string(),
+        ephemeral: id.is_ephemeral(),
+        last_updated_time: last_seen.0,
+        client_type: kind.into(),
+        connect_type: transport.map(Into::into),
+        app_name: connection.as_ref().map(|details| details.app.to_string()),
+        version: connection.as_ref().map(|details| details.version.to_string()),
+        client_ip: ip.into(),
+        client_port: port.parse().unwrap_or(0),
+        missing_members: missing_members(missing),
     })
 }
 
-fn subscriber(subscription: &Subscription) -> Value {
-    json!({
-        "clientId": subscription.client.to_string(),
-        "appName": subscription.app,
-        "agent": subscription.agent,
-        "address": address_of(subscription),
-    })
+fn publisher(entry: &PublisherView) -> PublishingClient {
+    PublishingClient {
+        client_id: entry.client.to_string(),
+        ip: entry.instance.ip.to_string(),
+        port: entry.instance.port,
+        cluster_name: entry.instance.cluster.to_string(),
+    }
 }
 
-async fn client_published(call: &Call<'_>) -> HttpResult {
-    let view = |entry: &PublisherView| {
-        json!({
-            "namespaceId": entry.service.namespace(),
-            "groupName": entry.service.group(),
-            "serviceName": entry.service.name(),
-            "publisherInfo": publisher(entry),
-        })
+fn subscriber(subscription: &Subscription) -> SubscribingClient {
+    SubscribingClient {
+        client_id: subscription.client.to_string(),
+        app_name: subscription.app.to_string(),
+        agent: subscription.agent.to_string(),
+        address: address_of(subscription),
+    }
+}
+
+async fn client_published(call: &Call<'_>) -> Result<Vec<NacosPublication>, ApiError> {
+    let view = |entry: &PublisherView| NacosPublication {
+        namespace_id: entry.service.namespace().into(),
+        group_name: entry.service.group().into(),
+        service_name: entry.service.name().into(),
+        publisher_info: publisher(entry),
     };
-    list_response(client::published(call).await?, view)
+    Ok(client::published(call).await?.iter().map(view).collect())
 }
 
-async fn client_subscribed(call: &Call<'_>) -> HttpResult {
-    let view = |subscription: &Arc<Subscription>| {
-        json!({
-            "namespaceId": subscription.service.namespace(),
-            "groupName": subscription.service.group(),
-            "serviceName": subscription.service.name(),
-            "subscriberInfo": subscriber(subscription),
-        })
+async fn client_subscribed(call: &Call<'_>) -> Result<Vec<NacosSubscription>, ApiError> {
+    let view = |subscription: &Arc<Subscription>| NacosSubscription {
+        namespace_id: subscription.service.namespace().into(),
+        group_name: subscription.service.group().into(),
+        service_name: subscription.service.name().into(),
+        subscriber_info: subscriber(subscription),
     };
-    list_response(client::subscribed(call).await?, view)
+    Ok(client::subscribed(call).await?.iter().map(view).collect())
 }
 
-async fn service_publishers(call: &Call<'_>) -> HttpResult {
-    list_response(client::publishers(call).await?, publisher)
+async fn service_publishers(call: &Call<'_>) -> Result<Vec<PublishingClient>, ApiError> {
+    Ok(client::publishers(call).await?.iter().map(publisher).collect())
 }
 
-async fn service_subscribers(call: &Call<'_>) -> HttpResult {
-    list_response(client::subscribers(call).await?, |subscription| subscriber(subscription))
+async fn service_subscribers(call: &Call<'_>) -> Result<Vec<SubscribingClient>, ApiError> {
+    Ok(client::subscribers(call).await?.iter().map(|subscription| subscriber(subscription)).collect())
 }
 
-async fn responsible(call: &Call<'_>) -> HttpResult {
-    reply::data(&operator::responsible_for_client(call).await?)
+fn switches(call: &Call<'_>) -> Result<NamingSwitches, ApiError> {
+    NamingSwitches::try_from(&*operator::switches(call)).map_err(|error| ApiError::server_error(&error))
 }

@@ -1,31 +1,27 @@
 //! Shows and removes the values that operators set on top of an instance's registration.
 
-use super::V3;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::instance;
-use crate::http::router::{DELETE, HttpResult, Table};
+use crate::http::router::{HttpResult, Table};
 use crate::http::{forms, reply};
-use muster_core::Instance;
+use muster_api::naming::{InstanceValues, RemoveOverrides};
 use muster_core::naming::{OverriddenInstance, OverrideField};
 use muster_protocols::async_handler;
+use muster_protocols::http::V3;
 use serde_json::{Value, json};
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.write(V3, DELETE, "/v3/admin/muster/overrides", async_handler!(remove));
+    table.route::<RemoveOverrides>(V3, async_handler!(remove));
 }
 
-/// Renders the values of an instance that operators can override.
-pub(super) fn values_view(instance: &Instance) -> Value {
-    json!({ "weight": instance.weight, "enabled": instance.enabled, "metadata": instance.metadata })
-}
-
+// TRANSITIONAL
 /// Adds `overrides` to the view of an instance, and `registered` if there are any.
 pub(super) fn add_to_view(view: &mut Value, overridden: Option<&OverriddenInstance>) {
     view["overrides"] = json!({});
     if let Some(OverriddenInstance { registered, overrides }) = overridden {
         view["overrides"] = json!(overrides);
-        view["registered"] = values_view(registered);
+        view["registered"] = json!(InstanceValues::from(&**registered));
     }
 }
 

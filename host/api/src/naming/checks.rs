@@ -1,0 +1,130 @@
+//! The health checks of service clusters.
+
+use super::{InstanceParams, Pairs};
+use crate::common::ServiceParams;
+use muster_core::named_check;
+use serde_json::{Map, Value};
+
+types! {
+    /// Replace the health check and metadata of a service cluster.
+    pub struct UpdateServiceCluster {
+        #[serde(flatten)]
+        pub service: ServiceParams,
+        pub cluster_name: String,
+        pub check_port: u16,
+        /// Check the port of each instance instead of `checkPort`.
+        pub use_instance_port4_check: bool,
+        /// A JSON object with `type` and the settings. `******` keeps a stored secret.
+        pub health_checker: String,
+        /// A JSON object.
+        pub metadata: Option<String>,
+    }
+
+    /// Validate a health checker without storing it.
+    ///
+    /// Needs write access to the service.
+    pub struct ValidateCheck {
+        #[serde(flatten)]
+        pub service: ServiceParams,
+        /// Default: `DEFAULT`.
+        pub cluster_name: Option<String>,
+        /// A JSON object with `type` and the settings.
+        pub health_checker: String,
+    }
+
+    pub struct ValidatedCheck {
+        /// Whether the checker equals the stored one.
+        pub stored: bool,
+    }
+
+    /// Remove the stored settings of a service cluster, so that its named or default check applies.
+    pub struct RemoveCheck {
+        #[serde(flatten)]
+        pub service: ServiceParams,
+        /// Default: `DEFAULT`.
+        pub cluster_name: Option<String>,
+    }
+
+    /// List the checker types with their default settings.
+    pub struct ListCheckers {}
+
+    /// Set the health of a persistent instance whose checker is `NONE`.
+    pub struct SetInstanceHealth {
+        #[serde(flatten)]
+        pub instance: InstanceParams,
+        pub healthy: bool,
+    }
+
+    /// The effective check of a service cluster.
+    pub struct CheckState {
+        pub cluster_name: String,
+        pub health_checker: HealthChecker,
+        /// `null` for the port of each instance.
+        pub port: Option<u16>,
+        pub metadata: Pairs,
+        pub source: CheckSource,
+        /// The facts that are published as instance metadata.
+        pub facts: Vec<String>,
+        /// The facts that are exported as metrics.
+        pub metrics: Vec<String>,
+    }
+
+    /// The type of a checker, and its settings. Secrets are `******`. A named check has only its type.
+    pub struct HealthChecker {
+        #[serde(rename = "type")]
+        pub kind: String,
+        #[serde(flatten)]
+        pub settings: Map<String, Value>,
+    }
+
+    /// Where the check of a service cluster comes from.
+    pub struct CheckSource {
+        pub kind: CheckSourceKind,
+        /// The name of the named check.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub name: Option<String>,
+        /// The scope of the rule that binds the named check.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub rule: Option<String>,
+        /// The named check that would apply without the one from the API.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub overrides: Option<String>,
+    }
+}
+
+codes! {
+    pub enum CheckSourceKind {
+        Api,
+        Named,
+        Default,
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+}
+
+impl CheckState {
+    /// Returns whether it was set through the API.
+    pub fn is_stored(&self) -> bool {
+        self.source.kind == CheckSourceKind::Api
+    }
+
+    pub fn kind(&self) -> &str {
+        &self.health_checker.kind
+    }
+}
+
+impl From<named_check::CheckSource> for CheckSource {
+    fn from(source: named_check::CheckSource) -> Self {
+        let default = Self { kind: CheckSourceKind::Default, name: None, rule: None, overrides: None };
+        match source {
+            named_check::CheckSource::Api { overrides } => {
+                Self { kind: CheckSourceKind::Api, overrides, ..default }
+            }
+            named_check::CheckSource::Named { name, rule } => {
+                Self { kind: CheckSourceKind::Named, name: Some(name), rule: Some(rule), ..default }
+            }
+            named_check::CheckSource::Default => default,
+        }
+    }
+}

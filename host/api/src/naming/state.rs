@@ -1,0 +1,110 @@
+//! A service with its checks and instances, as the CLI reads it.
+
+use super::{CheckState, Pairs, ServiceSelector, pairs};
+use crate::common::{ServiceParams, is_default};
+use muster_core::instance::{Instance, Overlay};
+
+types! {
+    /// Get a service with its checks and all instances.
+    ///
+    /// The result is `null` if the service does not exist.
+    #[derive(Default)]
+    pub struct GetServiceState {
+        #[serde(flatten)]
+        pub service: ServiceParams,
+        /// Add `registered` to each persistent instance.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub registered: bool,
+        /// Add `overrides` to each instance, and `registered` if it has any.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub overrides: bool,
+        /// `strong` includes every acknowledged write, and needs a quorum. Default: `local`.
+        pub consistency: Option<ReadConsistency>,
+    }
+
+    // `I` lets the node encode the instances one at a time.
+    #[derive(Default)]
+    pub struct ServiceState<I = Vec<InstanceState>> {
+        pub namespace_id: String,
+        pub group_name: String,
+        pub service_name: String,
+        pub ephemeral: bool,
+        pub protect_threshold: f64,
+        pub metadata: Pairs,
+        pub selector: ServiceSelector,
+        /// One for each service cluster that has instances or stored settings.
+        pub checks: Vec<CheckState>,
+        pub instances: I,
+    }
+
+    /// An instance with its actual health.
+    pub struct InstanceState {
+        pub ip: String,
+        pub port: u16,
+        pub cluster_name: String,
+        pub healthy: bool,
+        #[serde(flatten)]
+        pub values: InstanceValues,
+        /// The values without overrides, if requested.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub registered: Option<InstanceValues>,
+        /// Only if requested. Release 0.3.0 does not report them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub overrides: Option<InstanceOverrides>,
+    }
+
+    /// The values of an instance that operators can override.
+    pub struct InstanceValues {
+        pub weight: f64,
+        pub enabled: bool,
+        pub metadata: Pairs,
+    }
+
+    /// The values that operators set, which take precedence over the registered ones.
+    #[derive(Default)]
+    pub struct InstanceOverrides {
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub enabled: Option<bool>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub weight: Option<f64>,
+        #[serde(default, skip_serializing_if = "Pairs::is_empty")]
+        pub metadata: Pairs,
+    }
+}
+
+codes! {
+    pub enum ReadConsistency { Local, Strong }
+}
+
+impl ServiceState {
+    pub fn check(&self, cluster: &str) -> Option<&CheckState> {
+        self.checks.iter().find(|check| check.cluster_name == cluster)
+    }
+}
+
+impl InstanceState {
+    pub fn address(&self) -> String {
+        format_address(&self.ip, self.port)
+    }
+
+    pub const fn health(&self) -> &'static str {
+        if self.healthy { "healthy" } else { "unhealthy" }
+    }
+}
+
+/// Returns `host:port`, with an IPv6 address in brackets.
+pub fn format_address(host: &str, port: u16) -> String {
+    if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+}
+
+impl From<&Instance> for InstanceValues {
+    fn from(instance: &Instance) -> Self {
+        Self { weight: instance.weight, enabled: instance.enabled, metadata: pairs(&instance.metadata) }
+    }
+}
+
+impl From<&Overlay> for InstanceOverrides {
+    fn from(overlay: &Overlay) -> Self {
+        Self { enabled: overlay.enabled, weight: overlay.weight, metadata: pairs(&overlay.metadata) }
+    }
+}
