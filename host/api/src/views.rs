@@ -1,3 +1,336 @@
-//! Routes.
+//! Cluster-wide views of services and clients.
+//!
+//! Every member returns the same result, filtered by the caller's permissions, and none needs a quorum.
 
-routes! {}
+use crate::common::{MissingMember, ServiceParams};
+use crate::explain::CheckOutcome;
+use crate::naming::{CheckSource, HealthChecker, ServiceSelector};
+use muster_core::access::LoginEnded;
+use muster_core::naming::{HealthSummary, InstanceCause};
+use muster_core::{Metadata, ServiceKey};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+routes! {
+    ListServiceSummaries: Get "/v3/admin/muster/services", Read Services => ServiceSummaries;
+    GetServiceDetail: Get "/v3/admin/muster/services/detail", Read Services => ServiceDetail;
+    ListClusterSubscribers: Get "/v3/admin/muster/services/subscribers", Read Services => Subscribers;
+    TestCheck: Post "/v3/admin/muster/services/test-check", Write Services => CheckTest;
+    ListClientSummaries: Get "/v3/admin/muster/clients", Read Services => ClientSummaries;
+    GetClientDetail: Get "/v3/admin/muster/clients/detail", Read Services => ClientDetail;
+    DisconnectClients: Post "/v3/admin/muster/clients/disconnect", Write Users => ClientSummaries;
+}
+
+types! {
+    /// List services with their actually and effectively healthy instances, subscribers and checkers.
+    pub struct ListServiceSummaries {
+        /// Default: all namespaces.
+        pub namespace_id: Option<String>,
+        /// Only services with an instance whose `ip:port` contains this.
+        pub address: Option<String>,
+    }
+
+    pub struct ServiceSummaries {
+        /// Sorted by namespace, group and name.
+        pub services: Vec<ServiceSummary>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
+    }
+
+    /// A service with its instance and subscriber counts.
+    pub struct ServiceSummary {
+        #[serde(flatten)]
+        pub name: ServiceName,
+        pub ephemeral: bool,
+        #[serde(flatten)]
+        pub health: HealthSummary,
+        /// On all members, up to 5 s old. A UDP client counts at each member that it polls.
+        pub subscribers: usize,
+        /// The checker types that probe its instances.
+        pub checkers: BTreeSet<String>,
+    }
+
+    /// Get a service with its clusters and instances, and the cause for each unhealthy instance.
+    ///
+    /// Returns 404 with code 21008 if the service does not exist.
+    pub struct GetServiceDetail {
+        #[serde(flatten)]
+        pub service: ServiceParams,
+    }
+
+    pub struct ServiceDetail {
+        pub service: ServiceSummary,
+        pub protect_threshold: f64,
+        #[schemars(with = "BTreeMap<String, String>")]
+        pub metadata: Metadata,
+        pub selector: ServiceSelector,
+        /// Whether the caller may change the service.
+        pub writable: bool,
+        /// Those with instances or stored settings.
+        pub clusters: Vec<ServiceCluster>,
+        /// Sorted by address.
+        pub instances: Vec<ServiceInstance>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
+    }
+
+    pub struct ServiceCluster {
+        pub name: String,
+        pub instances: usize,
+        /// Whether its instances are probed. Ephemeral ones are probed only by a saved or named check.
+        pub checked: bool,
+        pub health_checker: HealthChecker,
+        pub source: CheckSource,
+        pub check_port: u16,
+        pub use_instance_port: bool,
+        #[schemars(with = "BTreeMap<String, String>")]
+        pub metadata: Metadata,
+    }
+
+    pub struct ServiceInstance {
+        pub ip: String,
+        pub port: u16,
+        pub cluster_name: String,
+        pub weight: f64,
+        pub enabled: bool,
+        pub ephemeral: bool,
+        /// The actual health.
+        pub healthy: bool,
+        /// The health that clients see, if it is enabled.
+        pub effective_healthy: bool,
+        #[schemars(with = "BTreeMap<String, String>")]
+        pub metadata: Metadata,
+        /// Null if it is healthy, or the responsible member did not respond.
+        pub cause: Option<InstanceCause>,
+    }
+
+    /// List the subscribers of a service, their members, and whether they acknowledged the last push.
+    pub struct ListClusterSubscribers {
+        #[serde(flatten)]
+        pub service: ServiceParams,
+        /// Whether to query the other members. Default: `true`.
+        pub aggregation: Option<bool>,
+    }
+
+    pub struct Subscribers {
+        pub subscribers: Vec<Subscriber>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
+    }
+
+    pub struct Subscriber {
+        pub client_id: String,
+        pub ip: String,
+        /// The UDP port; 0 for gRPC.
+        pub port: u16,
+        pub transport: PushTransport,
+        pub app: String,
+        pub agent: String,
+        pub clusters: String,
+        pub member: String,
+        /// Null for UDP.
+        pub push: Option<PushState>,
+    }
+
+    /// The pushes of one service to one connection.
+    #[derive(Copy)]
+    pub struct PushState {
+        pub state: PushDelivery,
+        /// Time of the change that the outstanding push reports.
+        pub since: Option<u64>,
+    }
+
+    /// Run a checker once against a registered instance, without saving it.
+    ///
+    /// The restrictions on settings and targets are those of saving the checker. Invalid settings are listed
+    /// by key in `errors`, with status 200.
+    pub struct TestCheck {
+        #[serde(flatten)]
+        pub service: ServiceParams,
+        pub ip: String,
+        pub port: u16,
+        /// Default: `DEFAULT`.
+        pub cluster_name: Option<String>,
+        /// A JSON object with `type` and the settings. `******` stands for a stored secret.
+        pub health_checker: String,
+        /// Default: `true`.
+        pub use_instance_port4_check: Option<bool>,
+        /// Required if `useInstancePort4Check` is false.
+        pub check_port: Option<u16>,
+    }
+
+    pub struct CheckTest {
+        /// If there are any, the check did not run.
+        pub errors: Vec<CheckTestError>,
+        pub result: Option<CheckTestResult>,
+    }
+
+    pub struct CheckTestError {
+        /// The setting. Empty if the error concerns the whole checker.
+        pub key: String,
+        pub message: String,
+    }
+
+    pub struct CheckTestResult {
+        pub outcome: CheckOutcome,
+        pub code: String,
+        pub message: String,
+        pub facts: BTreeMap<String, String>,
+        pub duration_millis: u64,
+        /// The port that was checked.
+        pub port: u16,
+        /// The member that ran the check.
+        pub member: String,
+    }
+
+    /// List the clients of all members, sorted by address.
+    ///
+    /// These are gRPC connections, and HTTP clients with ephemeral instances or UDP subscriptions. A caller
+    /// who may not read all services sees the clients of those that it may read.
+    pub struct ListClientSummaries {
+        /// Part of the address, application or id.
+        pub search: Option<String>,
+    }
+
+    /// Close the gRPC connections whose credentials were revoked, on all members.
+    ///
+    /// Returns these connections, without counting their instances and subscriptions.
+    pub struct DisconnectClients {
+        /// Only those of this user, or of `key:NAME`.
+        pub user: Option<String>,
+        /// Only list them.
+        #[serde(default)]
+        pub dry_run: bool,
+    }
+
+    pub struct ClientSummaries {
+        pub clients: Vec<ClientSummary>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
+    }
+
+    #[derive(Default)]
+    pub struct ClientSummary {
+        pub client_id: String,
+        pub transport: ClientTransport,
+        pub ip: String,
+        pub port: Option<u16>,
+        pub app: String,
+        pub agent: String,
+        /// `naming` or `config`, as the SDK reports it.
+        pub module: String,
+        pub connected_at: Option<u64>,
+        pub last_active_at: Option<u64>,
+        pub tls: bool,
+        /// The user, or `key:NAME`, of a gRPC connection, if the caller may list that user.
+        pub user: Option<String>,
+        /// `expired` or `revoked`, if clients must log in and this login has ended.
+        #[schemars(with = "Option<String>")]
+        pub login_ended: Option<LoginEnded>,
+        pub instances: usize,
+        pub subscriptions: usize,
+        // Set by the node that gathers the clients, and so empty or absent between members.
+        #[serde(default)]
+        pub member: String,
+    }
+
+    /// Get a client with its instances and subscriptions.
+    ///
+    /// Returns 404 if no member has it, and 503 if a member that may have it did not respond.
+    pub struct GetClientDetail {
+        pub client_id: String,
+    }
+
+    pub struct ClientDetail {
+        pub client: ClientSummary,
+        pub labels: BTreeMap<String, String>,
+        pub instances: Vec<ClientDetailInstance>,
+        pub subscriptions: Vec<ClientDetailSubscription>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
+    }
+
+    pub struct ClientDetailInstance {
+        #[serde(flatten)]
+        pub service: ServiceName,
+        pub ip: String,
+        pub port: u16,
+        pub cluster_name: String,
+    }
+
+    pub struct ClientDetailSubscription {
+        #[serde(flatten)]
+        pub service: ServiceName,
+        pub clusters: String,
+        pub push: Option<PushState>,
+    }
+}
+
+codes! {
+    pub enum PushTransport {
+        Grpc,
+        Udp,
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+
+    /// `pending`: a push is outstanding. `failing`: the client has let pushes time out.
+    pub enum PushDelivery {
+        Acknowledged,
+        Pending,
+        Failing,
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+
+    #[derive(Default)]
+    pub enum ClientTransport {
+        Grpc,
+        #[default]
+        Http,
+        #[serde(other)]
+        #[schemars(skip)]
+        Unknown,
+    }
+}
+
+/// A service's key as `namespaceId`, `groupName` and `serviceName`. Long lists share the key's text.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServiceName(pub ServiceKey);
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct NameFields<T> {
+    namespace_id: T,
+    group_name: T,
+    service_name: T,
+}
+
+impl Serialize for ServiceName {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self(key) = self;
+        NameFields { namespace_id: key.namespace(), group_name: key.group(), service_name: key.name() }
+            .serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for ServiceName {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let name = NameFields::<String>::deserialize(deserializer)?;
+        Ok(Self(ServiceKey::new(&name.namespace_id, &name.group_name, &name.service_name)))
+    }
+}
+
+impl JsonSchema for ServiceName {
+    fn schema_name() -> Cow<'static, str> {
+        "ServiceName".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        NameFields::<String>::json_schema(generator)
+    }
+}

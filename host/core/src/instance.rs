@@ -139,8 +139,9 @@ pub fn timing(metadata: &Metadata, key: &str) -> Option<Millis> {
 }
 
 /// Why an instance changed its health or was removed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
+#[schemars(rename = "HealthCause")]
 pub enum Cause {
     /// A health check.
     Check,

@@ -1,49 +1,43 @@
 //! Text output of `muster explain instance`.
 
-use super::{check_source, display_value, format_duration, table};
-use crate::overrides::{self, InstanceOverrides, InstanceValues};
-use serde::Deserialize;
-use serde_json::Value;
+use super::{check_source, format_duration, health_name, pairs, table};
+use crate::overrides;
+use muster_api::explain::{
+    CheckParameter, CheckProfile, InstanceExplanation, ListPresence, ProbeState, ProtectionState,
+    ThresholdComparison,
+};
 
-pub(super) fn as_text(data: &Value) -> String {
+pub(super) fn as_text(data: &InstanceExplanation) -> String {
     let mut rows = vec![
-        row(
-            "instance",
-            format!(
-                "{}:{} of cluster {}",
-                display_value(&data["ip"]),
-                data["port"],
-                display_value(&data["clusterName"])
-            ),
-        ),
+        row("instance", format!("{}:{} of cluster {}", data.ip, data.port, data.cluster_name)),
         row("health", health(data)),
     ];
     if !is_protected(data) {
-        rows.push(row("lists", lists(data)));
+        rows.push(row("lists", lists(data.list.as_ref())));
     }
-    rows.extend(overrides::rows(
-        InstanceOverrides::deserialize(&data["overrides"]).ok().as_ref(),
-        InstanceValues::deserialize(&data["registered"]).ok().as_ref(),
-    ));
-    rows.extend([row("protection", protection(&data["protection"])), row("checked", checked(data))]);
-    if data["checkSource"].is_object() && !data["checker"].is_null() {
-        rows.push(row("source", check_source(&data["checkSource"])));
+    rows.extend(overrides::rows(data.overrides.as_ref(), data.registered.as_ref()));
+    rows.extend([row("protection", protection(data.protection.as_ref())), row("checked", checked(data))]);
+    if let (Some(source), Some(_)) = (&data.check_source, &data.checker) {
+        rows.push(row("source", check_source(source)));
     }
-    rows.extend(published_facts(data).map(|text| row("published", text)));
-    let probe = &data["probe"];
-    if probe.is_object() {
-        rows.extend(verdicts(data));
-        rows.push(row("counts", counts(data)));
-        rows.push(row("damping", damping(data)));
+    if !data.published_facts.is_empty() {
+        let stale = if data.facts_stale {
+            " (stale: the check is inconclusive, or this member cannot write)"
+        } else {
+            ""
+        };
+        rows.push(row("published", pairs(&data.published_facts) + stale));
     }
-    let parameters = data["profile"].as_object().into_iter().flatten();
-    let number = |(name, number): (&String, &Value)| {
-        vec![format!("  {name}"), display_value(&number["value"]), display_value(&number["source"])]
-    };
-    let parameters: Vec<_> = parameters.map(number).collect();
-    if data["checker"].is_null() {
+    if let Some(probe) = &data.probe {
+        rows.extend(verdicts(probe, data.time));
+        rows.extend([row("counts", counts(data, probe)), row("damping", damping(&data.profile, probe))]);
+    }
+    if data.checker.is_none() {
         return table(&rows);
     }
+    let parameters = data.profile.parameters().map(|(name, CheckParameter { value, source })| {
+        vec![format!("  {name}"), value.to_string(), source.clone()]
+    });
     format!("{}\n\nparameters (times in ms)\n{}", table(&rows), table(&parameters))
 }
 
@@ -51,127 +45,92 @@ fn row(name: &str, text: String) -> Vec<String> {
     vec![name.to_owned(), text]
 }
 
-fn published_facts(data: &Value) -> Option<String> {
-    let facts = data["publishedFacts"].as_object().filter(|facts| !facts.is_empty())?;
-    let facts: Vec<_> =
-        facts.iter().map(|(name, value)| format!("{name}={}", display_value(value))).collect();
-    let stale = if data["factsStale"] == true {
-        " (stale: the check is inconclusive, or this member cannot write)"
-    } else {
-        ""
-    };
-    Some(format!("{}{stale}", facts.join(" ")))
-}
-
 /// Returns whether clients get the instance as healthy only because of the protection threshold.
-fn is_protected(data: &Value) -> bool {
-    data["healthy"] == false && data["effectiveHealthy"] == true && data["list"]["shown"] == true
+fn is_protected(data: &InstanceExplanation) -> bool {
+    !data.healthy && data.effective_healthy == Some(true) && data.list.as_ref().is_some_and(|list| list.shown)
 }
 
-fn health(data: &Value) -> String {
+fn health(data: &InstanceExplanation) -> String {
     if !is_protected(data) {
-        return if data["healthy"] == true { "healthy" } else { "unhealthy" }.to_owned();
+        return health_name(data.healthy).to_owned();
     }
-    let cause = match number(&data["protection"]["healthy"]) {
-        0 => "no instance is healthy",
-        _ => "too few instances are healthy",
+    let cause = match data.protection.as_ref().and_then(|protection| protection.comparison.as_ref()) {
+        None | Some(ThresholdComparison { healthy: 0, .. }) => "no instance is healthy",
+        Some(_) => "too few instances are healthy",
     };
     format!("unhealthy; clients still get it, because {cause} (protection threshold)")
 }
 
-fn lists(data: &Value) -> String {
-    match (&data["list"]["shown"], &data["list"]["leftOutBy"]) {
-        (Value::Bool(true), _) => "shown".into(),
-        (Value::Bool(false), Value::String(step)) => format!("not shown: {step}"),
+fn lists(list: Option<&ListPresence>) -> String {
+    match list {
+        Some(ListPresence { shown: true, .. }) => "shown".into(),
+        Some(ListPresence { left_out_by: Some(step), .. }) => format!("not shown: {}", step.as_str()),
         _ => "not published yet".into(),
     }
 }
 
 /// Describes the protection threshold. Also used for subscribers.
-pub(super) fn protection(protection: &Value) -> String {
-    if protection["threshold"].is_null() {
-        return format!("not evaluated ({})", display_value(&protection["mode"]));
-    }
-    let compared = format!(
-        "{} of {} are healthy, threshold {:.2} ({})",
-        protection["healthy"],
-        protection["of"],
-        protection["threshold"].as_f64().unwrap_or(0.0),
-        display_value(&protection["mode"])
-    );
-    if protection["reached"] == true {
-        format!("reached, all are shown as healthy: {compared}")
-    } else {
-        compared
-    }
+pub(super) fn protection(protection: Option<&ProtectionState>) -> String {
+    let Some(ProtectionState { mode, reached, comparison: Some(comparison) }) = protection else {
+        return format!("not evaluated ({})", protection.map_or("none", |protection| &protection.mode));
+    };
+    let ThresholdComparison { threshold, healthy, of } = comparison;
+    let compared = format!("{healthy} of {of} are healthy, threshold {threshold:.2} ({mode})");
+    if *reached { format!("reached, all are shown as healthy: {compared}") } else { compared }
 }
 
-fn checked(data: &Value) -> String {
-    let mut text = match &data["checker"] {
-        Value::Null => "by its client".to_owned(),
-        checker => format!("by {}", display_value(checker)),
-    };
-    if let Some(interval) = data["probe"]["intervalMillis"].as_u64() {
-        text.push_str(&format!(", every {}", format_duration(interval)));
-    } else if let Some(silent) = data["silentMillis"].as_u64().filter(|_| data["checker"].is_null()) {
+fn checked(data: &InstanceExplanation) -> String {
+    let mut text = format!("by {}", data.checker.as_deref().unwrap_or("its client"));
+    if let Some(probe) = &data.probe {
+        text.push_str(&format!(", every {}", format_duration(probe.interval_millis)));
+    } else if let Some(silent) = data.silent_millis.filter(|_| data.checker.is_none()) {
         text.push_str(&format!("; last heartbeat {} ago", format_duration(silent)));
     }
-    match data["judgedBy"].as_str() {
+    match &data.judged_by {
         Some(member) => format!("{text}; member {member} is responsible"),
-        None if data["judgedHere"] == false => format!("{text}; no reachable member holds its connection"),
+        None if !data.judged_here => format!("{text}; no reachable member holds its connection"),
         None => text,
     }
 }
 
 /// Returns rows for the recent verdict streaks, newest first, and the latest message.
-fn verdicts(data: &Value) -> Vec<Vec<String>> {
-    let now = number(&data["time"]);
-    let ago = |at: &Value| format_duration(now.saturating_sub(number(at)));
-    let probe = &data["probe"];
+fn verdicts(probe: &ProbeState, now: u64) -> Vec<Vec<String>> {
+    let ago = |at: u64| format_duration(now.saturating_sub(at));
     let mut rows = Vec::new();
-    for streak in probe["history"].as_array().into_iter().flatten() {
-        let times = match number(&streak["count"]) {
-            1 => format!("once, {} ago", ago(&streak["until"])),
-            count => format!("{count} times, {} to {} ago", ago(&streak["since"]), ago(&streak["until"])),
+    for streak in &probe.history {
+        let times = match streak.count {
+            1 => format!("once, {} ago", ago(streak.until)),
+            count => format!("{count} times, {} to {} ago", ago(streak.since), ago(streak.until)),
         };
         let name = if rows.is_empty() { "verdicts" } else { "" };
-        rows.push(row(
-            name,
-            format!("{} {} {times}", display_value(&streak["outcome"]), display_value(&streak["code"])),
-        ));
+        rows.push(row(name, format!("{} {} {times}", streak.outcome.0, streak.code)));
     }
     if rows.is_empty() {
         rows.push(row("verdicts", "none yet".into()));
-    } else if let Some(message) = probe["last"]["message"].as_str().filter(|message| !message.is_empty()) {
-        rows.push(row("", format!("last message: {message}")));
+    } else if let Some(last) = probe.last.as_ref().filter(|last| !last.message.is_empty()) {
+        rows.push(row("", format!("last message: {}", last.message)));
     }
-    let facts = probe["last"]["facts"].as_object().into_iter().flatten();
-    let facts: Vec<String> = facts.map(|(key, value)| format!("{key}={}", display_value(value))).collect();
-    if !facts.is_empty() {
-        rows.push(row("facts", facts.join(" ")));
+    if let Some(last) = probe.last.as_ref().filter(|last| !last.facts.is_empty()) {
+        rows.push(row("facts", pairs(&last.facts)));
     }
     rows
 }
 
-fn counts(data: &Value) -> String {
-    let probe = &data["probe"];
-    let needed = |name: &str| data["profile"][name]["value"].to_string();
-    if data["healthy"] == true {
-        format!("{} of {} failures needed to become unhealthy", probe["failures"], needed("fall"))
+fn counts(data: &InstanceExplanation, probe: &ProbeState) -> String {
+    if data.healthy {
+        format!("{} of {} failures needed to become unhealthy", probe.failures, data.profile.fall.value)
     } else {
-        format!("{} of {} passes needed to become healthy", probe["passes"], needed("rise"))
+        format!("{} of {} passes needed to become healthy", probe.passes, data.profile.rise.value)
     }
 }
 
-fn damping(data: &Value) -> String {
-    if number(&data["profile"]["flapHalfLife"]["value"]) == 0 {
+fn damping(profile: &CheckProfile, probe: &ProbeState) -> String {
+    if profile.flap_half_life.value.as_u64() == Some(0) {
         return "off".into();
     }
-    let damping = &data["probe"]["damping"];
-    let penalty = damping["penalty"].as_f64().unwrap_or(0.0);
-    let (suppress, reuse) =
-        (&data["profile"]["flapSuppress"]["value"], &data["profile"]["flapReuse"]["value"]);
-    match damping["heldForMillis"].as_u64() {
+    let (penalty, suppress, reuse) =
+        (probe.damping.penalty, &profile.flap_suppress.value, &profile.flap_reuse.value);
+    match probe.damping.held_for_millis {
         Some(remaining) => format!(
             "held unhealthy for {} more if it stays stable: penalty {penalty:.2}, released below {reuse}",
             format_duration(remaining)
@@ -180,18 +139,15 @@ fn damping(data: &Value) -> String {
     }
 }
 
-fn number(value: &Value) -> u64 {
-    value.as_u64().unwrap_or(0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use muster_api::explain::ListStepKind;
+    use serde_json::{Value, json};
 
-    #[test]
-    fn output_explains_the_health_state() {
+    fn data() -> InstanceExplanation {
         let number = |value: Value| json!({"value": value, "source": "switches"});
+        let one = number(json!(1));
         let data = json!({
             "ip": "10.0.0.5", "port": 3306, "clusterName": "DEFAULT", "healthy": false, "enabled": true,
             "ephemeral": false, "time": 100_000, "judgedHere": true, "checker": "TCP", "silentMillis": 5,
@@ -199,19 +155,27 @@ mod tests {
             "protection": {"mode": "nacos", "threshold": 0.5, "healthy": 1, "of": 3, "reached": true},
             "profile": {
                 "rise": number(json!(3)), "flapHalfLife": number(json!(60_000)), "flapSuppress": number(json!(2.5)),
-                "flapReuse": number(json!(1.0)),
+                "flapReuse": number(json!(1.0)), "fall": one, "minInterval": one, "maxInterval": one, "factor": one,
+                "timeout": one, "firstDelay": one, "firstSpread": one, "jitter": one, "secondOpinions": one,
             },
             "probe": {
                 "passes": 1, "failures": 0, "intervalMillis": 1_000,
+                "runs": 5, "inconclusive": 0, "latenessMillis": 0, "contested": 0,
                 "history": [
                     {"outcome": "passed", "code": "tcp.connected", "count": 1, "since": 99_000, "until": 99_000},
                     {"outcome": "failed", "code": "tcp.timed-out", "count": 4, "since": 90_000, "until": 97_500},
                 ],
-                "last": {"message": "connected", "facts": {"lag": "0", "role": "primary"}},
+                "last": {"time": 99_000, "outcome": "passed", "code": "tcp.connected", "message": "connected",
+                    "facts": {"lag": "0", "role": "primary"}},
                 "damping": {"held": true, "penalty": 2.61, "heldForMillis": 83_000},
             },
         });
-        let text = as_text(&data);
+        serde_json::from_value(data).unwrap()
+    }
+
+    #[test]
+    fn output_explains_the_health_state() {
+        let text = as_text(&data());
         for line in [
             "instance    10.0.0.5:3306 of cluster DEFAULT",
             "health      unhealthy; clients still get it, because too few instances are healthy (protection threshold)",
@@ -224,7 +188,7 @@ mod tests {
             "facts       lag=0 role=primary",
             "counts      1 of 3 passes needed to become healthy",
             "damping     held unhealthy for 83.0 s more if it stays stable: penalty 2.61, released below 1.0",
-            "  rise          3      switches",
+            "  rise            3      switches",
         ] {
             assert!(text.lines().any(|found| found == line), "{line}\nin\n{text}");
         }
@@ -232,18 +196,20 @@ mod tests {
 
     #[test]
     fn heartbeat_instance_has_no_health_check() {
-        let data = json!({
-            "ip": "10.0.0.5", "port": 80, "clusterName": "A", "healthy": true, "checker": null, "judgedHere": false,
-            "silentMillis": 4_200, "probe": null, "profile": {}, "effectiveHealthy": true,
-            "list": {"shown": false, "leftOutBy": "disabled"}, "protection": {"mode": "nacos", "reached": false},
+        let text = as_text(&InstanceExplanation {
+            checker: None,
+            judged_here: false,
+            silent_millis: Some(4_200),
+            probe: None,
+            list: Some(ListPresence { shown: false, left_out_by: Some(ListStepKind::Disabled) }),
+            protection: Some(ProtectionState { mode: "nacos".into(), reached: false, comparison: None }),
+            ..data()
         });
-        let text = as_text(&data);
         assert!(text.contains("by its client; last heartbeat 4.2 s ago; no reachable member"), "{text}");
-        let mut named =
-            json!({"judgedBy": "127.0.0.2:8848", "checker": "TCP", "probe": {"intervalMillis": 5_000}});
-        assert_eq!(checked(&named), "by TCP, every 5.0 s; member 127.0.0.2:8848 is responsible");
-        named["probe"] = Value::Null;
-        assert_eq!(checked(&named), "by TCP; member 127.0.0.2:8848 is responsible");
         assert!(text.contains("not shown: disabled") && text.contains("not evaluated (nacos)"), "{text}");
+        let mut named = InstanceExplanation { judged_by: Some("127.0.0.2:8848".into()), ..data() };
+        assert_eq!(checked(&named), "by TCP, every 1.0 s; member 127.0.0.2:8848 is responsible");
+        named.probe = None;
+        assert_eq!(checked(&named), "by TCP; member 127.0.0.2:8848 is responsible");
     }
 }

@@ -9,8 +9,10 @@ use super::{Failure, exit, namespace, print_line, runtime};
 use crate::arguments::parse_host_port;
 pub(super) use crate::columns::table;
 use crate::output::OutputArgs;
-use http::Method;
-use hyper::body::Bytes;
+use muster_api::Route;
+use muster_api::common::{MissingMember, ServiceParams};
+use muster_api::explain::{ExplainInstance, ExplainSubscriber};
+use muster_api::naming::{CheckSource, CheckSourceKind};
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC};
 use serde_json::Value;
 
@@ -56,25 +58,32 @@ struct ExplainServiceArgs {
 }
 
 fn namespace_id(server: &NodeClient, argument: &str) -> Result<String, Failure> {
-    runtime()?
-        .block_on(namespace::resolve(server, argument))
-        .map_err(|reason| Failure::new(exit::FAILED, reason))
+    runtime()?.block_on(namespace::resolve(server, argument))
 }
 
 impl ExplainServiceArgs {
-    /// Requests `path` for this service with additional `params`.
-    fn request(&self, path: &str, params: &[(&str, &str)]) -> Result<Value, Failure> {
-        let namespace = namespace_id(&self.server, &self.namespace)?;
-        let mut query = form_urlencoded::Serializer::new(String::new());
-        let service_params =
-            [("namespaceId", &namespace), ("groupName", &self.group), ("serviceName", &self.service)];
-        query.extend_pairs(service_params).extend_pairs(params);
-        let target = format!("{path}?{}", query.finish());
-        let request = self.server.request(Method::GET, &target, Bytes::new());
-        runtime()?.block_on(request).map_err(|reason| {
-            let Self { service, group, .. } = self;
-            Failure::new(exit::FAILED, format!("{service} (group {group}, namespace {namespace}): {reason}"))
-        })
+    /// Sends the request that `request` builds for this service. Prints the response, and returns it.
+    fn show<R: Route>(
+        &self,
+        request: impl FnOnce(ServiceParams) -> R,
+        as_text: fn(&R::Response) -> String,
+    ) -> Result<R::Response, Failure> {
+        let Self { service, namespace, group, server, output } = self;
+        let namespace = namespace_id(server, namespace)?;
+        let request = request(ServiceParams {
+            namespace_id: Some(namespace.clone()),
+            group_name: Some(group.clone()),
+            service_name: service.clone(),
+        });
+        let received = runtime()?.block_on(server.call(&request)).map_err(|failure| {
+            Failure::Failed(format!("{service} (group {group}, namespace {namespace}): {failure}"))
+        })?;
+        if output.is_structured() {
+            print_line(&output.format(&received.json));
+        } else {
+            server.print(&as_text(&received.escaped()?));
+        }
+        Ok(received.data)
     }
 }
 
@@ -108,45 +117,48 @@ pub(super) struct ExplainSubscriberArgs {
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
-    let (service, data, as_text): (ExplainServiceArgs, Value, fn(&Value) -> String) = match command {
+    match command {
         Command::Instance(ExplainInstanceArgs { service, instance }) => {
             let (ip, port) = parse_host_port(&instance)
-                .ok_or_else(|| Failure::new(exit::USAGE, format!("{instance:?} is not HOST:PORT")))?;
-            let data =
-                service.request("/v3/admin/muster/explain", &[("ip", &ip), ("port", &port.to_string())])?;
-            (service, data, instance::as_text)
+                .ok_or_else(|| Failure::Usage(format!("{instance:?} is not HOST:PORT")))?;
+            let request = |service| ExplainInstance { service, ip, port, aggregation: None };
+            exit_code(&service.show(request, instance::as_text)?.missing_members, 0)
         }
         Command::Subscriber(ExplainSubscriberArgs { service, ip, app, agent, clusters, healthy_only }) => {
-            let mut params = vec![("ip", ip.as_str())];
-            let overrides = [("app", &app), ("agent", &agent), ("clusters", &clusters)];
-            params.extend(overrides.iter().filter_map(|(key, value)| Some((*key, value.as_deref()?))));
-            params.push(("healthyOnly", if healthy_only { "true" } else { "false" }));
-            let data = service.request("/v3/admin/muster/explain/subscriber", &params)?;
-            (service, data, subscriber::as_text)
+            let request = |service| ExplainSubscriber {
+                service,
+                ip,
+                app,
+                agent,
+                clusters,
+                healthy_only,
+                aggregation: None,
+            };
+            exit_code(&service.show(request, subscriber::as_text)?.missing_members, 0)
         }
-        Command::Config(config) => return config::run(&config),
-        Command::Listener(listener) => return config::run_listener(&listener),
-    };
-    if service.output.is_structured() {
-        print_line(&service.output.format(&data));
-    } else {
-        service.server.print(&as_text(&crate::escaped(&data)));
+        Command::Config(config) => config::run(&config),
+        Command::Listener(listener) => config::run_listener(&listener),
     }
-    let missing: Option<Vec<_>> =
-        serde_json::from_value(data["missingMembers"].clone()).map_err(Failure::failed)?;
-    exit_code(&missing.unwrap_or_default(), 0)
 }
 
-/// Fails if a member's data is missing from the explanation.
-fn exit_code(missing: &[muster_api::common::MissingMember], silent: usize) -> Result<u8, Failure> {
+/// Fails if a member's data is missing from the explanation. Older nodes only count such members, as `silent`.
+fn exit_code(missing: &[MissingMember], silent: usize) -> Result<u8, Failure> {
     if missing.is_empty() && silent == 0 {
         return Ok(exit::OK);
     }
-    let members: String = missing.iter().map(|one| format!("\n  {}: {}", one.member, one.reason)).collect();
-    let text = format!(
+    let members: String =
+        missing.iter().map(|missing| format!("\n  {}: {}", missing.member, missing.reason)).collect();
+    Err(Failure::Failed(format!(
         "the explanation is incomplete: data of some members is missing (see `muster status`){members}"
-    );
-    Err(Failure::new(exit::FAILED, text))
+    )))
+}
+
+const fn health_name(healthy: bool) -> &'static str {
+    if healthy { "healthy" } else { "unhealthy" }
+}
+
+fn pairs<'a>(pairs: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
+    pairs.into_iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
 }
 
 /// Formats a JSON value for display.
@@ -159,13 +171,14 @@ pub(super) fn display_value(value: &Value) -> String {
 }
 
 /// Describes where a check comes from.
-pub(super) fn check_source(source: &Value) -> String {
-    match (source["kind"].as_str(), source["overrides"].as_str()) {
-        (Some("api"), None) => "set through the API".into(),
-        (Some("api"), Some(name)) => format!("set through the API, overrides the named check {name}"),
-        (Some("named"), _) => {
-            format!("named check {} ({})", display_value(&source["name"]), display_value(&source["rule"]))
+pub(super) fn check_source(source: &CheckSource) -> String {
+    let CheckSource { kind, name, rule, overrides } = source;
+    match (kind, overrides, name.as_ref().zip(rule.as_ref())) {
+        (CheckSourceKind::Api, None, _) => "set through the API".into(),
+        (CheckSourceKind::Api, Some(name), _) => {
+            format!("set through the API, overrides the named check {name}")
         }
+        (CheckSourceKind::Named, _, Some((name, rule))) => format!("named check {name} ({rule})"),
         _ => "default".into(),
     }
 }

@@ -1,107 +1,86 @@
 //! Text output of `muster explain subscriber`.
 
 use super::instance::protection;
-use super::{display_value, table};
-use serde_json::Value;
+use super::{health_name, pairs, table};
+use muster_api::explain::{
+    ExplainedInstance, ExplainedQuery, ExplainedSubscriber, FilterFault, FilterInputs, FilterStep,
+    ListExplanation, ListStep, ListStepKind,
+};
 
-pub(super) fn as_text(data: &Value) -> String {
-    let subscriber = &data["subscriber"];
-    let mut rows = vec![vec![
-        "subscriber".to_owned(),
-        format!("{}, {}", display_value(&subscriber["ip"]), subscribed(subscriber)),
-    ]];
-    let steps = data["steps"].as_array().map(Vec::as_slice).unwrap_or_default();
-    rows.push(vec!["sees".into(), format!("{} of {}", data["shown"], data["known"])]);
-    for (index, step) in steps.iter().enumerate() {
-        rows.push(vec![
-            format!("{}. {}", index + 1, display_value(&step["step"])),
-            describe_step(step, &data["query"]),
-        ]);
+pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &ListExplanation) -> String {
+    let mut rows = vec![
+        vec!["subscriber".to_owned(), format!("{}, {}", subscriber.ip, subscribed(subscriber))],
+        vec!["sees".into(), format!("{} of {}", selection.shown, selection.known)],
+    ];
+    for (index, step) in selection.steps.iter().enumerate() {
+        rows.push(vec![format!("{}. {}", index + 1, step.step.as_str()), describe_step(step, query)]);
     }
     let mut instances = vec![["", "instance", "cluster", "health", "list"].map(str::to_owned).to_vec()];
-    instances.extend(data["instances"].as_array().into_iter().flatten().map(instance));
+    instances.extend(selection.instances.iter().map(instance));
     format!("{}\n\n{}", table(&rows), table(&instances))
 }
 
-fn subscribed(subscriber: &Value) -> String {
-    let details = [("app", &subscriber["app"]), ("agent", &subscriber["agent"])];
-    let details = details.iter().filter(|(_, value)| value.as_str().is_some_and(|text| !text.is_empty()));
-    let details: String = details.map(|(name, value)| format!(", {name} {}", display_value(value))).collect();
-    match subscriber["member"].as_str() {
+fn subscribed(subscriber: &ExplainedSubscriber) -> String {
+    let details = [("app", &subscriber.app), ("agent", &subscriber.agent)];
+    let details = details.iter().filter(|(_, value)| !value.is_empty());
+    let details: String = details.map(|(name, value)| format!(", {name} {value}")).collect();
+    match &subscriber.member {
         Some(member) => format!("subscribed at member {member}{details}"),
-        None if subscriber["subscriptions"] == 0 => format!("no subscription found{details}"),
+        None if subscriber.subscriptions == 0 => format!("no subscription found{details}"),
         None => format!("subscribed{details}"),
     }
 }
 
-fn describe_step(step: &Value, query: &Value) -> String {
-    let counts = format!("{} left, {} removed", step["left"], step["leftOut"]);
-    match step["step"].as_str() {
-        Some("clusters") => match query["clusters"].as_str().filter(|names| !names.trim().is_empty()) {
-            Some(names) => format!("{counts}: requested {names}"),
-            None => format!("{counts}: requested all"),
-        },
-        Some("unhealthy") if query["healthyOnly"] == false => {
+fn describe_step(step: &ListStep, query: &ExplainedQuery) -> String {
+    let counts = format!("{} left, {} removed", step.left, step.left_out.unwrap_or(0));
+    match (step.step, &step.filter) {
+        (ListStepKind::Clusters, _) if query.clusters.trim().is_empty() => format!("{counts}: requested all"),
+        (ListStepKind::Clusters, _) => format!("{counts}: requested {}", query.clusters),
+        (ListStepKind::Unhealthy, _) if !query.healthy_only => {
             format!("{counts}: unhealthy instances were requested too")
         }
-        Some("protection") => protection(step),
-        Some("filter") => format!("{counts}: {}", filter(step)),
+        (ListStepKind::Protection, _) => protection(step.protection.as_ref()),
+        (ListStepKind::Filter, Some(step)) => format!("{counts}: {}", filter(step)),
         _ => counts,
     }
 }
 
-fn filter(step: &Value) -> String {
-    let mut text = format!(
-        "{} {} ({})",
-        display_value(&step["plugin"]),
-        display_value(&step["version"]),
-        display_value(&step["scope"])
-    );
-    let (own, mut assigned) = (&step["connectionLabels"], step["labels"].clone());
-    if let Some(assigned) = assigned.as_object_mut() {
-        assigned.retain(|name, _| own[name].is_null());
-    }
-    let (own, assigned) = (pairs(own), pairs(&assigned));
+fn filter(step: &FilterStep) -> String {
+    let mut text = format!("{} {} ({})", step.plugin, step.version, step.scope);
+    let own = pairs(&step.connection_labels);
+    let assigned = pairs(step.labels.iter().filter(|(name, _)| !step.connection_labels.contains_key(*name)));
     if own.is_empty() && assigned.is_empty() {
         text.push_str(", no labels");
     }
     if !assigned.is_empty() {
-        let network = step["network"].as_str().map(|network| format!(" from {network}")).unwrap_or_default();
+        let network = step.network.as_ref().map(|network| format!(" from {network}")).unwrap_or_default();
         text.push_str(&format!(", labels {assigned}{network}"));
     }
     if !own.is_empty() {
         text.push_str(&format!(", labels {own} from its connection"));
     }
-    let settings = pairs(&step["settings"]);
-    if !settings.is_empty() {
-        text.push_str(&format!(", settings {settings}"));
+    if !step.settings.is_empty() {
+        text.push_str(&format!(", settings {}", pairs(&step.settings)));
     }
-    match &step["fault"] {
-        Value::Null => text.push_str(&describe_inputs(&step["asked"])),
-        fault => {
-            let last = match (&fault["policy"], &fault["lastAnswerKnown"]) {
-                (Value::String(policy), Value::Bool(false)) if policy == "last" => {
-                    ", and there is no previous result"
-                }
-                _ => "",
-            };
-            let (code, policy) = (display_value(&fault["code"]), display_value(&fault["policy"]));
-            text.push_str(&format!("; the filter failed ({code}): on-fault = {policy}{last}"));
-        }
+    text.extend(step.asked.as_ref().map(describe_inputs));
+    if let Some(FilterFault { code, policy, last_answer_known }) = &step.fault {
+        let last =
+            if policy == "last" && !last_answer_known { ", and there is no previous result" } else { "" };
+        text.push_str(&format!("; the filter failed ({code}): on-fault = {policy}{last}"));
     }
-    if step["all"] == true { text + "; all" } else { text }
+    if step.all { text + "; all" } else { text }
 }
 
 /// Describes the subscriber attributes that the filter read. Subscribers with the same values get the same
 /// result.
-fn describe_inputs(inputs: &Value) -> String {
+fn describe_inputs(inputs: &FilterInputs) -> String {
+    let attributes = [("address", &inputs.address), ("app", &inputs.app), ("agent", &inputs.agent)];
     let attributes =
-        ["address", "app", "agent"].into_iter().filter(|name| !inputs[*name].is_null()).map(str::to_owned);
-    let labels = inputs["labels"].as_object().into_iter().flatten();
-    let labels = labels.map(|(key, value)| match value {
-        Value::Null => format!("label {key} (none)"),
-        value => format!("label {key} ({})", display_value(value)),
-    });
+        attributes.into_iter().filter(|(_, value)| value.is_some()).map(|(name, _)| name.to_owned());
+    let labels = inputs
+        .labels
+        .iter()
+        .map(|(key, value)| format!("label {key} ({})", value.as_deref().unwrap_or("none")));
     let all: Vec<String> = attributes.chain(labels).collect();
     if all.is_empty() {
         "; read no subscriber attributes".into()
@@ -110,23 +89,17 @@ fn describe_inputs(inputs: &Value) -> String {
     }
 }
 
-fn pairs(map: &Value) -> String {
-    let pairs =
-        map.as_object().into_iter().flatten().map(|(key, value)| format!("{key}={}", display_value(value)));
-    pairs.collect::<Vec<_>>().join(" ")
-}
-
-fn instance(instance: &Value) -> Vec<String> {
-    let health_label = |healthy: &Value| if healthy == true { "healthy" } else { "unhealthy" };
-    let (reported, shown) = (health_label(&instance["healthy"]), health_label(&instance["shownHealthy"]));
-    let list = match &instance["leftOutBy"] {
-        Value::String(step) => format!("out: {step}"),
-        _ if reported != shown => format!("shown as {shown}"),
-        _ => "shown".to_owned(),
+fn instance(instance: &ExplainedInstance) -> Vec<String> {
+    let (reported, shown) =
+        (health_name(instance.healthy), health_name(instance.shown_healthy == Some(true)));
+    let list = match instance.left_out_by {
+        Some(step) => format!("out: {}", step.as_str()),
+        None if reported != shown => format!("shown as {shown}"),
+        None => "shown".to_owned(),
     };
-    let mark = if instance["shown"] == true { "*" } else { "" };
-    let address = format!("{}:{}", display_value(&instance["ip"]), instance["port"]);
-    vec![mark.into(), address, display_value(&instance["clusterName"]), reported.into(), list]
+    let mark = if instance.shown { "*" } else { "" };
+    let address = format!("{}:{}", instance.ip, instance.port);
+    vec![mark.into(), address, instance.cluster_name.clone(), reported.into(), list]
 }
 
 #[cfg(test)]
@@ -134,20 +107,22 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn data() -> Value {
+    fn data() -> ListExplanation {
         let instance = |port: u16, healthy: bool, removed_by: Option<&str>| {
             json!({"ip": "10.0.0.5", "port": port, "clusterName": "A", "healthy": healthy, "enabled": true,
                 "shown": removed_by.is_none(), "shownHealthy": removed_by.is_none().then_some(true), "leftOutBy": removed_by})
         };
-        json!({
+        let data = json!({
+            "namespaceId": "public", "groupName": "DEFAULT_GROUP", "serviceName": "orders",
             "known": 4, "shown": 2, "query": {"clusters": "A", "healthyOnly": false},
             "subscriber": {"ip": "10.9.0.1", "app": "shop", "agent": "", "subscriptions": 1},
             "steps": [
                 {"step": "clusters", "left": 4, "leftOut": 0},
                 {"step": "disabled", "left": 3, "leftOut": 1},
                 {"step": "unhealthy", "left": 3, "leftOut": 0},
-                {"step": "protection", "mode": "nacos", "threshold": 0.8, "healthy": 2, "of": 3, "reached": true},
+                {"step": "protection", "left": 3, "mode": "nacos", "threshold": 0.8, "healthy": 2, "of": 3, "reached": true},
                 {"step": "filter", "left": 2, "leftOut": 1, "plugin": "near", "version": "1.0.0",
+                    "onFault": "last", "timeoutMillis": 200, "all": false,
                     "scope": "settings: everywhere", "labels": {"zone": "a"}, "network": "10.9.0.0/16",
                     "settings": {"key": "zone"}, "asked": {"address": null, "app": null, "agent": null, "labels": {"zone": "a"}}},
             ],
@@ -155,7 +130,8 @@ mod tests {
                 instance(1, true, None), instance(2, false, None), instance(3, true, Some("filter")),
                 instance(4, true, Some("disabled")),
             ],
-        })
+        });
+        serde_json::from_value(data).unwrap()
     }
 
     #[test]
@@ -178,8 +154,8 @@ mod tests {
     #[test]
     fn filter_fault_is_shown_with_its_policy() {
         let mut data = data();
-        data["steps"][4]["fault"] =
-            json!({"code": "plugin.trap", "policy": "last", "lastAnswerKnown": false});
+        data.selection.steps[4].filter.as_mut().unwrap().fault =
+            Some(FilterFault { code: "plugin.trap".into(), policy: "last".into(), last_answer_known: false });
         let text = as_text(&data);
         assert!(
             text.contains(

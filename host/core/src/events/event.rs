@@ -9,7 +9,7 @@ use crate::ids::ServiceKey;
 use crate::instance::{Cause, Instance};
 use crate::plugin::PluginKind;
 use crate::time::Millis;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -97,7 +97,7 @@ pub struct PluginEvent {
 }
 
 /// A changed value; `None` means absent.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct ValueChange {
     /// A metadata key, `weight` or `enabled`.
     pub key: String,

@@ -11,7 +11,6 @@ use crate::ids::ServiceKey;
 use crate::instance::{Cause, Instance};
 use crate::time::Millis;
 use arcstr::ArcStr;
-use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
 
@@ -25,14 +24,13 @@ const MAX_LOG_BYTES: usize = 12 << 20;
 const TRANSITION_BYTES: usize = 2 * (16 + size_of::<Transition>()) + 3 * 24;
 
 /// Identifies an instance within its service.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceAddress {
     /// IP address or host name.
     pub ip: ArcStr,
     /// Port number.
     pub port: u16,
     /// Service cluster.
-    #[serde(rename = "clusterName")]
     pub cluster: ArcStr,
 }
 
@@ -43,22 +41,19 @@ impl From<&Instance> for InstanceAddress {
 }
 
 /// A change of an instance's health, or of a service's state for another reason.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transition {
     /// Time since the Unix epoch.
     pub at: Millis,
     /// The instance; `None` for the service.
-    #[serde(flatten)]
     pub instance: Option<InstanceAddress>,
     /// The new state.
     pub state: HealthState,
     /// Its cause.
     pub cause: Cause,
     /// The verdict, if that was a check.
-    #[serde(flatten)]
     pub reason: Option<Reason>,
     /// The service's instances afterwards.
-    #[serde(flatten)]
     pub counts: Counts,
 }
 

@@ -6,14 +6,13 @@ use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::time::Millis;
 use arcstr::ArcStr;
-use serde::ser::{Serialize, SerializeMap, Serializer};
 use std::collections::HashMap;
 
 /// Time after which a reason is dropped if its transition was not observed.
 const MAX_AGE: Millis = Millis::from_secs(30);
 const MAX_PENDING: usize = 100_000;
 
-/// A code and a message, separated by a space. Serializes as `code` and `message`.
+/// A code and a message, separated by a space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason(ArcStr);
 
@@ -39,14 +38,6 @@ impl Reason {
 
     pub(super) fn size(&self) -> usize {
         self.0.len()
-    }
-}
-
-impl Serialize for Reason {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        self.parts().try_for_each(|(key, text)| map.serialize_entry(key, text))?;
-        map.end()
     }
 }
 

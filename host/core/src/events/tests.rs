@@ -85,9 +85,15 @@ fn check_failure_has_the_reason_from_the_health_log() {
             "Service orders (prod/DEFAULT_GROUP) has no healthy instance left: HTTP 503; 0 of 1 healthy"
         ]
     );
-    let expected = json!([{"at": START, "ip": "127.0.0.1", "port": 1, "clusterName": "DEFAULT", "state": "unhealthy",
-        "cause": "check", "code": "http.status", "message": "HTTP 503", "healthy": 0, "total": 1}]);
-    assert_eq!(json!(observer.history.transitions(&key()).collect::<Vec<_>>()), expected);
+    let expected = Transition {
+        at: START,
+        instance: Some(InstanceAddress { ip: "127.0.0.1".into(), port: 1, cluster: "DEFAULT".into() }),
+        state: HealthState::Unhealthy,
+        cause: Cause::Check,
+        reason: Some(Reason::new("http.status", "HTTP 503")),
+        counts: Counts { healthy: 0, total: 1 },
+    };
+    assert_eq!(observer.history.transitions(&key()).collect::<Vec<_>>(), [&expected]);
     assert_eq!(observer.kinds(&[instance(1, true)], &[]), "instance.healthy:Heartbeat service.up:Heartbeat");
 }
 

@@ -2,7 +2,7 @@
 
 use crate::instance::Instance;
 use crate::time::Millis;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// Length of one bucket of a strip.
 pub const BUCKET: Millis = Millis::from_secs(30 * 60);
@@ -15,7 +15,7 @@ const UNHEALTHY_WITHIN: u128 = 2;
 const UNHEALTHY_AT_END: u128 = 3;
 
 /// The health of an instance, service or member.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum HealthState {
     /// Not observed, or absent.
@@ -44,7 +44,7 @@ impl HealthState {
 }
 
 /// The enabled instances of a service.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Those that are healthy.
     pub healthy: u32,
@@ -90,9 +90,10 @@ pub struct Track {
     pub(super) transitions: u16,
 }
 
-/// A [`Track`] as the API shows it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+/// 24 hours of health, as the API shows them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
+#[schemars(rename = "HealthStrip")]
 pub struct Strip {
     /// One character per bucket, oldest first: `?` unknown, `h` healthy, `w` unhealthy within it, `u`
     /// unhealthy at its end.
@@ -100,8 +101,9 @@ pub struct Strip {
     /// The current state.
     pub state: HealthState,
     /// When it began.
+    #[schemars(with = "Option<u64>")]
     pub since: Option<Millis>,
-    /// See [`Track::is_exact`].
+    /// Whether the start of the state was observed. Otherwise it may be older than `since`.
     pub since_exact: bool,
 }
 

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// The reason why an instance is unhealthy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum CauseKind {
     /// Its health check fails.
@@ -28,11 +28,12 @@ pub enum CauseKind {
 }
 
 /// Why an instance is unhealthy.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 pub struct InstanceCause {
     /// The kind of cause.
     pub kind: CauseKind,
     /// Time of the first failed check in a row, or of the last heartbeat.
+    #[schemars(with = "Option<u64>")]
     pub since: Option<Millis>,
     /// The checker type, if the cause is a check.
     pub checker: Option<String>,

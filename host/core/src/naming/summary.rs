@@ -3,11 +3,11 @@
 use super::{Protection, ServiceSnapshot};
 use crate::instance::Instance;
 use crate::{facts, roles};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// The state of a service, by the actual health of its enabled instances.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum ServiceStatus {
     /// All are healthy.
@@ -21,7 +21,7 @@ pub enum ServiceStatus {
 }
 
 /// Instance counts of a service.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HealthSummary {
     /// The state.

@@ -37,14 +37,8 @@ impl std::fmt::Debug for EventsApi {
 
 pub(super) type Call<'a> = HttpCall<'a, EventsApi>;
 
-/// Returns the number in the parameter `name`.
-pub(super) fn bounded(
-    call: &Call<'_>,
-    name: &str,
-    default: usize,
-    range: RangeInclusive<usize>,
-) -> Result<usize, ApiError> {
-    let value = call.params.number(name)?.unwrap_or(default);
+/// Returns the `value` of the parameter `name`, or 400 if it is not in `range`.
+pub(super) fn bounded(name: &str, value: usize, range: RangeInclusive<usize>) -> Result<usize, ApiError> {
     if range.contains(&value) {
         return Ok(value);
     }

@@ -1,35 +1,45 @@
 //! `/v3/admin/muster/history`: 24 hours of health, as this node saw it.
 
 use super::api::{Call, bounded};
-use muster_core::events::{BUCKET, Counts, HealthHistory, InstanceAddress, Strip, Transition, window_start};
+use muster_api::events::{
+    GetInstanceHistory, GetMemberHistory, GetServiceHistory, HealthTransition, HistoryInstance,
+    HistoryWindow, InstanceHistory, InstanceStrip, MemberHistories, MemberHistory, MemberTransition,
+    ServiceHistories, ServiceHistory,
+};
+use muster_api::views::ServiceName;
+use muster_core::events::{BUCKET, Counts, HealthHistory, InstanceAddress, Reason, Transition, window_start};
 use muster_core::{Millis, ServiceKey};
-use muster_protocols::http::{ApiError, HttpResult, reply};
-use serde::Serialize;
-use serde_json::{Value, json};
+use muster_protocols::http::ApiError;
 use std::cmp::Reverse;
 
 const MAX_INSTANCES: usize = 10_000;
 const MAX_SERVICES: usize = 200;
 const MAX_TRANSITIONS_IN_LIST: usize = 50;
 
-#[derive(Serialize)]
-struct InstanceItem {
-    #[serde(flatten)]
-    address: InstanceAddress,
-    strip: Strip,
+fn window(history: &HealthHistory, now: Millis) -> HistoryWindow {
+    let recorded_since = history.recorded_since().map(|since| since.0);
+    HistoryWindow { start: window_start(now).0, bucket_ms: BUCKET.0, now: now.0, recorded_since }
 }
 
-#[derive(Serialize)]
-struct InstancesReply {
-    window: Value,
-    service: Strip,
-    total: usize,
-    instances: Vec<InstanceItem>,
-    transitions: Vec<Transition>,
+fn instance_view(address: &InstanceAddress) -> HistoryInstance {
+    HistoryInstance {
+        ip: address.ip.to_string(),
+        port: address.port,
+        cluster_name: address.cluster.to_string(),
+    }
 }
 
-fn window(history: &HealthHistory, now: Millis) -> Value {
-    json!({"start": window_start(now), "bucketMs": BUCKET, "now": now, "recordedSince": history.recorded_since()})
+fn transition_view(transition: &Transition) -> HealthTransition {
+    HealthTransition {
+        at: transition.at.0,
+        instance: transition.instance.as_ref().map(instance_view),
+        state: transition.state,
+        cause: transition.cause,
+        code: transition.reason.as_ref().map_or("", Reason::code).into(),
+        message: transition.reason.as_ref().map_or("", Reason::message).into(),
+        healthy: transition.counts.healthy,
+        total: transition.counts.total,
+    }
 }
 
 fn transitions<'a>(
@@ -40,17 +50,16 @@ fn transitions<'a>(
     history.transitions(service).take_while(move |transition| transition.at >= window_start(now))
 }
 
-pub(super) fn instances(call: &Call<'_>) -> HttpResult {
-    let params = &call.params;
+pub(super) fn instances(call: &Call<'_>, request: GetInstanceHistory) -> Result<InstanceHistory, ApiError> {
     let service = ServiceKey::new(
-        params.or("namespaceId", ""),
-        params.or("groupName", ""),
-        params.required("serviceName")?,
+        request.service.namespace_id.as_deref().unwrap_or_default(),
+        request.service.group_name.as_deref().unwrap_or_default(),
+        &request.service.service_name,
     );
     call.authorize(&service)?;
-    let (offset, limit) =
-        (params.number("offset")?.unwrap_or(0), bounded(call, "limit", 1_000, 0..=MAX_INSTANCES)?);
-    let (wanted_ip, wanted_port) = (params.get("ip"), params.number::<u16>("port")?);
+    let offset = request.offset.unwrap_or(0);
+    let limit = bounded("limit", request.limit.unwrap_or(1_000), 0..=MAX_INSTANCES)?;
+    let (wanted_ip, wanted_port) = (request.ip.as_deref(), request.port);
     let is_wanted = |ip: &str, port: u16| {
         wanted_ip.is_none_or(|wanted| wanted == ip) && wanted_port.is_none_or(|wanted| wanted == port)
     };
@@ -58,46 +67,51 @@ pub(super) fn instances(call: &Call<'_>) -> HttpResult {
     let all = published.iter().flat_map(|published| &published.snapshot.instances);
     let matching: Vec<_> = all.filter(|instance| is_wanted(&instance.ip, instance.port)).collect();
     let (now, history) = (call.app.clock.date(), call.app.events.history());
-    let instances = matching.iter().skip(offset).take(limit).map(|instance| InstanceItem {
-        address: InstanceAddress::from(&***instance),
+    let instances = matching.iter().skip(offset).take(limit).map(|instance| InstanceStrip {
+        instance: instance_view(&InstanceAddress::from(&***instance)),
         strip: history.instance(&service, instance).strip(now),
     });
     let transitions = transitions(&history, &service, now).filter(|transition| match &transition.instance {
         Some(instance) => is_wanted(&instance.ip, instance.port),
         None => wanted_ip.is_none() && wanted_port.is_none(),
     });
-    let data = InstancesReply {
+    Ok(InstanceHistory {
         window: window(&history, now),
         service: history.service(&service).strip(now),
         total: matching.len(),
         instances: instances.collect(),
-        transitions: transitions.cloned().collect(),
-    };
-    drop(history);
-    reply::data(&data)
+        transitions: transitions.map(transition_view).collect(),
+    })
 }
 
-pub(super) fn services(call: &Call<'_>) -> HttpResult {
+pub(super) fn services(call: &Call<'_>, request: GetServiceHistory) -> Result<ServiceHistories, ApiError> {
     let (now, mut services) = (call.app.clock.date(), named_services(call)?);
-    let max_transitions = bounded(call, "transitions", 10, 0..=MAX_TRANSITIONS_IN_LIST)?;
+    let max_transitions =
+        bounded("transitions", request.transitions.unwrap_or(10), 0..=MAX_TRANSITIONS_IN_LIST)?;
     if services.is_empty() {
-        services = changed_services(call, now, bounded(call, "limit", 20, 1..=MAX_SERVICES)?);
+        let limit = bounded("limit", request.limit.unwrap_or(20), 1..=MAX_SERVICES)?;
+        services = changed_services(call, request.namespace_id.as_deref(), now, limit);
     }
     let item = |service: &ServiceKey| {
         let published = call.app.services.get(service);
         let counts = Counts::of(published.iter().flat_map(|published| &published.snapshot.instances));
         let history = call.app.events.history();
-        json!({
-            "namespaceId": service.namespace(), "groupName": service.group(), "serviceName": service.name(),
-            "healthy": counts.healthy, "total": counts.total,
-            "strip": history.service(service).strip(now),
-            "transitions": transitions(&history, service, now).take(max_transitions).collect::<Vec<_>>(),
-        })
+        ServiceHistory {
+            service: ServiceName(service.clone()),
+            healthy: counts.healthy,
+            total: counts.total,
+            strip: history.service(service).strip(now),
+            transitions: transitions(&history, service, now)
+                .take(max_transitions)
+                .map(transition_view)
+                .collect(),
+        }
     };
-    let items: Vec<_> = services.iter().filter(|service| call.may_read(*service)).map(item).collect();
-    reply::data(&json!({"window": window(&call.app.events.history(), now), "items": items}))
+    let items = services.iter().filter(|service| call.may_read(*service)).map(item).collect();
+    Ok(ServiceHistories { window: window(&call.app.events.history(), now), items })
 }
 
+/// Reads `service` from the parameters, because the typed request drops a blank one, which is an error.
 fn named_services(call: &Call<'_>) -> Result<Vec<ServiceKey>, ApiError> {
     let names: Vec<_> =
         call.params.pairs().filter(|(name, _)| *name == "service").map(|(_, text)| text).collect();
@@ -112,8 +126,8 @@ fn named_services(call: &Call<'_>) -> Result<Vec<ServiceKey>, ApiError> {
 }
 
 /// Returns the readable services that were not healthy throughout, the latest change first.
-fn changed_services(call: &Call<'_>, now: Millis, limit: usize) -> Vec<ServiceKey> {
-    let (namespace, all) = (call.params.get("namespaceId"), call.app.services.all());
+fn changed_services(call: &Call<'_>, namespace: Option<&str>, now: Millis, limit: usize) -> Vec<ServiceKey> {
+    let all = call.app.services.all();
     let history = call.app.events.history();
     let mut changed: Vec<_> = all
         .iter()
@@ -127,13 +141,17 @@ fn changed_services(call: &Call<'_>, now: Millis, limit: usize) -> Vec<ServiceKe
     changed.into_iter().take(limit).map(|(_, service)| service.clone()).collect()
 }
 
-pub(super) fn members(call: &Call<'_>) -> HttpResult {
+pub(super) fn members(call: &Call<'_>, _: GetMemberHistory) -> Result<MemberHistories, ApiError> {
     let (now, members) = (call.app.clock.date(), call.app.members.members(|_| true));
     let history = call.app.events.history();
     let items = members.iter().map(|member| {
-        let transitions = history.member_transitions(&member.address).take_while(|(at, _)| *at >= window_start(now));
-        let transitions: Vec<_> = transitions.map(|(at, state)| json!({"at": at, "state": state})).collect();
-        json!({"address": member.address, "strip": history.member(&member.address).strip(now), "transitions": transitions})
+        let transitions =
+            history.member_transitions(&member.address).take_while(|(at, _)| *at >= window_start(now));
+        MemberHistory {
+            address: member.address.to_string(),
+            strip: history.member(&member.address).strip(now),
+            transitions: transitions.map(|(at, state)| MemberTransition { at: at.0, state }).collect(),
+        }
     });
-    reply::data(&json!({"window": window(&history, now), "items": items.collect::<Vec<_>>()}))
+    Ok(MemberHistories { window: window(&history, now), items: items.collect() })
 }

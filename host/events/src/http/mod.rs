@@ -10,23 +10,23 @@ mod viewer;
 pub use api::EventsApi;
 pub use slots::StreamSlots;
 
+use muster_api::events::{
+    GetInstanceHistory, GetMemberHistory, GetServiceHistory, ListRecentEvents, StreamEvents,
+};
 use muster_core::access::ResourceKind;
-use muster_protocols::http::error::ErrorFormat;
-use muster_protocols::http::router::{ApiVersion, GET, RouteFamily};
-use muster_protocols::http::{HttpRouteTable, RouteHandler};
+use muster_protocols::http::{HttpRouteTable, RouteHandler, V3};
+use muster_protocols::route;
 use std::sync::Arc;
-
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 /// Adds the routes.
 pub fn routes(table: &mut HttpRouteTable, api: &Arc<EventsApi>) {
     // Everyone who may read anything may read namespaces. Each event is checked against its own resource.
-    let mut events = table.scope(api, ResourceKind::Namespaces);
-    events.read(V3, GET, "/v3/admin/muster/events", RouteHandler::LongPoll(stream::open));
-    events.read(V3, GET, "/v3/admin/muster/events/recent", RouteHandler::Immediate(recent::list));
-    let mut services = table.scope(api, ResourceKind::Services);
-    services.read(V3, GET, "/v3/admin/muster/history/instances", RouteHandler::Immediate(history::instances));
-    services.read(V3, GET, "/v3/admin/muster/history/services", RouteHandler::Immediate(history::services));
-    let mut members = table.scope(api, ResourceKind::Members);
-    members.read(V3, GET, "/v3/admin/muster/history/members", RouteHandler::Immediate(history::members));
+    let mut routes = table.scope(api, ResourceKind::Namespaces);
+    routes.route::<StreamEvents>(V3, RouteHandler::LongPoll(stream::open));
+    route!(routes, V3, ListRecentEvents => recent::list);
+    let mut routes = table.scope(api, ResourceKind::Services);
+    route!(routes, V3, GetInstanceHistory => history::instances);
+    route!(routes, V3, GetServiceHistory => history::services);
+    let mut routes = table.scope(api, ResourceKind::Members);
+    route!(routes, V3, GetMemberHistory => history::members);
 }

@@ -8,6 +8,7 @@ use super::viewer::{Access, Viewer};
 use crate::bus::Events;
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt};
+use muster_api::events::StreamEvents;
 use muster_core::events::coalesce;
 use muster_protocols::http::router::LongPollFuture;
 use muster_protocols::http::{ApiError, reply};
@@ -39,7 +40,8 @@ pub(super) fn open(call: &Call<'_>) -> Result<LongPollFuture, ApiError> {
             "too many event streams (at most {limits}); close one, or ask another member"
         ))
     })?;
-    let last_id = call.header("last-event-id").or(call.params.get("lastEventId")).filter(|id| !id.is_empty());
+    let StreamEvents { last_event_id } = call.parse()?;
+    let last_id = call.header("last-event-id").or(last_event_id.as_deref()).filter(|id| !id.is_empty());
     let resumed = last_id.and_then(|id| events.parse_id(id));
     let position = resumed.unwrap_or_else(|| events.count());
     let state = EventStream { events, viewer, position, _slot: slot };

@@ -1,11 +1,12 @@
 //! The subscribers of a service on all members. A subscription is known only to the member that serves it.
 
-use super::push_state::PushState;
+use super::push_state;
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::forms;
 use arcstr::ArcStr;
+use muster_api::views::PushState;
 use muster_cluster::{Aggregated, BoundedList, MissingMember, RequestKind};
 use muster_core::cluster::NodeId;
 use muster_core::naming::Subscription;
@@ -76,7 +77,7 @@ pub(crate) async fn find(
     let mut found: Vec<_> = local_subscriptions
         .map(|subscription| Subscriber {
             member: peers.own_id(),
-            push: PushState::of(call.app, &subscription),
+            push: push_state::of(call.app, &subscription),
             subscription,
         })
         .collect();
@@ -110,7 +111,7 @@ pub(crate) async fn respond(
     Some(
         found
             .iter()
-            .map(|subscription| SubscriberRecord::new(subscription, PushState::of(&app, subscription)))
+            .map(|subscription| SubscriberRecord::new(subscription, push_state::of(&app, subscription)))
             .collect(),
     )
 }

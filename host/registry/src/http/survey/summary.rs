@@ -5,61 +5,26 @@ use crate::catalog::MAX_INLINE_ITEMS;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::long_reply;
+pub use muster_api::views::{ServiceName, ServiceSummary};
 use muster_cluster::Aggregated;
-use muster_core::ServiceKey;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::health::CheckRules;
 use muster_core::named_check::SelectedCheck;
-use muster_core::naming::{HealthSummary, Protection, ServiceSnapshot};
-use serde::ser::SerializeStruct;
-use serde::{Serialize, Serializer};
+use muster_core::naming::{Protection, ServiceSnapshot};
 use std::collections::BTreeSet;
 
-/// Serializes a service's key as `namespaceId`, `groupName` and `serviceName`.
-#[derive(Clone, Debug)]
-pub struct ServiceName(pub ServiceKey);
-
-impl Serialize for ServiceName {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut fields = serializer.serialize_struct("ServiceName", 3)?;
-        fields.serialize_field("namespaceId", self.0.namespace())?;
-        fields.serialize_field("groupName", self.0.group())?;
-        fields.serialize_field("serviceName", self.0.name())?;
-        fields.end()
-    }
-}
-
-/// A row of the service list.
-#[derive(Clone, Debug, Serialize)]
-pub struct ServiceSummary {
-    /// The service.
-    #[serde(flatten)]
-    pub name: ServiceName,
-    /// Whether it holds ephemeral instances.
-    pub ephemeral: bool,
-    /// Its instance counts.
-    #[serde(flatten)]
-    pub health: HealthSummary,
-    /// Its subscribers on all members.
-    pub subscribers: usize,
-    /// The checker types that probe its instances.
-    pub checkers: BTreeSet<String>,
-}
-
-impl ServiceSummary {
-    pub(crate) fn new(
-        snapshot: &ServiceSnapshot,
-        protection: Protection,
-        rules: &CheckRules,
-        counts: &SubscriberCounts,
-    ) -> Self {
-        Self {
-            name: ServiceName(snapshot.key.clone()),
-            ephemeral: snapshot.ephemeral,
-            health: snapshot.summary(protection),
-            subscribers: counts.of(&snapshot.key),
-            checkers: checkers(snapshot, rules),
-        }
+pub(crate) fn of(
+    snapshot: &ServiceSnapshot,
+    protection: Protection,
+    rules: &CheckRules,
+    counts: &SubscriberCounts,
+) -> ServiceSummary {
+    ServiceSummary {
+        name: ServiceName(snapshot.key.clone()),
+        ephemeral: snapshot.ephemeral,
+        health: snapshot.summary(protection),
+        subscribers: counts.of(&snapshot.key),
+        checkers: checkers(snapshot, rules),
     }
 }
 
@@ -104,9 +69,9 @@ pub async fn services(call: &Call<'_>) -> Result<Aggregated<Vec<ServiceSummary>>
                     service.snapshot.instances.iter().any(|instance| instance.address().contains(part))
                 })
             });
-            summaries.extend(services.map(|service| {
-                ServiceSummary::new(&service.snapshot, protection, &published.check_rules(), &counts)
-            }));
+            summaries.extend(
+                services.map(|service| of(&service.snapshot, protection, &published.check_rules(), &counts)),
+            );
         }
         summaries
     };

@@ -1,28 +1,17 @@
-//! Shows and removes the values that operators set on top of an instance's registration.
+//! Removes the values that operators set on top of an instance's registration.
 
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::instance;
 use crate::http::router::{HttpResult, Table};
 use crate::http::{forms, reply};
-use muster_api::naming::{InstanceValues, RemoveOverrides};
-use muster_core::naming::{OverriddenInstance, OverrideField};
+use muster_api::naming::RemoveOverrides;
+use muster_core::naming::OverrideField;
 use muster_protocols::async_handler;
 use muster_protocols::http::V3;
-use serde_json::{Value, json};
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.route::<RemoveOverrides>(V3, async_handler!(remove));
-}
-
-// TRANSITIONAL
-/// Adds `overrides` to the view of an instance, and `registered` if there are any.
-pub(super) fn add_to_view(view: &mut Value, overridden: Option<&OverriddenInstance>) {
-    view["overrides"] = json!({});
-    if let Some(OverriddenInstance { registered, overrides }) = overridden {
-        view["overrides"] = json!(overrides);
-        view["registered"] = json!(InstanceValues::from(&**registered));
-    }
 }
 
 /// Removes the overrides that `fields` names, or all.

@@ -1,82 +1,35 @@
 //! `/v3/admin/muster/services`: services with their health, instances and subscribers.
 
-use super::V3;
 use crate::http::call::Call;
-use crate::http::ops::checker;
-use crate::http::ops::push_state::PushState;
-use crate::http::ops::service::{self, ServiceDetail};
-use crate::http::ops::subscribers::{self, Subscriber};
-use crate::http::router::{GET, HttpResult, Table};
+use crate::http::ops::{checker, service, subscribers};
+use crate::http::router::{HttpResult, Table};
 use crate::http::survey::causes::Causes;
 use crate::http::survey::counts::SubscriberCounts;
-use crate::http::survey::{self, ServiceSummary, summary};
-use crate::http::views::SelectorView;
+use crate::http::survey::{self, missing_members, summary};
 use crate::http::{forms, long_reply, reply};
-use arcstr::ArcStr;
+use muster_api::views::{
+    GetServiceDetail, ListClusterSubscribers, ListServiceSummaries, PushTransport, ServiceCluster,
+    ServiceDetail, ServiceInstance, ServiceSummaries, Subscriber, Subscribers,
+};
 use muster_cluster::{Aggregated, MissingMember};
+use muster_core::ClientId;
 use muster_core::access::Action;
-use muster_core::named_check::CheckSource;
-use muster_core::naming::{InstanceCause, ServiceSnapshot};
-use muster_core::{ClientId, Metadata};
+use muster_core::naming::ServiceSnapshot;
+use muster_core::service::ServiceMetadata;
 use muster_protocols::async_handler;
-use serde::Serialize;
-use serde_json::Value;
+use muster_protocols::http::V3;
 use std::collections::BTreeMap;
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.read(V3, GET, "/v3/admin/muster/services", async_handler!(list));
-    table.read(V3, GET, "/v3/admin/muster/services/detail", async_handler!(detail));
-    table.read(V3, GET, "/v3/admin/muster/services/subscribers", async_handler!(subscribers));
-}
-
-#[derive(Serialize)]
-struct ListView {
-    services: Vec<ServiceSummary>,
+    table.route::<ListServiceSummaries>(V3, async_handler!(list));
+    table.route::<GetServiceDetail>(V3, async_handler!(detail));
+    table.route::<ListClusterSubscribers>(V3, async_handler!(subscribers));
 }
 
 async fn list(call: &Call<'_>) -> HttpResult {
-    let view = survey::services(call).await?.map(|services| ListView { services });
-    long_reply::json(call, view.value.services.len(), reply::enveloped(view)).await
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct DetailView {
-    service: ServiceSummary,
-    protect_threshold: f64,
-    metadata: Metadata,
-    selector: SelectorView,
-    writable: bool,
-    clusters: Vec<ClusterView>,
-    instances: Vec<InstanceView>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct ClusterView {
-    name: String,
-    instances: usize,
-    checked: bool,
-    health_checker: Value,
-    source: CheckSource,
-    check_port: u16,
-    use_instance_port: bool,
-    metadata: Metadata,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct InstanceView {
-    ip: ArcStr,
-    port: u16,
-    cluster_name: ArcStr,
-    weight: f64,
-    enabled: bool,
-    ephemeral: bool,
-    healthy: bool,
-    effective_healthy: bool,
-    metadata: Metadata,
-    cause: Option<InstanceCause>,
+    let Aggregated { value: services, missing } = survey::services(call).await?;
+    let list = ServiceSummaries { services, missing_members: missing_members(missing) };
+    long_reply::json(call, list.services.len(), reply::enveloped(list)).await
 }
 
 async fn detail(call: &Call<'_>) -> HttpResult {
@@ -84,16 +37,12 @@ async fn detail(call: &Call<'_>) -> HttpResult {
     let (causes, counts) =
         tokio::join!(Causes::fetch(call.app, &snapshot), SubscriberCounts::fetch(call.app));
     let counts = counts?;
-    let summary = ServiceSummary::new(
-        &snapshot,
-        call.app.lists.protection(),
-        &call.app.published().check_rules(),
-        &counts,
-    );
-    let instances = snapshot.instances.iter().map(|instance| InstanceView {
-        ip: instance.ip.clone(),
+    let summary =
+        summary::of(&snapshot, call.app.lists.protection(), &call.app.published().check_rules(), &counts);
+    let instances = snapshot.instances.iter().map(|instance| ServiceInstance {
+        ip: instance.ip.to_string(),
         port: instance.port,
-        cluster_name: instance.cluster.clone(),
+        cluster_name: instance.cluster.to_string(),
         weight: instance.weight,
         enabled: instance.enabled,
         ephemeral: instance.ephemeral,
@@ -103,34 +52,38 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         cause: causes.value.of(instance),
     });
     let instances: Vec<_> = instances.collect();
-    let ServiceDetail { metadata, protect_threshold, selector, .. } = service::detail(call, snapshot.clone());
+    let stored = snapshot.metadata.clone().unwrap_or_default();
     let writable = call.principal.allows(Action::Write, &(&snapshot.key).into());
-    let value = DetailView {
+    let detail = ServiceDetail {
         service: summary,
-        protect_threshold,
-        metadata,
-        selector,
+        protect_threshold: service::decimal(stored.protect_threshold),
+        metadata: stored.metadata.clone(),
+        selector: (&stored.selector).into(),
         writable,
-        clusters: clusters(call, &snapshot, writable),
+        clusters: clusters(call, &snapshot, &stored, writable),
         instances,
+        missing_members: missing_members(MissingMember::merge([causes.missing, counts.missing()].concat())),
     };
-    let missing = MissingMember::merge([causes.missing, counts.missing()].concat());
-    long_reply::json(call, snapshot.instances.len(), reply::enveloped(Aggregated { value, missing })).await
+    long_reply::json(call, snapshot.instances.len(), reply::enveloped(detail)).await
 }
 
 /// Returns the service clusters that have instances or stored settings.
-fn clusters(call: &Call<'_>, snapshot: &ServiceSnapshot, may_write: bool) -> Vec<ClusterView> {
-    let stored = snapshot.metadata.clone().unwrap_or_default();
+fn clusters(
+    call: &Call<'_>,
+    snapshot: &ServiceSnapshot,
+    stored: &ServiceMetadata,
+    may_write: bool,
+) -> Vec<ServiceCluster> {
     let mut sizes: BTreeMap<&str, usize> = stored.clusters.keys().map(|name| (name.as_str(), 0)).collect();
     sizes.extend(snapshot.clusters());
     let view = |(name, instances): (&str, usize)| {
-        let check = call.app.published().check_rules().select(&snapshot.key, name, Some(&stored));
-        ClusterView {
+        let check = call.app.published().check_rules().select(&snapshot.key, name, Some(stored));
+        ServiceCluster {
             name: name.to_owned(),
             instances,
             checked: summary::is_probed(snapshot, &check),
             health_checker: checker::selected_view(&call.app.plugins, &check, may_write),
-            source: check.source,
+            source: check.source.into(),
             check_port: check.settings.check_port,
             use_instance_port: check.settings.use_instance_port,
             metadata: check.settings.metadata,
@@ -139,39 +92,26 @@ fn clusters(call: &Call<'_>, snapshot: &ServiceSnapshot, may_write: bool) -> Vec
     sizes.into_iter().map(view).collect()
 }
 
-#[derive(Serialize)]
-struct SubscribersView {
-    subscribers: Vec<SubscriberView>,
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct SubscriberView {
-    client_id: String,
-    ip: ArcStr,
-    port: u16,
-    transport: &'static str,
-    app: ArcStr,
-    agent: ArcStr,
-    clusters: ArcStr,
-    member: String,
-    push: Option<PushState>,
-}
-
 async fn subscribers(call: &Call<'_>) -> HttpResult {
     let mut addresses = BTreeMap::new();
-    let view = |Subscriber { member, subscription, push }| SubscriberView {
+    let view = |subscribers::Subscriber { member, subscription, push }| Subscriber {
         client_id: subscription.client.to_string(),
-        ip: subscription.ip.clone(),
+        ip: subscription.ip.to_string(),
         port: subscription.port,
-        transport: if matches!(subscription.client, ClientId::Connection(_)) { "grpc" } else { "udp" },
-        app: subscription.app.clone(),
-        agent: subscription.agent.clone(),
-        clusters: subscription.clusters.clone(),
+        transport: match subscription.client {
+            ClientId::Connection(_) => PushTransport::Grpc,
+            ClientId::Address { .. } => PushTransport::Udp,
+        },
+        app: subscription.app.to_string(),
+        agent: subscription.agent.to_string(),
+        clusters: subscription.clusters.to_string(),
         member: addresses.entry(member).or_insert_with(|| call.app.peers.address_of(member)).clone(),
         push,
     };
-    let found = subscribers::list(call).await?;
-    let view = found.map(|found| SubscribersView { subscribers: found.into_iter().map(view).collect() });
-    long_reply::json(call, view.value.subscribers.len(), reply::enveloped(view)).await
+    let Aggregated { value: found, missing } = subscribers::list(call).await?;
+    let list = Subscribers {
+        subscribers: found.into_iter().map(view).collect(),
+        missing_members: missing_members(missing),
+    };
+    long_reply::json(call, list.subscribers.len(), reply::enveloped(list)).await
 }

@@ -3,24 +3,24 @@
 //! The checker is parsed as if it were saved, and probed like any other, so it can do nothing that saving it could
 //! not.
 
-use super::V3;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
+use crate::http::forms;
 use crate::http::ops::checker::{self, CheckerError};
 use crate::http::ops::{instance, service};
-use crate::http::router::{HttpResult, POST, Table};
-use crate::http::{forms, reply};
+use crate::http::router::Table;
+use muster_api::views::{CheckTest, CheckTestError, CheckTestResult, TestCheck};
 use muster_core::plugin::SettingError;
 use muster_core::service::ClusterSettings;
-use muster_protocols::async_handler;
-use serde_json::{Map, Value, json};
+use muster_protocols::http::V3;
+use muster_protocols::route;
 use std::sync::Arc;
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.write(V3, POST, "/v3/admin/muster/services/test-check", async_handler!(test));
+    route!(table, V3, untyped TestCheck => async test);
 }
 
-async fn test(call: &Call<'_>) -> HttpResult {
+async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
     let key = forms::service(call)?;
     let snapshot = service::found(call.app, &key)?;
     let instance = instance::find(call, &key)?;
@@ -30,11 +30,11 @@ async fn test(call: &Call<'_>) -> HttpResult {
         if use_instance_port { instance.port } else { call.params.required_number("checkPort")? };
     let text = call.params.required("healthChecker")?;
     let checker = match checker::parse(call, text, stored.map(|stored| &stored.checker)).await {
-        Ok(checker) if checker.is_none() => return invalid(&[whole("the type NONE checks nothing")]),
+        Ok(checker) if checker.is_none() => return Ok(invalid(&[whole("the type NONE checks nothing")])),
         Ok(checker) => checker,
-        Err(CheckerError::Settings { problems, .. }) => return invalid(&problems),
+        Err(CheckerError::Settings { problems, .. }) => return Ok(invalid(&problems)),
         Err(CheckerError::Other(error)) if error.status() == http::StatusCode::BAD_REQUEST => {
-            return invalid(&[whole(&error.text())]);
+            return Ok(invalid(&[whole(&error.text())]));
         }
         Err(CheckerError::Other(error)) => return Err(error),
     };
@@ -46,18 +46,16 @@ async fn test(call: &Call<'_>) -> HttpResult {
     let report =
         report.ok_or_else(|| ApiError::unavailable(&"too many checks are being tested, try again later"))?;
     let verdict = report.verdict;
-    let facts: Map<String, Value> =
-        verdict.facts.into_iter().map(|(key, value)| (key, value.into())).collect();
-    let result = json!({
-        "outcome": verdict.outcome.as_str(),
-        "code": verdict.code,
-        "message": verdict.message,
-        "facts": facts,
-        "durationMillis": report.duration,
-        "port": port,
-        "member": call.app.members.address(),
-    });
-    reply::data(&json!({ "errors": [], "result": result }))
+    let result = CheckTestResult {
+        outcome: verdict.outcome.into(),
+        code: verdict.code,
+        message: verdict.message,
+        facts: verdict.facts.into_iter().collect(),
+        duration_millis: report.duration.0,
+        port,
+        member: call.app.members.address(),
+    };
+    Ok(CheckTest { errors: Vec::new(), result: Some(result) })
 }
 
 /// Returns an error that concerns no single setting.
@@ -65,8 +63,8 @@ fn whole(message: &str) -> SettingError {
     SettingError { key: String::new(), message: message.to_owned() }
 }
 
-fn invalid(problems: &[SettingError]) -> HttpResult {
-    let errors: Vec<_> =
-        problems.iter().map(|problem| json!({ "key": problem.key, "message": problem.message })).collect();
-    reply::data(&json!({ "errors": errors, "result": null }))
+fn invalid(problems: &[SettingError]) -> CheckTest {
+    let errors =
+        problems.iter().cloned().map(|SettingError { key, message }| CheckTestError { key, message });
+    CheckTest { errors: errors.collect(), result: None }
 }

@@ -1,8 +1,9 @@
 //! This node's clients, as they are sent between members.
 
 use crate::http::NamingApi;
-use crate::http::ops::push_state::PushState;
+use crate::http::ops::push_state;
 use arcstr::ArcStr;
+use muster_api::views::{ClientSummary, ClientTransport, PushState};
 use muster_cluster::{BoundedList, RequestKind};
 use muster_core::access::LoginEnded;
 use muster_core::naming::ClientUsage;
@@ -39,34 +40,6 @@ pub(crate) struct ClientsQuery {
     pub(super) search: String,
 }
 
-/// A row of the client list, with wall-clock times.
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct ClientSummary {
-    pub(super) client_id: String,
-    pub(super) transport: Transport,
-    pub(super) ip: ArcStr,
-    pub(super) port: Option<u16>,
-    pub(super) app: ArcStr,
-    pub(super) agent: ArcStr,
-    pub(super) module: ArcStr,
-    pub(super) connected_at: Option<Millis>,
-    pub(super) last_active_at: Option<Millis>,
-    pub(super) tls: bool,
-    pub(super) user: Option<String>,
-    pub(super) login_ended: Option<LoginEnded>,
-    pub(super) instances: usize,
-    pub(super) subscriptions: usize,
-}
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Transport {
-    Grpc,
-    #[default]
-    Http,
-}
-
 /// A client with its instances and subscriptions.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ClientRecord {
@@ -93,41 +66,39 @@ pub(super) struct SubscriptionRecord {
     pub(super) push: Option<PushState>,
 }
 
-impl ClientSummary {
-    fn of_connection(app: &NamingApi, connection: &Connection) -> Self {
-        let setup = connection.setup();
-        Self {
-            client_id: connection.id.to_string(),
-            transport: Transport::Grpc,
-            ip: connection.ip.clone(),
-            port: Some(connection.remote.port()),
-            app: setup.map(|setup| setup.app.clone()).unwrap_or_default(),
-            agent: setup.map(|setup| setup.agent.clone()).unwrap_or_default(),
-            module: setup.map(|setup| setup.module.clone()).unwrap_or_default(),
-            connected_at: Some(app.clock.date_of(connection.since)),
-            last_active_at: Some(app.clock.date_of(connection.last_active())),
-            tls: connection.tls.load(Ordering::Relaxed),
-            user: connection.user().map(|user| user.to_string()),
-            login_ended: connection.login_ended(),
-            ..Self::default()
-        }
+fn connection_summary(app: &NamingApi, connection: &Connection) -> ClientSummary {
+    let setup = connection.setup();
+    ClientSummary {
+        client_id: connection.id.to_string(),
+        transport: ClientTransport::Grpc,
+        ip: connection.ip.to_string(),
+        port: Some(connection.remote.port()),
+        app: setup.map(|setup| setup.app.to_string()).unwrap_or_default(),
+        agent: setup.map(|setup| setup.agent.to_string()).unwrap_or_default(),
+        module: setup.map(|setup| setup.module.to_string()).unwrap_or_default(),
+        connected_at: Some(app.clock.date_of(connection.since).0),
+        last_active_at: Some(app.clock.date_of(connection.last_active()).0),
+        tls: connection.tls.load(Ordering::Relaxed),
+        user: connection.user().map(|user| user.to_string()),
+        login_ended: connection.login_ended(),
+        ..ClientSummary::default()
     }
+}
 
-    fn of_address(app: &NamingApi, id: &ClientId, last_seen: Millis) -> Self {
-        let (ip, port) = id.ip_and_port();
-        Self {
-            client_id: id.to_string(),
-            ip: ip.into(),
-            port: port.parse().ok(),
-            module: arcstr::literal!("naming"),
-            last_active_at: Some(app.clock.date_of(last_seen)),
-            ..Self::default()
-        }
+fn address_summary(app: &NamingApi, id: &ClientId, last_seen: Millis) -> ClientSummary {
+    let (ip, port) = id.ip_and_port();
+    ClientSummary {
+        client_id: id.to_string(),
+        ip: ip.into(),
+        port: port.parse().ok(),
+        module: "naming".into(),
+        last_active_at: Some(app.clock.date_of(last_seen).0),
+        ..ClientSummary::default()
     }
+}
 
-    fn with_usage(self, usage: &ClientUsage) -> Self {
-        Self { instances: usage.instances, subscriptions: usage.subscriptions, ..self }
-    }
+fn with_usage(client: ClientSummary, usage: &ClientUsage) -> ClientSummary {
+    ClientSummary { instances: usage.instances, subscriptions: usage.subscriptions, ..client }
 }
 
 /// Handles [`CLIENTS`].
@@ -145,15 +116,15 @@ pub(super) async fn list(app: &NamingApi, query: ClientsQuery) -> Option<Bounded
     let usages = app.naming.step(move |naming, _| naming.own_clients(is_visible)).await.ok()?;
     let by_id: HashMap<&ClientId, &ClientUsage> = usages.iter().map(|usage| (&usage.id, usage)).collect();
     let connections = app.grpc.clients_newest_first().into_iter().filter_map(|connection| {
-        let summary = ClientSummary::of_connection(app, &connection);
+        let summary = connection_summary(app, &connection);
         match by_id.get(&ClientId::Connection(connection.id.clone())) {
-            Some(usage) => Some(summary.with_usage(usage)),
+            Some(usage) => Some(with_usage(summary, usage)),
             None => wants_all.then_some(summary),
         }
     });
     let addresses = usages.iter().filter(|usage| matches!(usage.id, ClientId::Address { .. }));
     let addresses =
-        addresses.map(|usage| ClientSummary::of_address(app, &usage.id, usage.last_seen).with_usage(usage));
+        addresses.map(|usage| with_usage(address_summary(app, &usage.id, usage.last_seen), usage));
     let matches = |client: &ClientSummary| {
         search.is_empty()
             || [&*client.client_id, &*client.app].iter().any(|text| text.to_lowercase().contains(&search))
@@ -179,7 +150,7 @@ pub(super) fn disconnect(app: &NamingApi, query: &DisconnectQuery) -> BoundedLis
     if !query.dry_run {
         connections.iter().for_each(|connection| connection.close.cancel());
     }
-    connections.iter().map(|connection| ClientSummary::of_connection(app, connection)).collect()
+    connections.iter().map(|connection| connection_summary(app, connection)).collect()
 }
 
 /// Handles [`CLIENT`].
@@ -203,10 +174,10 @@ pub(super) async fn detail(app: &NamingApi, id: ClientId) -> Option<Option<Clien
         (ClientId::Connection(id), _) => {
             let Some(connection) = app.grpc.connection(id) else { return Some(None) };
             let labels = connection.setup().map(|setup| setup.labels.clone()).unwrap_or_default();
-            (ClientSummary::of_connection(app, &connection), labels)
+            (connection_summary(app, &connection), labels)
         }
         (_, Some(last_seen)) if instances.len() + subscriptions.len() > 0 => {
-            (ClientSummary::of_address(app, &id, last_seen), BTreeMap::new())
+            (address_summary(app, &id, last_seen), BTreeMap::new())
         }
         _ => return Some(None),
     };
@@ -224,7 +195,7 @@ pub(super) async fn detail(app: &NamingApi, id: ClientId) -> Option<Option<Clien
         .map(|entry| SubscriptionRecord {
             service: entry.service.clone(),
             clusters: entry.clusters.clone(),
-            push: PushState::of(app, entry),
+            push: push_state::of(app, entry),
         })
         .collect();
     let truncated = instances.truncated || subscriptions.truncated;

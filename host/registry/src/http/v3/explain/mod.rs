@@ -6,7 +6,6 @@
 
 mod views;
 
-use super::{V3, overrides};
 use crate::filters::SubscriberInfo;
 use crate::http::NamingApi;
 use crate::http::call::Call;
@@ -15,15 +14,21 @@ use crate::http::error::ApiError;
 use crate::http::forms;
 use crate::http::ops::subscribers::{self, SubscriberQuery};
 use crate::http::params::is_true;
-use crate::http::reply;
-use crate::http::router::{GET, HttpResult, Table};
+use crate::http::router::Table;
+use crate::http::survey::missing_members;
+use muster_api::explain::{
+    ExplainInstance, ExplainSubscriber, ExplainedQuery, ExplainedSubscriber, InstanceExplanation,
+    ListExplanation, ListSelection,
+};
+use muster_api::views::ServiceName;
 use muster_cluster::{Aggregated, MemberClient, MissingMember, RequestKind, fits_in_response};
 use muster_core::cluster::NodeId;
 use muster_core::naming::HealthExplanation;
 use muster_core::{ClientId, ServiceKey};
-use muster_protocols::async_handler;
+use muster_protocols::http::V3;
+use muster_protocols::route;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// Requests the explanation of an instance from the member that is responsible for it.
@@ -33,7 +38,7 @@ pub(crate) const SUBSCRIBER: RequestKind =
     RequestKind { name: "explain-subscriber", supported_by_all: false };
 
 /// A member's explanation, or the reason why it has none.
-type MemberResponse = Result<Value, String>;
+type MemberResponse<T> = Result<T, String>;
 
 /// Identifies an instance.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -58,39 +63,41 @@ pub(crate) struct ExplainListQuery {
 }
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.read(V3, GET, "/v3/admin/muster/explain", async_handler!(instance));
-    table.read(V3, GET, "/v3/admin/muster/explain/subscriber", async_handler!(subscriber));
+    route!(table, V3, untyped ExplainInstance => async instance);
+    route!(table, V3, untyped ExplainSubscriber => async subscriber);
 }
 
 /// Explains an instance's health: check parameters and their origins, recent verdicts, damping and the
 /// protection threshold.
-async fn instance(call: &Call<'_>) -> HttpResult {
+async fn instance(call: &Call<'_>) -> Result<InstanceExplanation, ApiError> {
     let service = forms::service(call)?;
     let (ip, port) = forms::address(call)?;
     let (query, peers) = (ExplainInstanceQuery { service, ip: ip.to_owned(), port }, &call.app.peers);
     let aggregation = forms::aggregation(call)?;
-    let (found, local) = explain_instance(call.app, &query).await?;
-    let mut view = Aggregated::complete(local);
+    let (found, mut view) = explain_instance(call.app, &query).await?;
     let mut responsible = if found.is_responsible { Some(peers.own_id()) } else { found.responsible_member };
     if aggregation && !found.is_responsible {
         match fetch_from_responsible(peers, &query, responsible).await {
-            Ok((member, remote)) => (responsible, view.value) = (Some(member), remote),
+            Ok((member, remote)) => (responsible, view) = (Some(member), remote),
             Err(missing) => {
                 // This node's own values would look like a check that never ran and a client without
                 // heartbeats.
-                view.value["probe"] = Value::Null;
-                view.value["silentMillis"] = Value::Null;
-                view.missing = missing;
+                (view.probe, view.silent_millis) = (None, None);
+                view.missing_members = missing_members(missing);
             }
         }
     }
     // Every member has the overrides, whereas a responsible member of an older release omits them.
     let overridden =
         call.app.naming.step(move |naming, _| naming.overridden_instances(&query.service)).await?;
-    overrides::add_to_view(&mut view.value, overridden.get(&found.instance.metadata_id()));
-    view.value["judgedHere"] = found.is_responsible.into();
-    view.value["judgedBy"] = member_address(peers, responsible).into();
-    reply::data(&view)
+    let overridden = overridden.get(&found.instance.metadata_id());
+    Ok(InstanceExplanation {
+        overrides: Some(overridden.map(|instance| (&instance.overrides).into()).unwrap_or_default()),
+        registered: overridden.map(|instance| (&*instance.registered).into()),
+        judged_here: found.is_responsible,
+        judged_by: member_address(peers, responsible),
+        ..view
+    })
 }
 
 /// Fetches the explanation from `responsible`, or from all members if the holder of a connection is unknown.
@@ -101,16 +108,16 @@ async fn fetch_from_responsible(
     peers: &MemberClient,
     query: &ExplainInstanceQuery,
     responsible: Option<NodeId>,
-) -> Result<(NodeId, Value), Vec<MissingMember>> {
+) -> Result<(NodeId, InstanceExplanation), Vec<MissingMember>> {
     if let Some(member) = responsible {
         let explanation =
             fetch_from(peers, member, INSTANCE, query).await.map_err(|missing| vec![missing])?;
         return Ok((member, explanation));
     }
-    let Aggregated { value: responses, missing } = peers.request_all::<MemberResponse>(INSTANCE, query).await;
-    let mut explanations = responses
-        .into_iter()
-        .filter_map(|response| Some((response.id, require_object(response.value).ok()?)));
+    let Aggregated { value: responses, missing } =
+        peers.request_all::<MemberResponse<_>>(INSTANCE, query).await;
+    let mut explanations =
+        responses.into_iter().filter_map(|response| Some((response.id, response.value.ok()?)));
     explanations.next().ok_or(missing)
 }
 
@@ -118,7 +125,7 @@ async fn fetch_from_responsible(
 pub(crate) async fn respond_instance(
     app: Arc<NamingApi>,
     query: ExplainInstanceQuery,
-) -> Option<MemberResponse> {
+) -> Option<MemberResponse<InstanceExplanation>> {
     Some(match explain_instance(&app, &query).await {
         Ok((found, _)) if !found.is_responsible => Err("it considers another member responsible".into()),
         result => to_response(result.map(|(_, explanation)| explanation)),
@@ -129,7 +136,7 @@ pub(crate) async fn respond_instance(
 async fn explain_instance(
     app: &NamingApi,
     query: &ExplainInstanceQuery,
-) -> Result<(HealthExplanation, Value), ApiError> {
+) -> Result<(HealthExplanation, InstanceExplanation), ApiError> {
     let ExplainInstanceQuery { service, ip, port } = query.clone();
     let found = app.naming.step(move |naming, now| naming.explain(now, &service, &ip, port)).await?;
     let found = found.ok_or_else(|| {
@@ -138,7 +145,7 @@ async fn explain_instance(
             format!("the service has no instance {}:{port}", query.ip),
         )
     })?;
-    let mut view = views::instance_view(&found, &app.clock)?;
+    let mut view = views::instance_view(&found, &app.clock);
     if let Some(published) = app.published().get(&query.service) {
         views::add_list_state(&mut view, &published.snapshot, &app.lists.query("", false), &found.instance);
     }
@@ -146,7 +153,7 @@ async fn explain_instance(
 }
 
 /// Explains a subscriber's list, step by step.
-async fn subscriber(call: &Call<'_>) -> HttpResult {
+async fn subscriber(call: &Call<'_>) -> Result<ListExplanation, ApiError> {
     let (service, peers) = (forms::service(call)?, &call.app.peers);
     let ip = call.params.required("ip")?;
     let subscriber_query = SubscriberQuery { service: service.clone(), ip: Some(ip.to_owned()) };
@@ -169,34 +176,31 @@ async fn subscriber(call: &Call<'_>) -> HttpResult {
         }
         None => None,
     };
-    let mut view = match remote {
-        Some(view) => view,
+    let selection = match remote {
+        Some(selection) => selection,
         None => explain_list(call.app, &query).await?,
     };
-    view["namespaceId"] = query.service.namespace().into();
-    view["groupName"] = query.service.group().into();
-    view["serviceName"] = query.service.name().into();
-    view["subscriber"] = json!({
-        "ip": ip,
-        "app": query.app,
-        "agent": query.agent,
-        "subscriptions": known.len(),
-        "member": member_address(peers, member),
-    });
-    view["query"] = json!({ "clusters": query.clusters, "healthyOnly": query.healthy_only });
-    reply::data(&Aggregated { value: view, missing })
+    let ExplainListQuery { service, ip, app, agent, clusters, healthy_only, client: _ } = query;
+    let member = member_address(peers, member);
+    Ok(ListExplanation {
+        service: ServiceName(service),
+        selection,
+        subscriber: ExplainedSubscriber { ip, app, agent, subscriptions: known.len(), member },
+        query: ExplainedQuery { clusters, healthy_only },
+        missing_members: missing_members(missing),
+    })
 }
 
 /// Handles [`SUBSCRIBER`].
 pub(crate) async fn respond_subscriber(
     app: Arc<NamingApi>,
     query: ExplainListQuery,
-) -> Option<MemberResponse> {
+) -> Option<MemberResponse<ListSelection>> {
     Some(to_response(explain_list(&app, &query).await))
 }
 
 /// Explains a list with this node's instances and filters.
-async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<Value, ApiError> {
+async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<ListSelection, ApiError> {
     let missing = || {
         ApiError::not_found(
             codes::SERVICE_NOT_EXIST,
@@ -216,28 +220,22 @@ async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<Value,
     Ok(views::list_view(&published.snapshot, &query, &explained))
 }
 
-async fn fetch_from(
+async fn fetch_from<T: DeserializeOwned>(
     peers: &MemberClient,
     member: NodeId,
     kind: RequestKind,
     query: &impl Serialize,
-) -> Result<Value, MissingMember> {
-    let response = peers.request_one(member, kind, query).await?;
-    require_object(response).map_err(|reason| MissingMember::new(&peers.address_of(member), reason))
+) -> Result<T, MissingMember> {
+    let response: MemberResponse<T> = peers.request_one(member, kind, query).await?;
+    response.map_err(|reason| MissingMember::new(&peers.address_of(member), reason))
 }
 
-fn to_response(explanation: Result<Value, ApiError>) -> MemberResponse {
+fn to_response<T: Serialize>(explanation: Result<T, ApiError>) -> MemberResponse<T> {
     match explanation {
         Ok(explanation) if fits_in_response(&explanation) => Ok(explanation),
         Ok(_) => Err("its explanation is too large for one response; query it directly".into()),
         Err(error) => Err(format!("it returned an error: {}", error.text())),
     }
-}
-
-/// Rejects anything but an object, because setting a field of another value panics.
-fn require_object(response: MemberResponse) -> MemberResponse {
-    response
-        .and_then(|value| if value.is_object() { Ok(value) } else { Err("its response is malformed".into()) })
 }
 
 /// Returns the address to show for `member`; a standalone node names none.

@@ -1,95 +1,111 @@
-//! JSON views of explanations. They only describe decisions made by `ServiceSnapshot` and the push filters.
+//! Explanations as the API shows them. They only describe decisions of `ServiceSnapshot` and the push filters.
 
 use crate::filters::{FilterExplanation, FilterOutcome};
-use crate::http::error::ApiError;
 use crate::lists::ListExplanation;
+use muster_api::explain::{
+    CheckParameter, CheckProfile, DampingState, ExplainedInstance, FilterFault, FilterInputs, FilterStep,
+    InstanceExplanation, LastVerdict, ListPresence, ListSelection, ListStep, ListStepKind, ProbeState,
+    ProtectionState, ThresholdComparison, VerdictStreak,
+};
 use muster_base::clock::Clock;
 use muster_core::Instance;
 use muster_core::facts::{FACT_PREFIX, KEY_STALE};
-use muster_core::health::ParamOrigin;
 use muster_core::naming::{
-    ExclusionStep, HealthExplanation, InstanceQuery, ProbeState, Protection, ServiceSnapshot, ThresholdCheck,
-    VerdictStreak,
+    self, ExclusionStep, HealthExplanation, InstanceQuery, Protection, ServiceSnapshot, ThresholdCheck,
 };
-use serde_json::{Map, Value, json};
+use serde_json::Number;
 use std::sync::Arc;
 
-/// Renders each check parameter with its origin; durations are in milliseconds.
-fn profile_view(found: &HealthExplanation) -> Result<Value, ApiError> {
-    let values = serde_json::to_value(found.profile).map_err(|error| ApiError::server_error(&error))?;
-    let with_source = |origin: &ParamOrigin| {
-        (origin.field.to_owned(), json!({ "value": values[origin.field], "source": origin.source }))
+fn profile(HealthExplanation { profile, origins, .. }: &HealthExplanation) -> CheckProfile {
+    let parameter = |name: &str, value: Number| {
+        let origin = origins.iter().find(|origin| origin.field == name);
+        CheckParameter { value, source: origin.map(|origin| origin.source.clone()).unwrap_or_default() }
     };
-    Ok(Value::Object(found.origins.iter().map(with_source).collect()))
+    let real = |value: f64| Number::from_f64(value).unwrap_or_else(|| 0.into());
+    CheckProfile {
+        rise: parameter("rise", profile.rise.into()),
+        fall: parameter("fall", profile.fall.into()),
+        min_interval: parameter("minInterval", profile.min_interval.0.into()),
+        max_interval: parameter("maxInterval", profile.max_interval.0.into()),
+        factor: parameter("factor", real(profile.factor)),
+        timeout: parameter("timeout", profile.timeout.0.into()),
+        first_delay: parameter("firstDelay", profile.first_delay.0.into()),
+        first_spread: parameter("firstSpread", profile.first_spread.0.into()),
+        jitter: parameter("jitter", real(profile.jitter)),
+        second_opinions: parameter("secondOpinions", profile.second_opinions.into()),
+        flap_half_life: parameter("flapHalfLife", profile.flap_half_life.0.into()),
+        flap_suppress: parameter("flapSuppress", real(profile.flap_suppress)),
+        flap_reuse: parameter("flapReuse", real(profile.flap_reuse)),
+    }
 }
 
-pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Result<Value, ApiError> {
+pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> InstanceExplanation {
     let metadata = &found.instance.metadata;
     let facts = metadata
         .iter()
         .filter_map(|(key, value)| Some((key.strip_prefix(FACT_PREFIX)?.into(), value.into())));
-    Ok(json!({
-        "ip": found.instance.ip,
-        "port": found.instance.port,
-        "clusterName": found.instance.cluster,
-        "healthy": found.instance.healthy,
-        "enabled": found.instance.enabled,
-        "ephemeral": found.instance.ephemeral,
-        "time": clock.date_of(found.at),
-        "judgedHere": found.is_responsible,
-        "judgedBy": null,
-        "checker": found.checker,
-        "checkSource": found.check_source,
-        "publishedFacts": facts.collect::<Map<String, Value>>(),
-        "factsStale": metadata.get(KEY_STALE).is_some(),
-        "profile": profile_view(found)?,
-        "silentMillis": found.silent,
-        "probe": found.probe.as_ref().map(|state| probe(state, found, clock)),
-    }))
+    InstanceExplanation {
+        ip: found.instance.ip.to_string(),
+        port: found.instance.port,
+        cluster_name: found.instance.cluster.to_string(),
+        healthy: found.instance.healthy,
+        enabled: found.instance.enabled,
+        ephemeral: found.instance.ephemeral,
+        time: clock.date_of(found.at).0,
+        judged_here: found.is_responsible,
+        judged_by: None,
+        checker: found.checker.clone(),
+        check_source: Some(found.check_source.clone().into()),
+        published_facts: facts.collect(),
+        facts_stale: metadata.get(KEY_STALE).is_some(),
+        overrides: None,
+        registered: None,
+        profile: profile(found),
+        silent_millis: Some(found.silent.0),
+        probe: found.probe.as_ref().map(|state| probe(state, found, clock)),
+        protection: None,
+        effective_healthy: None,
+        list: None,
+        missing_members: Vec::new(),
+    }
 }
 
-fn probe(state: &ProbeState, found: &HealthExplanation, clock: &Clock) -> Value {
+fn probe(state: &naming::ProbeState, found: &HealthExplanation, clock: &Clock) -> ProbeState {
     let damping = found.profile.damping();
-    json!({
-        "passes": state.counts.passes(),
-        "failures": state.counts.failures(),
-        "intervalMillis": state.interval,
-        "runs": state.runs,
-        "inconclusive": state.inconclusive,
-        "latenessMillis": state.lateness,
-        "contested": state.unconfirmed_failures,
-        "last": state.last.as_ref().map(|(at, verdict)| {
-            let facts = verdict.facts.iter().map(|(key, value)| (key.clone(), value.as_str().into()));
-            json!({
-                "time": clock.date_of(*at),
-                "outcome": verdict.outcome.as_str(),
-                "code": verdict.code,
-                "message": verdict.message,
-                "facts": facts.collect::<Map<String, Value>>(),
-            })
+    let history = state.history.newest_first().map(|streak| VerdictStreak {
+        outcome: streak.outcome.into(),
+        code: streak.code.to_string(),
+        count: streak.count,
+        since: clock.date_of(streak.since).0,
+        until: clock.date_of(streak.until).0,
+    });
+    ProbeState {
+        passes: state.counts.passes(),
+        failures: state.counts.failures(),
+        interval_millis: state.interval.0,
+        runs: state.runs,
+        inconclusive: state.inconclusive,
+        lateness_millis: state.lateness.0,
+        contested: state.unconfirmed_failures,
+        last: state.last.as_ref().map(|(at, verdict)| LastVerdict {
+            time: clock.date_of(*at).0,
+            outcome: verdict.outcome.into(),
+            code: verdict.code.clone(),
+            message: verdict.message.clone(),
+            facts: verdict.facts.iter().cloned().collect(),
         }),
-        "history": state.history.newest_first().map(|entry| streak(entry, clock)).collect::<Vec<_>>(),
-        "damping": {
-            "held": state.damping.suppressed(),
-            "penalty": state.damping.penalty(found.at, &damping),
-            "heldForMillis": state.damping.suppressed_for(found.at, &damping),
+        history: history.collect(),
+        damping: DampingState {
+            held: state.damping.suppressed(),
+            penalty: state.damping.penalty(found.at, &damping),
+            held_for_millis: state.damping.suppressed_for(found.at, &damping).map(|time| time.0),
         },
-    })
-}
-
-fn streak(streak: &VerdictStreak, clock: &Clock) -> Value {
-    json!({
-        "outcome": streak.outcome.as_str(),
-        "code": streak.code,
-        "count": streak.count,
-        "since": clock.date_of(streak.since),
-        "until": clock.date_of(streak.until),
-    })
+    }
 }
 
 /// Adds how the unfiltered list of the service shows the instance.
 pub(super) fn add_list_state(
-    view: &mut Value,
+    view: &mut InstanceExplanation,
     snapshot: &ServiceSnapshot,
     query: &InstanceQuery<'_>,
     instance: &Instance,
@@ -101,118 +117,110 @@ pub(super) fn add_list_state(
     let mut entries = snapshot.instances.iter().zip(trace.exclusions);
     let Some((listed, excluded_by)) = entries.find(|(other, _)| is_same_instance(other)) else { return };
     let protected = trace.threshold.is_some_and(|threshold| threshold.reached);
-    view["protection"] = protection(query.protection, trace.threshold);
-    view["effectiveHealthy"] = listed.is_shown_healthy(protected).into();
-    view["list"] = json!({ "shown": excluded_by.is_none(), "leftOutBy": excluded_by.map(step_name) });
+    view.protection = Some(protection(query.protection, trace.threshold));
+    view.effective_healthy = Some(listed.is_shown_healthy(protected));
+    view.list = Some(ListPresence { shown: excluded_by.is_none(), left_out_by: excluded_by.map(step_kind) });
 }
 
 pub(super) fn list_view(
     snapshot: &ServiceSnapshot,
     query: &InstanceQuery<'_>,
     explanation: &ListExplanation,
-) -> Value {
-    let trace = &explanation.trace;
+) -> ListSelection {
+    let (trace, shown) = (&explanation.trace, explanation.result.instances.len());
+    let step = |step, left, left_out| ListStep { step, left, left_out, protection: None, filter: None };
     let mut remaining = snapshot.instances.len();
     let mut steps = Vec::new();
-    for step in [ExclusionStep::ClusterFilter, ExclusionStep::Disabled, ExclusionStep::Unhealthy] {
-        let excluded = trace.exclusions.iter().filter(|exclusion| **exclusion == Some(step)).count();
+    for cause in [ExclusionStep::ClusterFilter, ExclusionStep::Disabled, ExclusionStep::Unhealthy] {
+        let excluded = trace.exclusions.iter().filter(|exclusion| **exclusion == Some(cause)).count();
         remaining -= excluded;
-        steps.push(json!({ "step": step_name(step), "leftOut": excluded, "left": remaining }));
+        steps.push(step(step_kind(cause), remaining, Some(excluded)));
     }
-    let mut protection = protection(query.protection, trace.threshold);
-    protection["step"] = "protection".into();
-    protection["left"] = remaining.into();
-    steps.push(protection);
-    if let Some(explained_filter) = &explanation.filter {
-        let mut step = filter(explained_filter);
-        step["leftOut"] = (remaining - explanation.result.instances.len()).into();
-        step["left"] = explanation.result.instances.len().into();
-        steps.push(step);
+    let protection = Some(protection(query.protection, trace.threshold));
+    steps.push(ListStep { protection, ..step(ListStepKind::Protection, remaining, None) });
+    if let filter @ Some(_) = explanation.filter.as_ref().map(filter) {
+        steps.push(ListStep { filter, ..step(ListStepKind::Filter, shown, Some(remaining - shown)) });
     }
-    json!({
-        "known": snapshot.instances.len(),
-        "shown": explanation.result.instances.len(),
-        "steps": steps,
-        "instances": instances(snapshot, explanation),
-    })
+    ListSelection {
+        known: snapshot.instances.len(),
+        shown,
+        steps,
+        instances: instances(snapshot, explanation),
+    }
 }
 
-/// Renders each instance with the step that excluded it.
-fn instances(snapshot: &ServiceSnapshot, explanation: &ListExplanation) -> Vec<Value> {
+/// Returns each instance with the step that excluded it.
+fn instances(snapshot: &ServiceSnapshot, explanation: &ListExplanation) -> Vec<ExplainedInstance> {
     let indices = explanation.filter.as_ref().and_then(|filter| filter.result.indices.as_deref());
     let protected = explanation.result.protected;
     let mut position = 0_u32; // Index among the query's results.
     let render = |(instance, excluded_by): (&Arc<Instance>, &Option<ExclusionStep>)| {
-        let mut excluded_by = excluded_by.map(step_name);
+        let mut excluded_by = excluded_by.map(step_kind);
         if excluded_by.is_none() {
             let is_selected = indices.is_none_or(|indices| indices.binary_search(&position).is_ok());
-            excluded_by = (!is_selected).then_some("filter");
+            excluded_by = (!is_selected).then_some(ListStepKind::Filter);
             position += 1;
         }
-        json!({
-            "ip": instance.ip,
-            "port": instance.port,
-            "clusterName": instance.cluster,
-            "healthy": instance.healthy,
-            "enabled": instance.enabled,
-            "shown": excluded_by.is_none(),
-            "shownHealthy": excluded_by.is_none().then_some(instance.is_shown_healthy(protected)),
-            "leftOutBy": excluded_by,
-        })
+        ExplainedInstance {
+            ip: instance.ip.to_string(),
+            port: instance.port,
+            cluster_name: instance.cluster.to_string(),
+            healthy: instance.healthy,
+            enabled: instance.enabled,
+            shown: excluded_by.is_none(),
+            shown_healthy: excluded_by.is_none().then_some(instance.is_shown_healthy(protected)),
+            left_out_by: excluded_by,
+        }
     };
     snapshot.instances.iter().zip(&explanation.trace.exclusions).map(render).collect()
 }
 
-fn protection(mode: Protection, threshold: Option<ThresholdCheck>) -> Value {
+fn protection(mode: Protection, check: Option<ThresholdCheck>) -> ProtectionState {
     let mode = match mode {
         Protection::Nacos => "nacos",
         Protection::Strict => "strict",
         Protection::Off => "off",
     };
-    let mut view = json!({ "mode": mode, "reached": false });
-    if let Some(ThresholdCheck { threshold, healthy, total, reached }) = threshold {
-        view["threshold"] = threshold.into();
-        view["healthy"] = healthy.into();
-        view["of"] = total.into();
-        view["reached"] = reached.into();
-    }
-    view
+    let comparison = check.map(|check| ThresholdComparison {
+        threshold: check.threshold.into(),
+        healthy: check.healthy,
+        of: check.total,
+    });
+    ProtectionState { mode: mode.into(), reached: check.is_some_and(|check| check.reached), comparison }
 }
 
-fn filter(filter: &FilterExplanation) -> Value {
-    let mut step = json!({
-        "step": "filter",
-        "plugin": filter.plugin,
-        "version": filter.version,
-        "scope": filter.scope,
-        "settings": filter.settings,
-        "onFault": filter.policy.as_str(),
-        "timeoutMillis": u64::try_from(filter.timeout.as_millis()).unwrap_or(u64::MAX),
-        "network": filter.network.map(|network| network.to_string()),
-        "labels": filter.labels,
-        "connectionLabels": filter.connection_labels,
-        "all": filter.result.indices.is_none(),
-    });
-    match &filter.result.outcome {
+fn filter(filter: &FilterExplanation) -> FilterStep {
+    let (asked, fault) = match filter.result.outcome.clone() {
         FilterOutcome::Selected { inputs } => {
-            step["asked"] = json!({
-                "address": inputs.address, "app": inputs.app, "agent": inputs.agent, "labels": inputs.labels,
-            });
+            let (address, app, agent, labels) = (inputs.address, inputs.app, inputs.agent, inputs.labels);
+            (Some(FilterInputs { address, app, agent, labels }), None)
         }
         FilterOutcome::Fault { code, policy, used_last_result } => {
-            step["fault"] =
-                json!({ "code": code, "policy": policy.as_str(), "lastAnswerKnown": used_last_result });
+            let (code, policy) = (code.into(), policy.as_str().into());
+            (None, Some(FilterFault { code, policy, last_answer_known: used_last_result }))
         }
+    };
+    FilterStep {
+        plugin: filter.plugin.clone(),
+        version: filter.version.clone(),
+        scope: filter.scope.clone(),
+        settings: filter.settings.clone(),
+        on_fault: filter.policy.as_str().into(),
+        timeout_millis: u64::try_from(filter.timeout.as_millis()).unwrap_or(u64::MAX),
+        network: filter.network.map(|network| network.to_string()),
+        labels: filter.labels.clone(),
+        connection_labels: filter.connection_labels.clone(),
+        all: filter.result.indices.is_none(),
+        asked,
+        fault,
     }
-    step
 }
 
-/// These names are part of the API.
-const fn step_name(step: ExclusionStep) -> &'static str {
+const fn step_kind(step: ExclusionStep) -> ListStepKind {
     match step {
-        ExclusionStep::ClusterFilter => "clusters",
-        ExclusionStep::Disabled => "disabled",
-        ExclusionStep::Unhealthy => "unhealthy",
+        ExclusionStep::ClusterFilter => ListStepKind::Clusters,
+        ExclusionStep::Disabled => ListStepKind::Disabled,
+        ExclusionStep::Unhealthy => ListStepKind::Unhealthy,
     }
 }
 
@@ -226,10 +234,10 @@ mod tests {
     use muster_core::switches::Switches;
     use muster_core::{Millis, ServiceKey};
     use muster_settings::FilterPolicy;
+    use serde_json::json;
     use std::time::Duration;
 
-    #[test]
-    fn every_check_parameter_is_shown_with_its_source() {
+    fn explanation() -> InstanceExplanation {
         let service = ServiceKey::new("", "", "db");
         let (profile, origins) =
             CheckRules::default().explain(&Switches::default(), &service, "DEFAULT", "TCP");
@@ -245,13 +253,26 @@ mod tests {
             silent: Millis(7),
             at: Millis(9),
         };
-        let view = instance_view(&found, &Clock::starting_at(found.at)).unwrap();
+        instance_view(&found, &Clock::starting_at(found.at))
+    }
+
+    #[test]
+    fn every_check_parameter_is_shown_with_its_source() {
+        let view = json!(explanation());
         assert_eq!(view["profile"]["minInterval"], json!({"value": 1000, "source": "switches"}));
         assert_eq!(view["profile"]["timeout"], json!({"value": 500, "source": "Nacos default"}));
         assert_eq!(view["profile"]["flapHalfLife"], json!({"value": 0, "source": "Muster default"}));
-        let profile_view = view["profile"].as_object().unwrap();
-        assert_eq!(profile_view.len(), 13);
-        assert!(profile_view.values().all(|number| number["value"].is_number()), "{profile_view:?}");
+        let mut values = view["profile"].clone();
+        for (name, parameter) in explanation().profile.parameters() {
+            assert_eq!(values[name], json!(parameter));
+            assert_ne!(parameter.source, "", "{name}");
+            values[name] = json!(parameter.value);
+        }
+        let service = ServiceKey::new("", "", "db");
+        assert_eq!(
+            values,
+            json!(CheckRules::default().explain(&Switches::default(), &service, "DEFAULT", "TCP").0)
+        );
     }
 
     fn snapshot() -> ServiceSnapshot {
@@ -312,7 +333,9 @@ mod tests {
             },
         };
         let explanation = ListExplanation { trace: snapshot.trace(&QUERY), result, filter: Some(filter) };
-        let json = list_view(&snapshot, &QUERY, &explanation);
+        let selection = list_view(&snapshot, &QUERY, &explanation);
+        let json = json!(selection);
+        assert_eq!(serde_json::from_value::<ListSelection>(json.clone()).unwrap(), selection);
         let steps: Vec<_> = json["steps"]
             .as_array()
             .unwrap()
@@ -334,12 +357,12 @@ mod tests {
     #[test]
     fn protection_reports_an_unhealthy_instance_as_healthy() {
         let snapshot = snapshot();
-        let mut view = json!({});
+        let mut view = explanation();
         add_list_state(&mut view, &snapshot, &QUERY, snapshot.instances.iter().nth(2).unwrap());
-        assert_eq!(view["effectiveHealthy"], true);
-        assert_eq!(view["list"], json!({ "shown": true, "leftOutBy": null }));
+        assert_eq!(view.effective_healthy, Some(true));
+        assert_eq!(json!(view.list), json!({ "shown": true, "leftOutBy": null }));
         add_list_state(&mut view, &snapshot, &QUERY, snapshot.instances.iter().nth(3).unwrap());
-        assert_eq!(view["list"], json!({ "shown": false, "leftOutBy": "disabled" }));
-        assert_eq!(view["protection"]["of"], 3);
+        assert_eq!(json!(view.list), json!({ "shown": false, "leftOutBy": "disabled" }));
+        assert_eq!(json!(view.protection)["of"], 3);
     }
 }
