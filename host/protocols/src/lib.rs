@@ -8,6 +8,8 @@ mod by_address;
 pub mod grpc;
 pub mod http;
 mod json_splice;
+pub mod lenient;
 pub mod rate_limit;
 mod request_id;
+pub mod slots;
 pub mod tls;

@@ -14,8 +14,9 @@ use muster_base::clock::Clock;
 use muster_core::config::{ClientVersion, Config, ConfigKey, ConfigReader, GrayRule, MAX_GRAY_TAG_LEN, Md5};
 use muster_protocols::grpc::{
     Connection, ConnectionObserver, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
-    encode_server_request, lenient,
+    encode_server_request,
 };
+use muster_protocols::lenient;
 use parking_lot::{Mutex, MutexGuard};
 use serde::de::{self, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};

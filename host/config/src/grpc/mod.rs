@@ -19,9 +19,10 @@ use muster_core::config::{ConfigKey, ConfigReader, GrayRule, PublishMetadata, pa
 use muster_core::validate;
 use muster_protocols::grpc::{
     Connection, ConnectionObserver, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, GrpcRouteTable,
-    HandlerError, Payload, codes, lenient,
+    HandlerError, Payload, codes,
 };
 use muster_protocols::grpc_handler;
+use muster_protocols::lenient;
 use muster_raft::ProposeError;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;

@@ -15,8 +15,9 @@ use muster_core::config::ConfigKey;
 use muster_core::fuzzy::FuzzyPattern;
 use muster_protocols::grpc::{
     Connection, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, HandlerError, ServerRequest, codes,
-    encode_server_request, lenient,
+    encode_server_request,
 };
+use muster_protocols::lenient;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};

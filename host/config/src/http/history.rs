@@ -2,7 +2,6 @@
 
 use super::Call;
 use super::lists::{ListFormat, send_json};
-use super::slots::RequestSlot;
 use super::views::{self, tenant};
 use super::{common, search};
 use crate::cache::LARGE_CONTENT_BYTES;
@@ -19,6 +18,7 @@ use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::HttpResult;
+use muster_protocols::slots::RequestSlot;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -4,11 +4,11 @@
 //! request one without reading it.
 
 use super::search_result::ConfigList;
-use super::slots::RequestSlot;
 use super::views::{ConfigListItem, HistoryConfigView, basic_infos, page};
 use muster_protocols::http::ApiError;
 use muster_protocols::http::reply::{self, ResponseBody, enveloped};
 use muster_protocols::http::router::HttpResult;
+use muster_protocols::slots::RequestSlot;
 use serde::Serialize;
 use std::io::Write;
 

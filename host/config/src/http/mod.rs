@@ -16,7 +16,6 @@ mod lists;
 mod namespaces;
 mod search;
 mod search_result;
-mod slots;
 mod transfer;
 mod v1;
 mod v2;
@@ -38,7 +37,7 @@ use muster_protocols::http::codes::{self, ResultCode};
 use muster_protocols::http::reply::HttpResponse;
 use muster_protocols::http::router::{DELETE, GET, POST, PUT, RouteFamily};
 use muster_protocols::http::{ApiError, HttpRouteTable, HttpRoutes, RouteHandler, Unchanged};
-use slots::RequestSlots;
+use muster_protocols::slots::RequestSlots;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

@@ -5,13 +5,13 @@ use super::common::{apply_consistency, group_param, missing, namespace};
 use super::lists::is_large;
 use super::offload_if;
 use super::search_result::ConfigList;
-use super::slots::RequestSlot;
 use ::http::StatusCode;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::config::{Config, ConfigKey, ConfigSearch, ConfigType, WildcardPattern, split_list};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::ApiVersion;
 use muster_protocols::http::{self as forms, PageRequest, codes};
+use muster_protocols::slots::RequestSlot;
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -1,8 +1,8 @@
 //! One page of the configurations that a search has found.
 
-use super::slots::RequestSlot;
 use muster_core::config::{Config, ConfigKey};
 use muster_protocols::http::PageRequest;
+use muster_protocols::slots::RequestSlot;
 use std::sync::Arc;
 
 /// A page of search results, with contents if requested.

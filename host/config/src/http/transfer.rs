@@ -1,7 +1,6 @@
 //! Export, import and clone.
 
 use super::namespaces::is_used;
-use super::slots::RequestSlot;
 use super::{Call, common, offload_if, search, unchanged};
 use crate::Author;
 use crate::archive::{self, ArchiveError, ArchiveItem, MetadataFormat};
@@ -12,13 +11,14 @@ use muster_core::access::{Action, ResourceKind};
 use muster_core::config::{ConfigKey, ConfigSearch, WildcardPattern, canonical_namespace};
 use muster_core::validate;
 use muster_protocols::access::AccessDenied;
-use muster_protocols::grpc::lenient;
 use muster_protocols::http::codes::{self, ResultCode};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::params::BoolSyntax;
 use muster_protocols::http::reply::{self, HttpResponse};
 use muster_protocols::http::router::{ApiVersion, HttpResult};
 use muster_protocols::http::stream::stream;
+use muster_protocols::lenient;
+use muster_protocols::slots::RequestSlot;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::{HashMap, HashSet};

@@ -1,11 +1,11 @@
 //! The state and helpers that the routes share.
 
-use super::slots::StreamSlots;
 use crate::bus::Events;
 use muster_base::clock::Clock;
 use muster_cluster::MemberRoster;
 use muster_protocols::access::Authenticator;
 use muster_protocols::http::{ApiError, HttpCall};
+use muster_protocols::slots::RequestSlots;
 use muster_registry::naming::PublishedServices;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -26,7 +26,7 @@ pub struct EventsApi {
     /// Ends all streams.
     pub stop: CancellationToken,
     /// The open streams.
-    pub streams: StreamSlots,
+    pub streams: RequestSlots,
 }
 
 impl std::fmt::Debug for EventsApi {

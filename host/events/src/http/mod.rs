@@ -3,12 +3,11 @@
 mod api;
 mod history;
 mod recent;
-mod slots;
 mod stream;
 mod viewer;
 
 pub use api::EventsApi;
-pub use slots::StreamSlots;
+pub use stream::stream_slots;
 
 use muster_api::events::{
     GetInstanceHistory, GetMemberHistory, GetServiceHistory, ListRecentEvents, StreamEvents,

@@ -3,7 +3,6 @@
 //! A stream has no queue, only a position in the event log. A slow reader gets merged events, or a `reset`.
 
 use super::api::Call;
-use super::slots::{MAX_STREAMS, MAX_STREAMS_PER_ADDRESS, StreamSlot};
 use super::viewer::{Access, Viewer};
 use crate::bus::Events;
 use bytes::Bytes;
@@ -12,10 +11,13 @@ use muster_api::events::StreamEvents;
 use muster_core::events::coalesce;
 use muster_protocols::http::router::LongPollFuture;
 use muster_protocols::http::{ApiError, reply};
+use muster_protocols::slots::{RequestSlot, RequestSlots, SlotOwner};
 use serde_json::json;
 use std::future::ready;
 use std::time::Duration;
 
+const MAX_STREAMS: usize = 256;
+const MAX_STREAMS_PER_ADDRESS: usize = 64;
 const INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum number of events that are sent per interval.
 const MAX_BURST: usize = 100;
@@ -29,12 +31,17 @@ struct EventStream {
     viewer: Viewer,
     /// Sequence number of the next event to send.
     position: u64,
-    _slot: StreamSlot,
+    _slot: RequestSlot,
+}
+
+/// Returns the slots that limit the number of open streams.
+pub fn stream_slots() -> RequestSlots {
+    RequestSlots::new(MAX_STREAMS, MAX_STREAMS_PER_ADDRESS)
 }
 
 pub(super) fn open(call: &Call<'_>) -> Result<LongPollFuture, ApiError> {
     let (events, viewer) = (call.app.events.clone(), Viewer::new(call));
-    let slot = call.app.streams.acquire(viewer.address).ok_or_else(|| {
+    let slot = call.app.streams.try_acquire(SlotOwner(viewer.address.to_string())).ok_or_else(|| {
         let limits = format!("{MAX_STREAMS} per node and {MAX_STREAMS_PER_ADDRESS} per address");
         ApiError::unavailable(&format!(
             "too many event streams (at most {limits}); close one, or ask another member"

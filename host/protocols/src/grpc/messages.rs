@@ -2,8 +2,8 @@
 //!
 //! Source: Nacos `com.alibaba.nacos.api.remote`.
 
-use super::lenient;
 use super::payload::Payload;
+use crate::lenient;
 use muster_core::Metadata;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};

@@ -11,7 +11,6 @@ mod corked;
 mod counters;
 mod error;
 mod framing;
-pub mod lenient;
 mod liveness;
 pub mod messages;
 mod metered;

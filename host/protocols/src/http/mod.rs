@@ -16,7 +16,6 @@ pub mod error;
 mod frontend;
 mod half_close;
 mod header;
-pub mod lenient;
 mod page;
 pub mod params;
 pub mod reply;

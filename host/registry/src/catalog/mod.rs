@@ -4,16 +4,14 @@
 //! regular expression run on a blocking thread.
 
 mod pattern;
-mod slots;
 
 pub(crate) use pattern::{NamePattern, PatternError};
-pub(crate) use slots::SlotsBusy;
 
 use crate::naming::{PublishedServices, SortedKeys};
 use muster_core::ServiceKey;
 use muster_core::access::{Action, Principal, ResourceKind, ResourceRef};
 use muster_protocols::http::PageRequest;
-use slots::{SlotPermit, SlotPool};
+use muster_protocols::slots::{RequestSlot, RequestSlots, SlotOwner};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +21,15 @@ use tokio_util::sync::CancellationToken;
 pub(crate) const MAX_INLINE_ITEMS: usize = 2_000;
 /// Timeout for a search. A short regular expression can still be slow to match.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a request waits for a slot.
+const MAX_SLOT_WAIT: Duration = Duration::from_secs(30);
+
+/// No slot became free in time.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "too many searches or long lists of services are in progress; finish reading earlier ones, or try again later"
+)]
+pub(crate) struct SlotsBusy;
 
 /// Error returned when a search fails.
 #[derive(Debug, thiserror::Error)]
@@ -45,9 +52,14 @@ pub(crate) struct CatalogCaller {
 }
 
 impl CatalogCaller {
-    /// Returns the key for per-caller limits: the user name, or the address of an anonymous caller.
-    fn name(&self) -> &str {
-        self.principal.name().unwrap_or(&self.address)
+    /// Waits for one of `slots`, which count against the user, or the address of an anonymous caller.
+    async fn acquire(&self, slots: &RequestSlots) -> Result<RequestSlot, SlotsBusy> {
+        let owner = SlotOwner(self.principal.name().unwrap_or(&self.address).to_owned());
+        tokio::time::timeout(MAX_SLOT_WAIT, slots.acquire(owner))
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .ok_or(SlotsBusy)
     }
 }
 
@@ -75,14 +87,14 @@ pub(crate) struct ServicePage {
 #[derive(Debug)]
 pub(crate) struct ServiceCatalog {
     published: Arc<PublishedServices>,
-    searches: SlotPool,
+    searches: RequestSlots,
     /// Separate from `searches`, because a slow reader holds these.
-    downloads: SlotPool,
+    downloads: RequestSlots,
 }
 
 impl ServiceCatalog {
     pub(crate) fn new(published: Arc<PublishedServices>) -> Self {
-        Self { published, searches: SlotPool::new(16, 2), downloads: SlotPool::new(32, 4) }
+        Self { published, searches: RequestSlots::new(16, 2), downloads: RequestSlots::new(32, 4) }
     }
 
     /// Returns one page of the services that `search` selects.
@@ -112,7 +124,7 @@ impl ServiceCatalog {
         caller: &CatalogCaller,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, SearchError> {
-        let slot = self.searches.acquire(caller.name()).await?;
+        let slot = caller.acquire(&self.searches).await?;
         let task = tokio::task::spawn_blocking(move || {
             let _slot = slot;
             work()
@@ -121,8 +133,8 @@ impl ServiceCatalog {
     }
 
     /// Waits for a slot in which to stream a long response.
-    pub(crate) async fn download_slot(&self, caller: &CatalogCaller) -> Result<SlotPermit, SlotsBusy> {
-        self.downloads.acquire(caller.name()).await
+    pub(crate) async fn download_slot(&self, caller: &CatalogCaller) -> Result<RequestSlot, SlotsBusy> {
+        caller.acquire(&self.downloads).await
     }
 }
 

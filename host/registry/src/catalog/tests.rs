@@ -39,7 +39,7 @@ async fn second_page(catalog: &ServiceCatalog, resource: &str, search: ServiceSe
 
 #[tokio::test]
 async fn a_page_is_read_from_the_index_without_a_slot() {
-    let catalog = ServiceCatalog { searches: SlotPool::new(0, 0), ..catalog() };
+    let catalog = ServiceCatalog { searches: RequestSlots::new(0, 0), ..catalog() };
     assert_eq!(second_page(&catalog, "a:*:*", search_in_a()).await, (COUNT, "s0004 s0006".into()));
     let group = ServiceSearch { group: Some("G1".into()), ..search_in_a() };
     assert_eq!(second_page(&catalog, "a:G1:*", group).await, (COUNT / 2, "s0005 s0007".into()));

@@ -1,7 +1,7 @@
 //! Bodies of naming requests. Source: Nacos `com.alibaba.nacos.api.naming.remote`.
 
 use muster_core::{Instance, Metadata, ServiceKey};
-use muster_protocols::grpc::lenient;
+use muster_protocols::lenient;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;

@@ -6,7 +6,6 @@ use super::error::ApiError;
 pub(crate) use muster_protocols::http::{page, required_page};
 
 use super::errors::{invalid_instance, invalid_selector, over_quota};
-use super::lenient::{LenientNumber, LenientString};
 use super::params::BoolSyntax;
 use super::router::ApiVersion;
 use crate::json;
@@ -15,6 +14,7 @@ use muster_core::instance::{Instance, Metadata};
 use muster_core::naming::Heartbeat;
 use muster_core::service::{Selector, SelectorError};
 use muster_core::validate;
+use muster_protocols::lenient::{LenientNumber, LenientString};
 use serde::{Deserialize, Deserializer};
 use std::collections::HashSet;
 

@@ -19,7 +19,7 @@ mod views;
 
 pub use gate::{NamingGate, V1_NAMING};
 
-pub(crate) use muster_protocols::http::{codes, error, lenient, params, reply};
+pub(crate) use muster_protocols::http::{codes, error, params, reply};
 
 use crate::filters::FilterBinder;
 use crate::grants::PluginGrants;

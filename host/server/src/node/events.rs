@@ -4,7 +4,7 @@ use super::error::StartError;
 use super::registry::RunningRegistry;
 use super::setup::StartContext;
 use muster_events::hooks::{HookRunner, Hooks, saved};
-use muster_events::http::{EventsApi, StreamSlots};
+use muster_events::http::{EventsApi, stream_slots};
 use muster_events::observer::{self, Sources};
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,6 +66,6 @@ pub(super) fn api(context: &StartContext<'_>, registry: &RunningRegistry) -> Arc
         authenticator: Arc::new(context.access.clone()),
         clock: context.clock.clone(),
         stop: context.stages.front.stop_token(),
-        streams: StreamSlots::default(),
+        streams: stream_slots(),
     })
 }

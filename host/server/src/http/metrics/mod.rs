@@ -437,7 +437,7 @@ fn write_plugins(scrape: &mut Scrape, plugins: &[PluginSeries]) {
 
 fn write_events(scrape: &mut Scrape, api: &EventsApi) {
     scrape.add_single(&all::EVENTS, api.events.count());
-    scrape.add_single(&all::EVENT_STREAMS, api.streams.open());
+    scrape.add_single(&all::EVENT_STREAMS, api.streams.in_use());
     let hooks = api.events.hook_stats();
     let mut per_hook = |metric, value: fn(&HookStats) -> u64| {
         let mut samples = scrape.metric(metric);

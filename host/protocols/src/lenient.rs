@@ -1,14 +1,52 @@
 //! Lenient deserializers for the JSON of various SDKs: null means absent, and numbers and strings are
 //! interchangeable. Source: Nacos uses Jackson, which does the same.
 
+use crate::http::ApiError;
 use muster_core::Metadata;
+use muster_core::validate::InvalidParam;
 use serde::Deserialize;
-use serde::de::{Deserializer, Error, Visitor};
+use serde::de::{Deserializer, Error, Unexpected, Visitor};
 use std::fmt;
+
+/// A number or a numeric string.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct LenientNumber(pub f64);
+
+impl LenientNumber {
+    /// Converts the number to a port.
+    ///
+    /// # Errors
+    /// Fails unless it is an integer from 0 to 65535.
+    pub fn as_port(self) -> Result<u16, ApiError> {
+        #[allow(
+            clippy::cast_possible_truncation,
+            clippy::cast_sign_loss,
+            reason = "the result is checked below"
+        )]
+        let port = self.0 as u16;
+        if f64::from(port) == self.0 { Ok(port) } else { Err(InvalidParam::Port.into()) }
+    }
+}
+
+/// A string, or a number or boolean converted to one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LenientString(pub String);
+
+impl<'de> Deserialize<'de> for LenientNumber {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(NumberVisitor { default: None }).map(Self)
+    }
+}
+
+impl<'de> Deserialize<'de> for LenientString {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(StringVisitor).map(Self)
+    }
+}
 
 /// Deserializes a string. Numbers and booleans are converted, and null is empty.
 pub fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    deserializer.deserialize_any(StringVisitor)
+    Ok(Option::deserialize(deserializer)?.map(|LenientString(text)| text).unwrap_or_default())
 }
 
 /// Deserializes an integer. Strings are parsed, fractions are truncated, and null is 0.
@@ -17,12 +55,12 @@ pub fn whole<'de, D: Deserializer<'de>>(deserializer: D) -> Result<i64, D::Error
         clippy::cast_possible_truncation,
         reason = "the cast saturates, and ports and pages are validated afterwards"
     )]
-    deserializer.deserialize_any(NumberVisitor).map(|number| number.unwrap_or_default() as i64)
+    deserializer.deserialize_any(NumberVisitor { default: Some(0.0) }).map(|number| number as i64)
 }
 
 /// Deserializes a weight. Null is 1.
 pub fn weight<'de, D: Deserializer<'de>>(deserializer: D) -> Result<f64, D::Error> {
-    deserializer.deserialize_any(NumberVisitor).map(|number| number.unwrap_or(1.0))
+    deserializer.deserialize_any(NumberVisitor { default: Some(1.0) })
 }
 
 /// Deserializes a boolean. Null is `false`.
@@ -79,43 +117,43 @@ impl<'de> Visitor<'de> for StringVisitor {
     fn visit_bool<E: Error>(self, flag: bool) -> Result<String, E> {
         Ok(flag.to_string())
     }
-
-    fn visit_unit<E: Error>(self) -> Result<String, E> {
-        Ok(String::new())
-    }
 }
 
-struct NumberVisitor;
+struct NumberVisitor {
+    /// The value of null and of a blank string. `None` rejects them.
+    default: Option<f64>,
+}
 
 #[allow(clippy::cast_precision_loss, reason = "ports, pages and weights are small")]
 impl Visitor<'_> for NumberVisitor {
-    type Value = Option<f64>;
+    type Value = f64;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a number")
     }
 
-    fn visit_i64<E: Error>(self, number: i64) -> Result<Option<f64>, E> {
-        Ok(Some(number as f64))
+    fn visit_i64<E: Error>(self, number: i64) -> Result<f64, E> {
+        Ok(number as f64)
     }
 
-    fn visit_u64<E: Error>(self, number: u64) -> Result<Option<f64>, E> {
-        Ok(Some(number as f64))
+    fn visit_u64<E: Error>(self, number: u64) -> Result<f64, E> {
+        Ok(number as f64)
     }
 
-    fn visit_f64<E: Error>(self, number: f64) -> Result<Option<f64>, E> {
-        Ok(Some(number))
+    fn visit_f64<E: Error>(self, number: f64) -> Result<f64, E> {
+        Ok(number)
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<Option<f64>, E> {
-        match text.trim() {
-            "" => Ok(None),
-            text => text.parse().map(Some).map_err(|_| E::custom(format!("'{text}' is not a number"))),
+    fn visit_str<E: Error>(self, text: &str) -> Result<f64, E> {
+        match (text.trim(), self.default) {
+            ("", Some(default)) => Ok(default),
+            (number, Some(_)) => number.parse().map_err(|_| E::custom(format!("'{number}' is not a number"))),
+            (number, None) => number.parse().map_err(|_| E::invalid_value(Unexpected::Str(text), &self)),
         }
     }
 
-    fn visit_unit<E: Error>(self) -> Result<Option<f64>, E> {
-        Ok(None)
+    fn visit_unit<E: Error>(self) -> Result<f64, E> {
+        self.default.ok_or_else(|| E::invalid_type(Unexpected::Unit, &self))
     }
 }
 
@@ -198,5 +236,24 @@ mod tests {
             values[at] = bad;
             assert!(read(values).is_err(), "{at} {bad}");
         }
+    }
+
+    #[test]
+    fn numbers_and_strings_are_interchangeable() {
+        assert_eq!(
+            serde_json::from_str::<Vec<LenientNumber>>(r#"[1, "2", 2.5]"#).unwrap(),
+            [1.0, 2.0, 2.5].map(LenientNumber)
+        );
+        let text: Vec<LenientString> = serde_json::from_str(r#"[1, "2", true]"#).unwrap();
+        assert_eq!(text, ["1", "2", "true"].map(|text| LenientString(text.into())));
+        assert!(serde_json::from_str::<LenientNumber>("\"ten\"").is_err());
+    }
+
+    #[test]
+    fn n044_a_port_is_a_whole_number_in_range() {
+        for bad in [-1.0, 65_536.0, 80.5, f64::NAN] {
+            assert!(LenientNumber(bad).as_port().is_err(), "{bad}");
+        }
+        assert_eq!(LenientNumber(65_535.0).as_port(), Ok(65_535));
     }
 }
