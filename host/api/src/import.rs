@@ -1,3 +1,147 @@
-//! Routes.
+//! The routes behind `muster import`.
 
-routes! {}
+use crate::Input;
+use muster_core::Metadata;
+use muster_core::import::ImportResult;
+use serde::de::{Deserializer, MapAccess, Visitor};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// Maximum number of namespaces and groups with a quota that a dry run counts.
+pub const MAX_PLANNED_SCOPES: usize = 100_000;
+
+routes! {
+    ImportBatch: Post "/v3/admin/muster/import", Write Users => BatchResults, input = Input::Json;
+    // Public, because the importer asks its source too, and must not send it the target's credentials.
+    GetClusterId: Get "/v3/admin/muster/import/cluster", Public => ClusterIdentity;
+    // Seeds reach every namespace and are exempt from quotas.
+    PutSeeds: Put "/v3/admin/muster/seeds", Write Backups => SeedReport, input = Input::Json;
+}
+
+// The request bodies reject unknown keys, so that a misspelled `dryRun` cannot cause a write.
+types! {
+    /// Compare a batch of items from another server with the stored data, and write them.
+    ///
+    /// Only for administrators.
+    // The items are `ConfigItem` of `muster-config` and `AccessItem` of `muster-access`, which depend on this crate.
+    #[serde(deny_unknown_fields)]
+    pub struct ImportBatch<C = Value, A = Value> {
+        /// Only compare.
+        #[serde(default)]
+        pub dry_run: bool,
+        /// Also write conflicting items.
+        #[serde(default)]
+        pub overwrite: bool,
+        /// In a dry run, the value from the previous response, so that quotas count earlier batches.
+        #[serde(default, deserialize_with = "bounded_counts")]
+        pub planned: BTreeMap<String, u64>,
+        /// At most 1,000 objects, each with one of the keys `namespace`, `version`, `history`, `delete`
+        /// and `verify`.
+        #[serde(default = "Vec::<C>::new")]
+        pub configs: Vec<C>,
+        /// At most 32 objects, each with one of the keys `user`, `role`, `permission`, `deleteUser`,
+        /// `deleteRole` and `deletePermission`.
+        #[serde(default = "Vec::<A>::new")]
+        pub access: Vec<A>,
+    }
+
+    pub struct BatchResults {
+        /// One result per item, those of `configs` first.
+        pub results: Vec<ImportResult>,
+        /// The number of new configurations so far, for each scope with a quota.
+        pub planned: BTreeMap<String, u64>,
+    }
+
+    /// Get the id of the cluster, to tell a source from the target.
+    pub struct GetClusterId {}
+
+    pub struct ClusterIdentity {
+        /// Null until the node has joined a cluster.
+        pub id: Option<String>,
+    }
+
+    /// List another registry's ephemeral instances on every member, until their providers register here.
+    ///
+    /// Only for administrators. A request has at most 8 MiB and 20,000 services or instances. `skipped` in
+    /// the response lists what was left out. Status 503 names the members that did not apply the request.
+    #[serde(deny_unknown_fields)]
+    pub struct PutSeeds {
+        /// Each entry is the complete list of a service. Other services are not affected.
+        pub services: Vec<SeededService>,
+        /// How long the seeds last without another request: 1 to 600,000. Default: 120,000.
+        pub ttl_millis: Option<u64>,
+        /// How long an earlier seed that is now omitted stays: at most 60,000. Default: 10,000.
+        pub grace_millis: Option<u64>,
+    }
+
+    #[serde(deny_unknown_fields)]
+    pub struct SeededService {
+        /// Default: `public`.
+        pub namespace_id: Option<String>,
+        /// Default: `DEFAULT_GROUP`.
+        pub group_name: Option<String>,
+        pub service_name: String,
+        pub instances: Vec<SeededInstance>,
+    }
+
+    #[serde(deny_unknown_fields)]
+    pub struct SeededInstance {
+        pub ip: String,
+        pub port: u16,
+        /// Default: `DEFAULT`.
+        pub cluster_name: Option<String>,
+        /// Default: 1.
+        pub weight: Option<f64>,
+        /// Default: true.
+        pub healthy: Option<bool>,
+        /// Default: true.
+        pub enabled: Option<bool>,
+        #[schemars(with = "Option<BTreeMap<String, String>>")]
+        pub metadata: Option<Metadata>,
+        pub instance_id: Option<String>,
+    }
+
+    pub struct SeedReport {
+        pub members: usize,
+        /// The seeds of these services that this member lists.
+        pub listed: usize,
+        /// The instances whose providers have registered here.
+        pub moved: usize,
+        pub skipped: Vec<SkippedSeed>,
+    }
+
+    /// A service or an instance that was not seeded.
+    pub struct SkippedSeed {
+        pub namespace_id: String,
+        pub group_name: String,
+        pub service_name: String,
+        /// Null if the whole service was skipped.
+        pub address: Option<String>,
+        #[schemars(extend("enum" = ["invalid", "persistent", "full"]))]
+        pub code: String,
+        pub message: String,
+    }
+}
+
+/// Keeps at most one entry more than [`MAX_PLANNED_SCOPES`], because an entry takes 20 times its JSON in memory.
+fn bounded_counts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, u64>, D::Error> {
+    struct CountsVisitor;
+    impl<'de> Visitor<'de> for CountsVisitor {
+        type Value = BTreeMap<String, u64>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("counts by scope")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+            let mut counts = BTreeMap::new();
+            while let Some((scope, count)) = map.next_entry()? {
+                if counts.len() <= MAX_PLANNED_SCOPES {
+                    counts.insert(scope, count);
+                }
+            }
+            Ok(counts)
+        }
+    }
+    deserializer.deserialize_map(CountsVisitor)
+}

@@ -1,9 +1,10 @@
 //! Results of importing items from another server.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Status of an item relative to the stored data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum ImportStatus {
     /// It does not exist yet.
@@ -21,7 +22,7 @@ pub enum ImportStatus {
 }
 
 /// The result for one item.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct ImportResult {
     /// Status before the request.
     pub status: ImportStatus,

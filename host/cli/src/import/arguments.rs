@@ -3,7 +3,7 @@
 use super::progress::Progress;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
-use crate::{Failure, exit, identity};
+use crate::{Failure, identity};
 use http::Uri;
 use muster_base::clock::Clock;
 use muster_base::secret::{Secret, env_var};
@@ -98,31 +98,33 @@ fn dialect(text: &str) -> Result<Dialect, &'static str> {
     text.parse().map_err(|_| "expected mysql or standard")
 }
 
-fn usage(message: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::USAGE, message)
-}
-
 impl ImportArgs {
     /// Returns a client without credentials if the source is a server. Rejects options for the other kind of source.
     pub(super) fn source_client(&self) -> Result<Option<NodeClient>, Failure> {
         if !self.source.contains("://") {
             if self.follow {
-                return Err(usage("--follow needs the URL of a running server, such as http://nacos-1:8848"));
+                return Err(Failure::usage(
+                    "--follow needs the URL of a running server, such as http://nacos-1:8848",
+                ));
             }
             if !Path::new(&self.source).exists() {
-                return Err(usage("SOURCE is neither a file nor a URL that begins with http:// or https://"));
+                return Err(Failure::usage(
+                    "SOURCE is neither a file nor a URL that begins with http:// or https://",
+                ));
             }
             return Ok(None);
         }
         if self.source.contains(['@', '?']) {
-            return Err(usage("the source's URL must have no password and no query: use --source-user"));
+            return Err(Failure::usage(
+                "the source's URL must have no password and no query: use --source-user",
+            ));
         }
         if self.time_zone.is_some() || self.dialect.is_some() || self.allow_garbled {
-            return Err(usage("--allow-garbled, --time-zone and --dialect apply only to a dump"));
+            return Err(Failure::usage("--allow-garbled, --time-zone and --dialect apply only to a dump"));
         }
         let url =
             self.source.parse::<Uri>().ok().filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
-        let url = url.ok_or_else(|| usage("the source's URL must look like http://nacos-1:8848"))?;
+        let url = url.ok_or_else(|| Failure::usage("the source's URL must look like http://nacos-1:8848"))?;
         Ok(Some(self.server.for_foreign(url, self.source_ca.clone(), self.source_cert.clone())))
     }
 
@@ -141,7 +143,7 @@ impl ImportArgs {
     }
 
     /// Reads and validates the whole dump.
-    pub(super) fn open_dump(&self) -> Result<Dump, String> {
+    pub(super) fn open_dump(&self) -> Result<Dump, Failure> {
         let options = DumpOptions {
             time_zone: self.time_zone.clone(),
             dialect: self.dialect,
@@ -151,21 +153,21 @@ impl ImportArgs {
         let mut report = |read: u64, size: u64| {
             progress.update(|| format!("reading: {} of {} MiB", read >> 20, size >> 20))
         };
-        Dump::open(Path::new(&self.source), &options, &mut report).map_err(|error| error.to_string())
+        Dump::open(Path::new(&self.source), &options, &mut report).map_err(Failure::failed)
     }
 
-    pub(super) async fn connect(&self) -> Result<Server, String> {
+    pub(super) async fn connect(&self) -> Result<Server, Failure> {
         let login = match &self.source_user {
             Some(user) => Some((user.clone(), self.source_password(user)?)),
             None => None,
         };
         let (url, ca, cert) = (self.source.clone(), self.source_ca.clone(), self.source_cert.clone());
-        Server::connect(ServerOptions { url, login, ca, cert }).await.map_err(|error| error.to_string())
+        Server::connect(ServerOptions { url, login, ca, cert }).await.map_err(Failure::failed)
     }
 
-    fn source_password(&self, user: &str) -> Result<Secret, String> {
+    fn source_password(&self, user: &str) -> Result<Secret, Failure> {
         if let Some(path) = &self.source_password_file {
-            let bytes = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+            let bytes = std::fs::read(path).map_err(Failure::file("read", path))?;
             return Ok(Secret::new(
                 String::from_utf8_lossy(&decode_bom(&bytes)).trim_end_matches(['\r', '\n']),
             ));

@@ -10,7 +10,7 @@ use super::seeds::Seeder;
 use super::services::{self, DurableService, SourceServices};
 use super::target::{Batcher, LoopGuard, Mode};
 use crate::node_api::NodeClient;
-use crate::{eprint_line, print_line};
+use crate::{Failure, eprint_line, print_line};
 use muster_base::clock::Clock;
 use muster_base::escape;
 use muster_core::Millis;
@@ -31,12 +31,12 @@ const FULL_READ_PAUSE_FACTOR: u64 = 4;
 enum Stop {
     /// The source's address leads to the target.
     Repointed,
-    Failed(String),
+    Failed(Failure),
 }
 
-impl From<String> for Stop {
-    fn from(reason: String) -> Self {
-        Self::Failed(reason)
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(failure)
     }
 }
 
@@ -119,7 +119,7 @@ impl Follower<'_> {
     async fn finish_round(&self, lane: Lane, outcome: Result<(), Stop>) -> bool {
         match outcome {
             Err(Stop::Repointed) => return false,
-            Err(Stop::Failed(reason)) => self.report_round(lane, Some(reason)),
+            Err(Stop::Failed(failure)) => self.report_round(lane, Some(failure.to_string())),
             Ok(()) => self.report_round(lane, None),
         }
         tokio::time::sleep(self.interval).await;
@@ -178,7 +178,7 @@ impl Follower<'_> {
         if self.guard.is_target().await {
             return Err(Stop::Repointed);
         }
-        read.map_err(|error| Stop::Failed(error.to_string()))
+        read.map_err(|error| Failure::failed(error).into())
     }
 
     async fn copy_configs(&self, lane: &mut ConfigLane, clock: &Clock) -> Result<(), Stop> {

@@ -29,23 +29,21 @@ use target::{LoopGuard, Mode};
 const SAME_CLUSTER: &str = "the source is the cluster that --server names: pass an address of Nacos itself, \
                             not a name that was moved to Muster";
 
-fn failed(message: impl std::fmt::Display) -> Failure {
-    Failure::new(exit::FAILED, message)
-}
-
 pub(super) fn run(arguments: &ImportArgs) -> Result<u8, Failure> {
     let source = arguments.source_client()?;
     runtime()?.block_on(import(arguments, source)).map(|()| exit::OK)
 }
 
 async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<(), Failure> {
-    let unwritten = |reason: String| failed(format!("{reason}\nnothing was written"));
+    let unwritten = |reason: Failure| Failure::Failed(format!("{reason}\nnothing was written"));
     let target_id = target::cluster_id(&arguments.server).await.map_err(|reason| {
-        failed(format!("{reason}\n--server must name a running Muster of a release that has `muster import`"))
+        Failure::Failed(format!(
+            "{reason}\n--server must name a running Muster of a release that has `muster import`"
+        ))
     })?;
     let guard = source.map(|source| LoopGuard { source, target_id });
     let ensure_distinct = async || match &guard {
-        Some(guard) if guard.is_target().await => Err(Failure::new(exit::USAGE, SAME_CLUSTER)),
+        Some(guard) if guard.is_target().await => Err(Failure::usage(SAME_CLUSTER)),
         _ => Ok(()),
     };
     ensure_distinct().await?;
@@ -74,34 +72,37 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
     let refused = if will_apply { plan.report.refused.len() + plan.failed.len() } else { 0 };
     let partial = (!plan.failed.is_empty() || (refused > 0 && !arguments.allow_partial)).then(|| {
         let hint = if plan.failed.is_empty() { "; --allow-partial accepts that" } else { "" };
-        format!("the import is incomplete; items that were not imported: {refused}{hint}")
+        Failure::Failed(format!("the import is incomplete; items that were not imported: {refused}{hint}"))
     });
-    print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref())).map_err(failed)?;
-    outcome.map_err(failed)?;
+    print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref()))?;
+    outcome?;
     if let (Source::Server(server), Some(guard), true) = (&source, &guard, arguments.follow) {
         follow(arguments, server, guard, selection, plan.baseline).await?;
     }
-    partial.map_or(Ok(()), |reason| Err(failed(reason)))
+    partial.map_or(Ok(()), Err)
 }
 
-async fn apply(arguments: &ImportArgs, plan: &mut Plan<'_>) -> Result<(), String> {
+async fn apply(arguments: &ImportArgs, plan: &mut Plan<'_>) -> Result<(), Failure> {
     let conflicts = plan.report.conflicts.len();
     if conflicts > 0 && arguments.on_conflict == ConflictPolicy::Abort {
-        return Err(format!(
+        return Err(Failure::Failed(format!(
             "nothing was written, because of conflicts: {conflicts}. Pass --on-conflict skip to keep what Muster \
              has, or --on-conflict overwrite to replace it"
-        ));
+        )));
     }
     let applied = plan.apply().await;
     for line in report::listed(&plan.failed) {
         eprint_line(&escape::line(&format!("muster: failed: {line}")));
     }
     applied.map_err(|reason| {
-        format!("{reason}\nthe import stopped after {} writes; repeat the command to continue", plan.written)
+        let written = plan.written;
+        Failure::Failed(format!(
+            "{reason}\nthe import stopped after {written} writes; repeat the command to continue"
+        ))
     })
 }
 
-fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&String>) -> Result<(), String> {
+fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&Failure>) -> Result<(), Failure> {
     if arguments.output.is_table() {
         let writes = plan.report.total(ImportStatus::New) + plan.report.total(ImportStatus::Changed);
         let conflicts = plan.report.conflicts.len();
@@ -123,7 +124,7 @@ fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&String>
     value["written"] = json!(plan.written);
     value["verified"] = json!(plan.verified);
     value["failed"] = report::list_json(&plan.failed);
-    value["error"] = json!(error);
+    value["error"] = json!(error.map(Failure::to_string));
     if arguments.follow {
         value["event"] = json!("imported");
         print_line(&value.to_string());
@@ -139,7 +140,8 @@ async fn follow(
     selection: Selection,
     baseline: Baseline,
 ) -> Result<(), Failure> {
-    let mut signals = Signals::new().map_err(|error| failed(format!("cannot handle signals: {error}")))?;
+    let mut signals =
+        Signals::new().map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
     let follower = Follower {
         server: &arguments.server,
         source,
@@ -159,10 +161,10 @@ async fn follow(
     }
     let status = follower.status.into_inner();
     if !status.has_caught_up {
-        return Err(failed("stopped before it had caught up"));
+        return Err(Failure::failed("stopped before it had caught up"));
     }
     if status.has_refusals && !arguments.allow_partial {
-        return Err(failed("the node refused some of the source's changes; see the warnings above"));
+        return Err(Failure::failed("the node refused some of the source's changes; see the warnings above"));
     }
     Ok(())
 }

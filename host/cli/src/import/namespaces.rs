@@ -1,5 +1,6 @@
 //! Resolves the arguments of `--namespace` among the namespaces of the source.
 
+use crate::Failure;
 use crate::namespace::{self, ListedNamespace};
 use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
@@ -7,16 +8,16 @@ use muster_core::validate;
 use muster_import::{Error, Record, Selection, Source};
 
 /// Returns the IDs that `arguments` select.
-pub(super) async fn resolve(source: &Source, arguments: &[String]) -> Result<Vec<String>, String> {
+pub(super) async fn resolve(source: &Source, arguments: &[String]) -> Result<Vec<String>, Failure> {
     if arguments.is_empty() {
         return Ok(Vec::new());
     }
-    let known = read(source, Vec::new()).await.map_err(|error| error.to_string())?;
+    let known = read(source, Vec::new()).await.map_err(Failure::failed)?;
     let mut ids = Vec::new();
     for argument in arguments {
         let is_name =
             canonical_namespace(argument) != PUBLIC && known.iter().any(|one| one.name == *argument);
-        let by_name = if is_name && !is_id(source, argument).await.map_err(|error| error.to_string())? {
+        let by_name = if is_name && !is_id(source, argument).await.map_err(Failure::failed)? {
             namespace::select(&known, argument)?
         } else {
             None

@@ -6,6 +6,7 @@ use super::report::{Report, reason};
 use super::services::{self, DurableService, SourceServices};
 use super::spool::Spool;
 use super::target::{Batcher, Mode, Sent};
+use crate::Failure;
 use crate::node_api::NodeClient;
 use http::Method;
 use muster_config::migration::ConfigItem;
@@ -91,7 +92,7 @@ impl<'a> Plan<'a> {
         mut records: Records,
         mode: Mode,
         will_apply: bool,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Failure> {
         let mut plan = Self {
             server,
             mode,
@@ -106,7 +107,7 @@ impl<'a> Plan<'a> {
         };
         let (mut batcher, mut progress) = (Batcher::new(server, Mode::Compare), Progress::start());
         let (mut services, mut access, mut count) = (SourceServices::default(), Vec::new(), 0_u64);
-        while let Some(record) = records.next().await.map_err(|error| error.to_string())? {
+        while let Some(record) = records.next().await.map_err(Failure::failed)? {
             count += 1;
             progress.update(|| format!("comparing: {count} items"));
             if let Record::Notice(notice) = &record {
@@ -149,7 +150,7 @@ impl<'a> Plan<'a> {
         Ok(plan)
     }
 
-    fn add(&mut self, sent: Vec<Sent>) -> Result<(), String> {
+    fn add(&mut self, sent: Vec<Sent>) -> Result<(), Failure> {
         for (entry, result) in sent {
             self.report.add(entry.id.label(), &result);
             let is_written = result.status.is_written(self.mode.overwrites());
@@ -167,7 +168,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Compares users, then roles, then permissions, because each depends on what becomes of the former.
-    async fn compare_access(&mut self, mut entries: Vec<Entry>) -> Result<(), String> {
+    async fn compare_access(&mut self, mut entries: Vec<Entry>) -> Result<(), Failure> {
         entries.sort_by(|left, right| left.id.cmp(&right.id));
         let (mut batcher, mut progress) = (Batcher::new(self.server, Mode::Compare), Progress::start());
         for stage in entries.chunk_by(|left, right| left.id.label().kind == right.id.label().kind) {
@@ -203,7 +204,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Writes the plan, and verifies the MD5 of every version that the target should have.
-    pub(super) async fn apply(&mut self) -> Result<(), String> {
+    pub(super) async fn apply(&mut self) -> Result<(), Failure> {
         let (mut batcher, mut progress) = (Batcher::new(self.server, self.mode), Progress::start());
         if let Some(spool) = self.spool.take() {
             let entries = spool.into_sorted();
@@ -256,7 +257,7 @@ impl<'a> Plan<'a> {
         true
     }
 
-    async fn write_services(&mut self, progress: &mut Progress) -> Result<(), String> {
+    async fn write_services(&mut self, progress: &mut Progress) -> Result<(), Failure> {
         let problems = self.report.conflicts.iter().chain(&self.report.refused);
         let reported: BTreeSet<String> = problems.map(|(label, _)| label.to_string()).collect();
         let services = std::mem::take(&mut self.baseline.services);
@@ -276,7 +277,7 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    async fn verify(&mut self, progress: &mut Progress) -> Result<(), String> {
+    async fn verify(&mut self, progress: &mut Progress) -> Result<(), Failure> {
         let mut batcher = Batcher::new(self.server, Mode::Compare);
         let mut expected = self.baseline.entries.iter().filter_map(|(id, seen)| {
             let (EntryId::Version(key, gray), true) = (id, seen.is_copied) else { return None };

@@ -1,11 +1,11 @@
 //! Seeds the source's ephemeral instances as last-known ones, and carries over which of them are disabled.
 
 use super::services::{SourceServices, client, instance_state};
+use crate::Failure;
 use crate::naming::client::{Pairs, Request, format_address};
 use crate::node_api::NodeClient;
-use http::Method;
+use muster_api::import::{PutSeeds, SeededInstance, SeededService, SkippedSeed};
 use muster_import::{Instance, ServiceName};
-use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Instances and services per request, far below the node's limit.
@@ -19,16 +19,23 @@ pub(super) struct Seeder {
     disabled: BTreeSet<(ServiceName, String)>,
 }
 
-fn seed(instance: &Instance) -> Value {
-    json!({
-        "ip": instance.ip,
-        "port": instance.port,
-        "clusterName": instance.cluster,
-        "weight": instance.weight,
-        "healthy": instance.healthy,
-        "enabled": instance.enabled,
-        "metadata": instance.metadata,
-    })
+fn seed(instance: &Instance) -> SeededInstance {
+    SeededInstance {
+        ip: instance.ip.clone(),
+        port: instance.port,
+        cluster_name: Some(instance.cluster.clone()),
+        weight: Some(instance.weight),
+        healthy: Some(instance.healthy),
+        enabled: Some(instance.enabled),
+        metadata: Some(instance.metadata.iter().collect()),
+        instance_id: None,
+    }
+}
+
+fn warning(skipped: SkippedSeed) -> String {
+    let SkippedSeed { namespace_id, group_name, service_name, address, message, .. } = skipped;
+    let name = format!("{namespace_id}/{group_name}/{service_name} {}", address.unwrap_or_default());
+    format!("cannot seed {}: {message}", name.trim_end())
 }
 
 impl Seeder {
@@ -37,7 +44,7 @@ impl Seeder {
         &mut self,
         server: &NodeClient,
         source: &SourceServices,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<Vec<String>, Failure> {
         let mut lists: BTreeMap<&ServiceName, Vec<&Instance>> = BTreeMap::new();
         for instance in source.0.values().flat_map(|(_, instances)| instances).filter(|one| one.ephemeral) {
             lists.entry(&instance.service).or_default().push(instance);
@@ -56,22 +63,17 @@ impl Seeder {
         let (mut warnings, mut batch, mut size) = (Vec::new(), Vec::new(), 0);
         for (position, (name, instances)) in lists.iter().enumerate() {
             size += 1 + instances.len();
-            batch.push(json!({
-                "namespaceId": name.namespace,
-                "groupName": name.group,
-                "serviceName": name.name,
-                "instances": instances.iter().copied().map(seed).collect::<Value>(),
-            }));
+            batch.push(SeededService {
+                namespace_id: Some(name.namespace.clone()),
+                group_name: Some(name.group.clone()),
+                service_name: name.name.clone(),
+                instances: instances.iter().copied().map(seed).collect(),
+            });
             if size >= BATCH_SIZE || position + 1 == lists.len() {
-                let body = json!({ "services": std::mem::take(&mut batch) });
+                let request =
+                    PutSeeds { services: std::mem::take(&mut batch), ttl_millis: None, grace_millis: None };
                 size = 0;
-                let response = server.send_json(Method::PUT, "/v3/admin/muster/seeds", &body).await?;
-                warnings.extend(response["skipped"].as_array().into_iter().flatten().map(|skipped| {
-                    let text = |name: &str| skipped[name].as_str().unwrap_or_default();
-                    let service = ["namespaceId", "groupName", "serviceName"].map(text).join("/");
-                    let name = format!("{service} {}", text("address"));
-                    format!("cannot seed {}: {}", name.trim_end(), text("message"))
-                }));
+                warnings.extend(server.call(&request).await?.data.skipped.into_iter().map(warning));
             }
         }
         for instance in lists.values().flatten() {

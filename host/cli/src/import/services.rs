@@ -3,6 +3,7 @@
 use super::entry::{Kind, Label};
 use super::report::Report;
 use super::target::Mode;
+use crate::Failure;
 use crate::naming::client::{InstanceState, Pairs, Request, ServiceClient, ServiceState, format_address};
 use crate::node_api::NodeClient;
 use crate::overrides::InstanceValues;
@@ -170,7 +171,7 @@ impl TargetService<'_> {
     }
 
     /// Returns whether the target has `part`, or lacks it if that is `None`. Fails for an invalid check.
-    async fn has(&self, (kind, name): &PartId, part: Option<&Part>) -> Result<bool, String> {
+    async fn has(&self, (kind, name): &PartId, part: Option<&Part>) -> Result<bool, Failure> {
         let check = self.state.as_ref().and_then(|state| state.check(name)).filter(|check| check.is_stored());
         Ok(match part {
             None if *kind == Kind::Service => self.settings().unwrap_or_default() == Settings::default(),
@@ -198,13 +199,13 @@ impl TargetService<'_> {
         id: &PartId,
         part: Option<&Part>,
         before: Option<&Part>,
-    ) -> Result<ImportResult, String> {
+    ) -> Result<ImportResult, Failure> {
         if let Some(Part::Instance(instance)) = part {
             let InstanceValues { weight, metadata, .. } = &instance.values;
-            validate::ip(&instance.ip).map_err(|error| error.to_string())?;
-            validate::weight(*weight).map_err(|error| error.to_string())?;
+            validate::ip(&instance.ip).map_err(Failure::failed)?;
+            validate::weight(*weight).map_err(Failure::failed)?;
             validate::instance(&instance.cluster_name, &metadata.iter().collect())
-                .map_err(|error| error.to_string())?;
+                .map_err(Failure::failed)?;
         }
         let is_blank = before.is_none() && part == Some(&Part::Settings(Settings::default()));
         Ok(if self.has(id, part).await? || (is_blank && self.state.is_some()) {
@@ -218,7 +219,7 @@ impl TargetService<'_> {
         })
     }
 
-    async fn write(&self, id: &PartId, service: &DurableService) -> Result<(), String> {
+    async fn write(&self, id: &PartId, service: &DurableService) -> Result<(), Failure> {
         let (kind, name) = id;
         let save = |Settings { threshold, metadata, selector }| {
             let state = ServiceState {
@@ -262,7 +263,7 @@ pub(super) async fn copy(
     service: &DurableService,
     before: &DurableService,
     mode: Mode,
-) -> Result<Vec<(PartId, ImportResult)>, String> {
+) -> Result<Vec<(PartId, ImportResult)>, Failure> {
     let mut ids: BTreeSet<&PartId> = service.parts.keys().chain(before.parts.keys()).collect();
     ids.retain(|id| service.parts.get(id) != before.parts.get(id));
     let refuse_all = |reason: String| {
@@ -292,14 +293,17 @@ pub(super) async fn copy(
             if mode != Mode::Compare && result.status.is_written(mode.overwrites()) {
                 target.write(id, service).await?;
             }
-            Ok::<_, String>(result)
+            Ok::<_, Failure>(result)
         };
         let result = match attempt.await {
             Ok(result) => result,
-            Err(reason) => {
+            Err(failure) => {
                 // It is a refusal of this part only if the node still responds.
                 target.client.current_state().await?;
-                ImportResult::refused("invalid", reason.trim_start_matches(&format!("{}: ", server.url)))
+                match failure {
+                    Failure::Request(request) => ImportResult::refused("invalid", request.error),
+                    other => ImportResult::refused("invalid", other),
+                }
             }
         };
         results.push((id.clone(), result));

@@ -1,8 +1,9 @@
 //! Keeps the planned writes in a temporary file, so that the source is read once and memory stays small.
 
 use super::entry::{Entry, EntryId};
+use crate::Failure;
+use std::fmt::Display;
 use std::fs::File;
-use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
@@ -12,17 +13,20 @@ pub(super) struct Spool {
     entries: Vec<(EntryId, Range<u64>)>,
 }
 
-fn describe(error: impl Into<io::Error>) -> String {
+fn describe(error: impl Display) -> Failure {
     let directory = std::env::temp_dir();
-    format!("temporary file in {}: {}; set TMPDIR to another directory", directory.display(), error.into())
+    Failure::Failed(format!(
+        "temporary file in {}: {error}; set TMPDIR to another directory",
+        directory.display()
+    ))
 }
 
 impl Spool {
-    pub(super) fn new() -> Result<Self, String> {
+    pub(super) fn new() -> Result<Self, Failure> {
         Ok(Self { file: tempfile::tempfile().map_err(describe)?, entries: Vec::new() })
     }
 
-    pub(super) fn push(&mut self, entry: &Entry) -> Result<(), String> {
+    pub(super) fn push(&mut self, entry: &Entry) -> Result<(), Failure> {
         let bytes = serde_json::to_vec(entry).map_err(describe)?;
         let start = self.entries.last().map_or(0, |(_, range)| range.end);
         self.file.write_all_at(&bytes, start).map_err(describe)?;
@@ -31,7 +35,7 @@ impl Spool {
     }
 
     /// Returns the entries in the order of their ids.
-    pub(super) fn into_sorted(self) -> impl ExactSizeIterator<Item = Result<Entry, String>> {
+    pub(super) fn into_sorted(self) -> impl ExactSizeIterator<Item = Result<Entry, Failure>> {
         let Self { file, mut entries } = self;
         entries.sort_by(|(left, _), (right, _)| left.cmp(right));
         entries.into_iter().map(move |(_, range)| {

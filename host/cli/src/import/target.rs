@@ -1,17 +1,21 @@
 //! Sends entries to the node in batches.
 
 use super::entry::{Entry, Item};
+use crate::Failure;
 use crate::node_api::NodeClient;
-use http::Method;
+use muster_api::import::{BatchResults, GetClusterId, ImportBatch};
 use muster_config::migration::PlannedCounts;
 use muster_core::import::ImportResult;
-use serde::{Deserialize, Serialize};
+use serde_json::json;
+use std::time::Duration;
 
 const MAX_CONFIG_ITEMS: usize = 500;
 /// The node verifies a bcrypt hash for each user.
 const MAX_ACCESS_ITEMS: usize = 16;
 /// Well below the default of `http.max-body`. A larger item is sent by itself.
 const MAX_BATCH_BYTES: u64 = 2 << 20;
+/// A batch may need hundreds of commits.
+const BATCH_TIMEOUT: Duration = Duration::from_secs(660);
 
 /// The write mode of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,29 +44,13 @@ pub(super) struct Batcher<'a> {
     bytes: u64,
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct BatchRequest<'a> {
-    dry_run: bool,
-    overwrite: bool,
-    planned: &'a PlannedCounts,
-    configs: Vec<muster_config::migration::ConfigItem>,
-    access: Vec<muster_access::AccessItem>,
-}
-
-#[derive(Deserialize)]
-struct BatchResponse {
-    results: Vec<ImportResult>,
-    planned: PlannedCounts,
-}
-
 impl<'a> Batcher<'a> {
     pub(super) const fn new(server: &'a NodeClient, mode: Mode) -> Self {
         Self { server, mode, planned: PlannedCounts::new(), entries: Vec::new(), bytes: 0 }
     }
 
     /// Adds an entry. Returns the earlier ones if they had to be sent.
-    pub(super) async fn push(&mut self, entry: Entry) -> Result<Vec<Sent>, String> {
+    pub(super) async fn push(&mut self, entry: Entry) -> Result<Vec<Sent>, Failure> {
         let bytes = entry.version().map_or(0, |version| {
             let metadata = &version.metadata;
             version.size
@@ -79,7 +67,7 @@ impl<'a> Batcher<'a> {
     }
 
     /// Sends the remaining entries.
-    pub(super) async fn flush(&mut self) -> Result<Vec<Sent>, String> {
+    pub(super) async fn flush(&mut self) -> Result<Vec<Sent>, Failure> {
         let entries = std::mem::take(&mut self.entries);
         self.bytes = 0;
         if entries.is_empty() {
@@ -89,18 +77,20 @@ impl<'a> Batcher<'a> {
         let (mut configs, mut access) = (Vec::new(), Vec::new());
         for entry in &entries {
             match if dry_run { entry.summary() } else { entry.item.clone() } {
-                Item::Config(item) => configs.push(item),
-                Item::Access(item) => access.push(item),
+                Item::Config(item) => configs.push(json!(item)),
+                Item::Access(item) => access.push(json!(item)),
             }
         }
-        let request = BatchRequest { dry_run, overwrite, planned: &self.planned, configs, access };
-        let body = serde_json::to_vec(&request).map_err(|error| error.to_string())?;
-        let response =
-            self.server.post_file("/v3/admin/muster/import", "application/json", body.into()).await?;
-        let response = serde_json::from_value::<BatchResponse>(response).ok();
-        let BatchResponse { results, planned } = response
-            .filter(|response| response.results.len() == entries.len())
-            .ok_or_else(|| format!("{}: unexpected response to an import batch", self.server.url))?;
+        let batch: ImportBatch =
+            ImportBatch { dry_run, overwrite, planned: self.planned.clone(), configs, access };
+        let response = self.server.send(&batch, |request| request.with_timeout(BATCH_TIMEOUT)).await?;
+        let BatchResults { results, planned } = response.data;
+        if results.len() != entries.len() {
+            return Err(Failure::Failed(format!(
+                "{}: unexpected response to an import batch",
+                self.server.url
+            )));
+        }
         if dry_run {
             self.planned = planned;
         }
@@ -111,7 +101,7 @@ impl<'a> Batcher<'a> {
     pub(super) async fn send_all(
         &mut self,
         entries: impl IntoIterator<Item = Entry>,
-    ) -> Result<Vec<Sent>, String> {
+    ) -> Result<Vec<Sent>, Failure> {
         let mut sent = Vec::new();
         for entry in entries {
             sent.extend(self.push(entry).await?);
@@ -122,10 +112,9 @@ impl<'a> Batcher<'a> {
 }
 
 /// Returns the id of the cluster to which a node belongs.
-pub(super) async fn cluster_id(node: &NodeClient) -> Result<String, String> {
-    let response = node.send_form(Method::GET, "/v3/admin/muster/import/cluster", String::new()).await?;
-    let id = response["id"].as_str().map(str::to_owned);
-    id.ok_or_else(|| format!("{}: the node has not joined a cluster yet", node.url))
+pub(super) async fn cluster_id(node: &NodeClient) -> Result<String, Failure> {
+    let id = node.call(&GetClusterId {}).await?.data.id;
+    id.ok_or_else(|| Failure::Failed(format!("{}: the node has not joined a cluster yet", node.url)))
 }
 
 /// Detects that the source's address leads to the target.

@@ -1,25 +1,20 @@
 //! `/v3/admin/muster/import`: the batches that `muster import` sends.
 
-use super::V3;
 use muster_access::{AccessControl, AccessItem};
-use muster_config::migration::{ConfigItem, PlannedCounts};
+use muster_api::import::{BatchResults, ClusterIdentity, GetClusterId, ImportBatch, MAX_PLANNED_SCOPES};
+use muster_config::migration::ConfigItem;
 use muster_config::{ConfigService, PublishError};
 use muster_core::import::ImportResult;
 use muster_protocols::access::AccessDenied;
-use muster_protocols::async_handler;
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::router::{GET, HttpResult, HttpRoutes, POST};
-use muster_protocols::http::{HttpCall, RouteHandler, Unchanged, reply};
+use muster_protocols::http::router::{HttpResult, HttpRoutes};
+use muster_protocols::http::{HttpCall, Unchanged, V3, respond};
+use muster_protocols::{async_handler, route};
 use muster_raft::{AuditContext, ProposeError, Store};
-use serde::Deserialize;
-use serde::de::{Deserializer, MapAccess, Visitor};
-use serde_json::json;
 
 const MAX_CONFIG_ITEMS: usize = 1_000;
 /// Each may cost a bcrypt verification and a commit of its own.
 const MAX_ACCESS_ITEMS: usize = 32;
-/// Maximum number of namespaces and groups with a quota that a dry run counts.
-const MAX_PLANNED_SCOPES: usize = 100_000;
 /// A batch with more writes gets one audit entry, so that an import does not fill the audit log.
 const MAX_AUDITED_WRITES: usize = 20;
 
@@ -30,48 +25,13 @@ pub(super) struct ImportApi {
     pub(super) store: Store,
 }
 
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase", deny_unknown_fields)]
-struct Batch {
-    dry_run: bool,
-    overwrite: bool,
-    #[serde(deserialize_with = "bounded_counts")]
-    planned: PlannedCounts,
-    configs: Vec<ConfigItem>,
-    access: Vec<AccessItem>,
-}
-
-/// Keeps at most one entry more than [`MAX_PLANNED_SCOPES`], because an entry takes 20 times its JSON in memory.
-fn bounded_counts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<PlannedCounts, D::Error> {
-    struct CountsVisitor;
-    impl<'de> Visitor<'de> for CountsVisitor {
-        type Value = PlannedCounts;
-
-        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            f.write_str("counts by scope")
-        }
-
-        fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<PlannedCounts, A::Error> {
-            let mut counts = PlannedCounts::new();
-            while let Some((scope, count)) = map.next_entry()? {
-                if counts.len() <= MAX_PLANNED_SCOPES {
-                    counts.insert(scope, count);
-                }
-            }
-            Ok(counts)
-        }
-    }
-    deserializer.deserialize_map(CountsVisitor)
-}
-
 pub(super) fn routes(table: &mut HttpRoutes<'_, ImportApi>) {
-    table.write(V3, POST, "/v3/admin/muster/import", async_handler!(import));
-    // Public, because the importer asks its source too, and must not send it the target's credentials.
-    table.public(V3, GET, "/v3/admin/muster/import/cluster", RouteHandler::Immediate(cluster));
+    table.route::<ImportBatch>(V3, async_handler!(import));
+    route!(table, V3, GetClusterId => cluster);
 }
 
-fn cluster(call: &HttpCall<'_, ImportApi>) -> HttpResult {
-    reply::data(&json!({ "id": call.app.store.group().map(|group| group.to_string()) }))
+fn cluster(call: &HttpCall<'_, ImportApi>, _: GetClusterId) -> Result<ClusterIdentity, ApiError> {
+    Ok(ClusterIdentity { id: call.app.store.group().map(|group| group.to_string()) })
 }
 
 async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
@@ -82,11 +42,11 @@ async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
         return Err(ApiError::illegal("send dryRun and all other options in the JSON body"));
     }
     // The parser's own message may quote a value, such as a password hash.
-    let Batch { dry_run, overwrite, mut planned, configs, access } = serde_json::from_slice(call.body)
-        .map_err(|error| {
-            let (line, column) = (error.line(), error.column());
-            ApiError::illegal(format!("the body is not an import batch: see line {line}, column {column}"))
-        })?;
+    let batch: ImportBatch<ConfigItem, AccessItem> = serde_json::from_slice(call.body).map_err(|error| {
+        let (line, column) = (error.line(), error.column());
+        ApiError::illegal(format!("the body is not an import batch: see line {line}, column {column}"))
+    })?;
+    let ImportBatch { dry_run, overwrite, mut planned, configs, access } = batch;
     if configs.len() > MAX_CONFIG_ITEMS || access.len() > MAX_ACCESS_ITEMS {
         return Err(ApiError::illegal(format!(
             "a batch may have at most {MAX_CONFIG_ITEMS} items in configs and {MAX_ACCESS_ITEMS} in access"
@@ -103,11 +63,11 @@ async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
     for item in &access {
         results.push(call.app.access.import(item, dry_run, overwrite).await?);
     }
-    let mut response = reply::data(&json!({ "results": results, "planned": planned }))?;
     let written = results.iter().filter(|result| !dry_run && result.status.is_written(overwrite)).count();
     if written > 0 {
         tracing::info!(target: "muster::audit", by = call.principal.name(), from = call.client(), written, "imported");
     }
+    let mut response = respond::<ImportBatch>(&BatchResults { results, planned })?;
     // The writes have made their own audit entries.
     response.extensions_mut().insert(Unchanged);
     Ok(response)

@@ -1,20 +1,18 @@
 //! `/v3/admin/muster/seeds`: lists the ephemeral instances of another registry on every member, until their
 //! providers move here.
 
-use super::V3;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use crate::http::router::{HttpResult, PUT, Table};
-use crate::http::{NamingApi, ParamLimits, reply};
+use crate::http::router::{HttpResult, Table};
+use crate::http::{NamingApi, ParamLimits};
+use muster_api::import::{PutSeeds, SeedReport, SeededInstance, SeededService, SkippedSeed};
 use muster_cluster::RequestKind;
-use muster_core::access::ResourceKind;
 use muster_core::naming::{SeedError, SeedLifetime};
-use muster_core::{Instance, Metadata, Millis, ServiceKey, ids, validate};
+use muster_core::{Instance, Millis, ServiceKey, ids, validate};
 use muster_protocols::access::AccessDenied;
 use muster_protocols::async_handler;
-use muster_protocols::http::Unchanged;
+use muster_protocols::http::{self, Unchanged, V3};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::collections::{BTreeMap, HashSet};
 use std::error::Error;
 use std::sync::Arc;
@@ -32,65 +30,18 @@ const MAX_TTL: u64 = 600_000;
 const DEFAULT_GRACE: u64 = 10_000;
 const MAX_GRACE: u64 = 60_000;
 
-/// Seeds reach every namespace and are exempt from quotas, so only an administrator may send them.
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.for_resource(ResourceKind::Backups).write(V3, PUT, "/v3/admin/muster/seeds", async_handler!(put));
+    table.route::<PutSeeds>(V3, async_handler!(put));
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct SeedsJson {
-    services: Vec<ServiceJson>,
-    ttl_millis: Option<u64>,
-    grace_millis: Option<u64>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct ServiceJson {
-    namespace_id: Option<String>,
-    group_name: Option<String>,
-    service_name: String,
-    instances: Vec<InstanceJson>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct InstanceJson {
-    ip: String,
-    port: u16,
-    cluster_name: Option<String>,
-    weight: Option<f64>,
-    healthy: Option<bool>,
-    enabled: Option<bool>,
-    metadata: Option<Metadata>,
-    instance_id: Option<String>,
-}
-
-/// A service or an instance that was not seeded.
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Skipped {
-    namespace_id: String,
-    group_name: String,
-    service_name: String,
-    /// `None` for a whole service.
-    address: Option<String>,
-    code: &'static str,
-    message: String,
-}
-
-impl Skipped {
-    fn new(service: &ServiceKey, address: Option<String>, code: &'static str, error: &dyn Error) -> Self {
-        let text = |text: &str| validate::truncate_label(text).to_owned();
-        Self {
-            namespace_id: service.namespace().to_owned(),
-            group_name: service.group().to_owned(),
-            service_name: service.name().to_owned(),
-            address: address.as_deref().map(text),
-            code,
-            message: error.to_string(),
-        }
+fn skip(service: &ServiceKey, address: Option<&str>, code: &str, error: &dyn Error) -> SkippedSeed {
+    SkippedSeed {
+        namespace_id: service.namespace().to_owned(),
+        group_name: service.group().to_owned(),
+        service_name: service.name().to_owned(),
+        address: address.map(|address| validate::truncate_label(address).to_owned()),
+        code: code.to_owned(),
+        message: error.to_string(),
     }
 }
 
@@ -129,12 +80,11 @@ async fn put(call: &Call<'_>) -> HttpResult {
             SeedError::Persistent => "persistent",
             SeedError::Full => "full",
         };
-        Some(Skipped::new(&request.services.get(index)?.0, None, code, &error))
+        Some(skip(&request.services.get(index)?.0, None, code, &error))
     }));
     let (listed, moved) = responses().next().map(|own| (own.listed, own.moved)).unwrap_or_default();
     let members = all.value.len();
-    let mut reply =
-        reply::data(&json!({"members": members, "listed": listed, "moved": moved, "skipped": skipped}))?;
+    let mut reply = http::respond::<PutSeeds>(&SeedReport { members, listed, moved, skipped })?;
     if !responses().any(|response| response.changed) {
         reply.extensions_mut().insert(Unchanged);
     }
@@ -165,7 +115,7 @@ async fn apply(app: &NamingApi, SeedRequest { services, lifetime }: SeedRequest)
 }
 
 /// Invalid services and instances are skipped, so that one of them does not keep out all the others.
-fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<Skipped>), ApiError> {
+fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedSeed>), ApiError> {
     let too_large = || {
         let mib = MAX_BODY_BYTES >> 20;
         ApiError::illegal(format!("send at most {mib} MiB and {MAX_ITEMS} services or instances per request"))
@@ -173,7 +123,7 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<Skipped>
     if body.len() > MAX_BODY_BYTES {
         return Err(too_large());
     }
-    let json: SeedsJson = serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body))
+    let json: PutSeeds = serde_json::from_slice(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body))
         .map_err(|error| ApiError::illegal(format!("the body must be JSON with the seeds: {error}")))?;
     let instances: usize = json.services.iter().map(|service| service.instances.len()).sum();
     if instances.max(json.services.len()) > MAX_ITEMS {
@@ -186,7 +136,7 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<Skipped>
         )));
     }
     let (mut services, mut skipped, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
-    for ServiceJson { namespace_id, group_name, service_name, instances } in json.services {
+    for SeededService { namespace_id, group_name, service_name, instances } in json.services {
         let (namespace, group) = (namespace_id.unwrap_or_default(), group_name.unwrap_or_default());
         let service = ServiceKey::new(&namespace, &group, &service_name);
         if !seen.insert(service.clone()) {
@@ -195,16 +145,14 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<Skipped>
             )));
         }
         if let Err(error) = check_service(&service, limits) {
-            skipped.push(Skipped::new(&service, None, "invalid", &*error));
+            skipped.push(skip(&service, None, "invalid", &*error));
             continue;
         }
         let mut valid = Vec::with_capacity(instances.len());
-        for instance in instances.into_iter().map(Instance::from) {
+        for instance in instances.into_iter().map(to_instance) {
             match check_instance(&instance, limits) {
                 Ok(()) => valid.push(instance),
-                Err(error) => {
-                    skipped.push(Skipped::new(&service, Some(instance.address()), "invalid", &*error))
-                }
+                Err(error) => skipped.push(skip(&service, Some(&instance.address()), "invalid", &*error)),
             }
         }
         services.push((service, valid));
@@ -212,17 +160,15 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<Skipped>
     Ok((SeedRequest { services, lifetime: SeedLifetime { ttl: Millis(ttl), grace: Millis(grace) } }, skipped))
 }
 
-impl From<InstanceJson> for Instance {
-    fn from(json: InstanceJson) -> Self {
-        Self {
-            cluster: ids::cluster(json.cluster_name.as_deref().unwrap_or_default()),
-            weight: json.weight.unwrap_or(1.0),
-            healthy: json.healthy.unwrap_or(true),
-            enabled: json.enabled.unwrap_or(true),
-            metadata: json.metadata.unwrap_or_default(),
-            id: json.instance_id.filter(|id| !id.is_empty()).map(Into::into),
-            ..Self::new(json.ip.trim(), json.port)
-        }
+fn to_instance(seed: SeededInstance) -> Instance {
+    Instance {
+        cluster: ids::cluster(seed.cluster_name.as_deref().unwrap_or_default()),
+        weight: seed.weight.unwrap_or(1.0),
+        healthy: seed.healthy.unwrap_or(true),
+        enabled: seed.enabled.unwrap_or(true),
+        metadata: seed.metadata.unwrap_or_default(),
+        id: seed.instance_id.filter(|id| !id.is_empty()).map(Into::into),
+        ..Instance::new(seed.ip.trim(), seed.port)
     }
 }
 
