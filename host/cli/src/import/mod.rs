@@ -130,7 +130,7 @@ fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&Failure
         print_line(&value.to_string());
         return Ok(());
     }
-    Ok(arguments.output.print(&value).map(drop)?)
+    arguments.output.print(&value).map(drop)
 }
 
 async fn follow(

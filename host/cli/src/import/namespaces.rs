@@ -1,7 +1,7 @@
 //! Resolves the arguments of `--namespace` among the namespaces of the source.
 
-use crate::Failure;
-use crate::namespace::{self, ListedNamespace};
+use crate::{Failure, namespace};
+use muster_api::namespaces::Namespace;
 use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
@@ -39,13 +39,13 @@ async fn is_id(source: &Source, text: &str) -> Result<bool, Error> {
 }
 
 /// Reads the namespaces with these IDs, or all, without their contents.
-async fn read(source: &Source, namespaces: Vec<String>) -> Result<Vec<ListedNamespace>, Error> {
+async fn read(source: &Source, namespaces: Vec<String>) -> Result<Vec<Namespace>, Error> {
     let selection =
         Selection { configs: false, naming: false, access: false, namespaces, ..Selection::default() };
     let (mut records, mut found) = (source.read(selection), Vec::new());
     while let Some(record) = records.next().await? {
         if let Record::Namespace(one) = record {
-            found.push(ListedNamespace { id: one.id, name: one.name, ..ListedNamespace::default() });
+            found.push(Namespace { id: one.id, name: one.name, ..Namespace::default() });
         }
     }
     Ok(found)

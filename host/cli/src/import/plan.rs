@@ -8,7 +8,7 @@ use super::spool::Spool;
 use super::target::{Batcher, Mode, Sent};
 use crate::Failure;
 use crate::node_api::NodeClient;
-use http::Method;
+use muster_api::access::{AccountPage, ListRoles};
 use muster_config::migration::ConfigItem;
 use muster_core::Millis;
 use muster_core::access::ADMINISTRATOR;
@@ -193,8 +193,9 @@ impl<'a> Plan<'a> {
         });
         let administrators: Vec<_> = administrators.collect();
         if !administrators.is_empty() {
-            let query = format!("role={ADMINISTRATOR}&search=accurate&pageNo=1&pageSize=1");
-            if self.server.send_form(Method::GET, "/v3/auth/role/list", query).await?["totalCount"] == 0 {
+            let page = AccountPage { search: Some("accurate".into()), page_no: Some(1), page_size: Some(1) };
+            let request = ListRoles { role: Some(ADMINISTRATOR.into()), username: None, page };
+            if self.server.call(&request).await?.data.total_count == 0 {
                 administrators
                     .into_iter()
                     .for_each(|user| self.report.note("first-administrator", user.clone()));

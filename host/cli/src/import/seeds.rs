@@ -2,9 +2,10 @@
 
 use super::services::{SourceServices, client, instance_state};
 use crate::Failure;
-use crate::naming::client::{Pairs, Request, format_address};
+use crate::naming::client::Request;
 use crate::node_api::NodeClient;
 use muster_api::import::{PutSeeds, SeededInstance, SeededService, SkippedSeed};
+use muster_api::naming::{Pairs, format_address};
 use muster_import::{Instance, ServiceName};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -84,8 +85,8 @@ impl Seeder {
             let mut state = instance_state(instance);
             state.values.metadata = Pairs::new();
             match client(server, &instance.service).send(&Request::update(&state, true)).await {
-                Ok(_) if instance.enabled => drop(self.disabled.remove(&id)),
-                Ok(_) => drop(self.disabled.insert(id)),
+                Ok(()) if instance.enabled => drop(self.disabled.remove(&id)),
+                Ok(()) => drop(self.disabled.insert(id)),
                 Err(reason) => {
                     warnings.push(format!("cannot enable or disable {} of {}: {reason}", id.1, id.0.name))
                 }

@@ -4,16 +4,15 @@ use super::entry::{Kind, Label};
 use super::report::Report;
 use super::target::Mode;
 use crate::Failure;
-use crate::naming::client::{InstanceState, Pairs, Request, ServiceClient, ServiceState, format_address};
+use crate::naming::client::{Request, ServiceClient};
 use crate::node_api::NodeClient;
-use crate::overrides::InstanceValues;
+use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address};
 use muster_core::ids::ServiceKey;
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_core::instance::KEY_WARNING;
 use muster_core::service::{ClusterSettings, Selector};
 use muster_core::{facts, validate};
 use muster_import::{Instance, Record, Service, ServiceName};
-use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The services of a source with all their instances.
@@ -161,8 +160,8 @@ impl TargetService<'_> {
 
     fn settings(&self) -> Option<Settings> {
         let state = self.state.as_ref()?;
-        let text = |name: &str| state.selector[name].as_str().unwrap_or_default();
-        let selector = Selector::parse(text("type"), text("expression")).unwrap_or_default();
+        let expression = state.selector.expression.as_deref().unwrap_or_default();
+        let selector = Selector::parse(&state.selector.kind, expression).unwrap_or_default();
         Some(Settings {
             threshold: state.protect_threshold as f32,
             metadata: state.metadata.clone(),
@@ -182,7 +181,7 @@ impl TargetService<'_> {
                 let port = (!wanted.use_instance_port).then_some(wanted.check_port);
                 self.client.validate_check(name, &wanted.checker).await?
                     && check.is_some_and(|check| {
-                        check.port == port && json!(check.metadata) == json!(wanted.metadata)
+                        check.port == port && wanted.metadata == check.metadata.iter().collect()
                     })
             }
             Some(Part::Instance(wanted)) => self.instance(name).is_some_and(|current| {
@@ -226,7 +225,7 @@ impl TargetService<'_> {
                 ephemeral: service.ephemeral,
                 protect_threshold: f64::from(threshold),
                 metadata,
-                selector: json!(selector),
+                selector: (&selector).into(),
                 ..ServiceState::default()
             };
             Request::save_service(&state, self.state.is_some())
