@@ -1,4 +1,5 @@
-//! Checks responses against the OpenAPI document that a node serves.
+//! Checks responses against the OpenAPI document that a node serves. Some handlers encode their responses themselves,
+//! so the compiler cannot.
 
 use crate::http::{Http, Reply};
 use serde_json::Value;
@@ -37,13 +38,25 @@ impl OpenApi {
         if let Some(reference) = schema["$ref"].as_str() {
             return self.check(self.resolve(reference).ok_or(reference)?, value);
         }
-        if let Some(choices) = schema["oneOf"].as_array() {
-            let results: Vec<_> = choices.iter().map(|choice| self.check(choice, value)).collect();
-            let matches = results.iter().filter(|result| result.is_ok()).count();
-            return if matches == 1 { Ok(()) } else { Err(format!("not exactly one of {results:?}")) };
+        if let Some(choices) = schema["oneOf"].as_array().or(schema["anyOf"].as_array()) {
+            // A flattened enum adds its choices to the properties beside it.
+            let merged = |choice: &Value| {
+                let mut choice = choice.clone();
+                for (key, property) in schema["properties"].as_object().into_iter().flatten() {
+                    choice["properties"][key] = property.clone();
+                }
+                choice
+            };
+            let results: Vec<_> = choices.iter().map(|choice| self.check(&merged(choice), value)).collect();
+            return if results.iter().any(Result::is_ok) {
+                Ok(())
+            } else {
+                Err(format!("none of {results:?}"))
+            };
         }
         let types = schema["type"].as_array().cloned().unwrap_or_else(|| vec![schema["type"].clone()]);
-        let is_listed = schema["enum"].as_array().is_none_or(|all| all.contains(value));
+        let is_listed = schema["enum"].as_array().is_none_or(|all| all.contains(value))
+            && schema.get("const").is_none_or(|only| only == value);
         if !is_listed || !types.iter().any(|kind| has_type(value, kind)) {
             return Err(format!("{value} is not {schema}"));
         }
