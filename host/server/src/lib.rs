@@ -2,8 +2,8 @@
 
 mod http;
 pub mod node;
-mod overview;
 pub mod permissions;
+mod status;
 mod survey;
 mod without_data;
 

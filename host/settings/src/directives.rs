@@ -89,6 +89,7 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_server::node::parts", &["muster_server::node::setup"]),
     ("muster_cluster::subject", &["muster_cluster::request_handlers"]),
     ("muster_access::guard", &["muster_access::authenticator"]),
+    ("muster_server::overview", &["muster_server::status"]),
 ];
 
 /// Validated and normalised directives for `EnvFilter`.

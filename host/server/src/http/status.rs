@@ -28,7 +28,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, OverviewApi>) {
 async fn status(call: &Call<'_>) -> HttpResult {
     let with_problems = call.params.flag("problems", call.bool_syntax())?.unwrap_or(false);
     let data = match (call.params.or("scope", "node"), with_problems) {
-        ("node", false) => call.app.surveyor.overview.to_json().await,
+        ("node", false) => call.app.surveyor.collector.to_json().await,
         ("node", true) => return Err(ApiError::illegal("problems: needs scope=cluster")),
         ("cluster", false) => json!(call.app.surveyor.reports().await),
         ("cluster", true) => json!(health(call).await),

@@ -10,7 +10,7 @@ use super::{
     secret_files, setup,
 };
 use crate::http::{ConsoleFiles, WebConsole};
-use crate::overview::{self, NodeOverview};
+use crate::status::{StatusCollector, StatusSources};
 use crate::survey::activity::MemberPorts;
 use arc_swap::ArcSwap;
 use muster_access::AccountIndex;
@@ -208,7 +208,7 @@ impl OpenedNode {
             clock: clock.clone(),
         };
         let served_tls = tls.clone();
-        let overview = NodeOverview::new(overview::OverviewSources {
+        let collector = StatusCollector::new(StatusSources {
             status: Arc::clone(&status),
             store: store.clone(),
             access: access.clone(),
@@ -221,7 +221,7 @@ impl OpenedNode {
             clock: clock.clone(),
         });
         let agreement = members::agreement_monitor(&context, &registry);
-        let hub = members::join(&context, &registry, &configs, &overview, &agreement, cluster).await?;
+        let hub = members::join(&context, &registry, &configs, &collector, &agreement, cluster).await?;
 
         access.wait_initialized().await;
         // Apply the stored filter bindings before any list is served.
@@ -230,7 +230,7 @@ impl OpenedNode {
         let udp = registry.push.local_addr().map_err(|source| StartError::bind("udp.bind", http, source))?;
         let console = settings.http.console.then(|| WebConsole::new(&settings.http.context_path, console));
         let frontend =
-            frontend::frontend(&context, &registry, &configs, overview, agreement.clone(), console);
+            frontend::frontend(&context, &registry, &configs, collector, agreement.clone(), console);
         let mut dns_address = None;
         if let Some((address, responder)) = settings.dns.bind.zip(registry.dns.as_ref()) {
             let sockets = DnsSockets::bind(address).await;

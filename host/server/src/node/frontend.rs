@@ -5,7 +5,7 @@ use super::setup::{self, StartContext};
 use crate::http::{
     self, BackupApi, CoreApi, DailyCounts, MetricsApi, OpenApi, OverviewApi, RouteStates, WebConsole,
 };
-use crate::overview::NodeOverview;
+use crate::status::StatusCollector;
 use crate::survey::agreement::AgreementMonitor;
 use crate::survey::cluster::Surveyor;
 use muster_access::AccessControl;
@@ -19,11 +19,11 @@ pub(super) fn frontend(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
     configs: &ConfigService,
-    overview: NodeOverview,
+    collector: StatusCollector,
     agreement: Arc<AgreementMonitor>,
     console: Option<WebConsole>,
 ) -> HttpFrontend {
-    let states = route_states(context, registry, configs, overview, agreement);
+    let states = route_states(context, registry, configs, collector, agreement);
     let limits = setup::param_limits(context.settings);
     let gate = NamingGate { naming: registry.naming.clone(), status: context.status.clone(), limits };
     let settings = setup::http_settings(context.settings);
@@ -42,7 +42,7 @@ fn route_states(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
     configs: &ConfigService,
-    overview: NodeOverview,
+    collector: StatusCollector,
     agreement: Arc<AgreementMonitor>,
 ) -> RouteStates {
     let StartContext { clock, status, store, links, port, access, .. } = context;
@@ -88,7 +88,7 @@ fn route_states(
                 peers: registry.services.peers.clone(),
                 links: links.clone(),
                 roster: roster.clone(),
-                overview: overview.clone(),
+                collector: collector.clone(),
                 activity: registry.activity.clone(),
                 agreement: agreement.clone(),
                 clock: clock.clone(),
@@ -107,7 +107,7 @@ fn route_states(
         metrics: Arc::new(MetricsApi {
             events,
             status: status.clone(),
-            overview,
+            collector,
             agreement,
             store: store.clone(),
             naming: naming.clone(),

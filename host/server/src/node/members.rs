@@ -6,7 +6,7 @@ use super::ports::{self, BoundPort};
 use super::registry::RunningRegistry;
 use super::renewals;
 use super::setup::StartContext;
-use crate::overview::{NodeOverview, STATUS};
+use crate::status::{STATUS, StatusCollector};
 use crate::survey::agreement::{AgreementMonitor, AgreementSources};
 use muster_cluster::{ClusterHub, HubOptions, MemberLinks, Psk, RequestHandlers};
 use muster_config::ConfigService;
@@ -23,7 +23,7 @@ pub(super) async fn join(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
     configs: &ConfigService,
-    overview: &NodeOverview,
+    collector: &StatusCollector,
     agreement: &Arc<AgreementMonitor>,
     cluster: Option<(BoundPort, Psk, MemberLinks)>,
 ) -> Result<Option<Arc<ClusterHub>>, StartError> {
@@ -38,7 +38,7 @@ pub(super) async fn join(
         members: registry.members.clone(),
         store: context.store.clone(),
         bootstrap_expect: context.settings.cluster.bootstrap_expect.map(NonZeroUsize::get),
-        handlers: member_handlers(context, registry, configs, overview.clone(), agreement),
+        handlers: member_handlers(context, registry, configs, collector.clone(), agreement),
     };
     let replication = Arc::new(registry.naming.clone());
     let hub = ClusterHub::new(options, replication, context.clock.clone(), context.stages.work.clone());
@@ -71,7 +71,7 @@ fn member_handlers(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
     configs: &ConfigService,
-    overview: NodeOverview,
+    collector: StatusCollector,
     agreement: &Arc<AgreementMonitor>,
 ) -> RequestHandlers {
     let mut handlers = RequestHandlers::default();
@@ -102,8 +102,8 @@ fn member_handlers(
         std::future::ready(Some(plugin_status.versions(request.name.as_deref())))
     });
     handlers.register(STATUS, move |()| {
-        let overview = overview.clone();
-        async move { Some(overview.to_json().await) }
+        let collector = collector.clone();
+        async move { Some(collector.to_json().await) }
     });
     handlers
 }

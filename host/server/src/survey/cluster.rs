@@ -3,7 +3,7 @@
 use super::activity::{ACTIVITY, Activity, ActivityMonitor, View};
 use super::agreement::{AgreementMonitor, MEMBER_TIMEOUT, distinct_members};
 use super::status::{MemberReport, RaftMember, Status};
-use crate::overview::{NodeOverview, STATUS};
+use crate::status::{STATUS, StatusCollector};
 use futures_util::future::join_all;
 use muster_base::clock::Clock;
 use muster_base::member::{Member, MemberState};
@@ -24,7 +24,7 @@ pub(crate) struct Surveyor {
     /// `None` on a standalone node.
     pub(crate) links: Option<MemberLinks>,
     pub(crate) roster: MemberRoster,
-    pub(crate) overview: NodeOverview,
+    pub(crate) collector: StatusCollector,
     pub(crate) activity: Arc<ActivityMonitor>,
     pub(crate) agreement: Arc<AgreementMonitor>,
     pub(crate) clock: Clock,
@@ -91,7 +91,7 @@ impl Surveyor {
 
     async fn request_report(&self, member: &Member, is_local: bool) -> (MemberReport, Option<MissingMember>) {
         let status = match self.links.as_ref().zip(member.id) {
-            _ if is_local => Ok(self.overview.to_json().await),
+            _ if is_local => Ok(self.collector.to_json().await),
             Some((links, id)) => links.request(id, STATUS, &(), MEMBER_TIMEOUT).await,
             None => Err(PeerRequestError::NeverReached),
         };

@@ -10,7 +10,7 @@ mod docs;
 mod nacos;
 mod text;
 
-use crate::overview::{DiskUsage, NodeOverview, RaftOverview};
+use crate::status::{DiskUsage, DurableStatus, StatusCollector};
 use crate::survey::agreement::AgreementMonitor;
 use http::StatusCode;
 use muster_base::clock::Clock;
@@ -57,7 +57,7 @@ const NACOS_PATH: &str = "/actuator/prometheus";
 /// The sources of the metrics.
 pub(crate) struct MetricsApi {
     pub(crate) status: Arc<NodeStatus>,
-    pub(crate) overview: NodeOverview,
+    pub(crate) collector: StatusCollector,
     pub(crate) agreement: Arc<AgreementMonitor>,
     pub(crate) events: Arc<EventsApi>,
     pub(crate) store: Store,
@@ -98,11 +98,11 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     let published = app.naming.published().clone();
     let measured = tokio::task::spawn_blocking(move || (machine::process(), HealthCounts::of(&published)));
     let (naming_counters, measured, durable) =
-        tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), measured, app.overview.durable());
+        tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), measured, app.collector.durable());
     let (process, health) = measured.map_err(|error| ApiError::internal(&error))?;
     let naming_counters = naming_counters.ok().and_then(Result::ok);
     write_node(&mut scrape, &app.status, &durable);
-    for (port, not_after) in app.overview.certificates() {
+    for (port, not_after) in app.collector.certificates() {
         scrape.metric(&all::CERTIFICATE_EXPIRY).add(&[port], not_after.0 / 1_000);
     }
     scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
@@ -194,7 +194,7 @@ fn write_configs(scrape: &mut Scrape, configs: &ConfigService) {
     scrape.add_single(&all::CONFIG_NOTIFICATIONS, listeners.notifications);
 }
 
-fn write_node(scrape: &mut Scrape, status: &NodeStatus, durable: &RaftOverview) {
+fn write_node(scrape: &mut Scrape, status: &NodeStatus, durable: &DurableStatus) {
     scrape.add_single(&all::UP, u8::from(status.computed() == ServerStatus::Up));
     scrape.add_single(&all::READY, u8::from(status.readiness_error().is_none()));
     scrape.add_single(&all::DATA_CURRENT, u8::from(status.data_current.failure().is_none()));
@@ -272,8 +272,8 @@ fn write_distro(scrape: &mut Scrape, distro: &DistroCounters) {
     scrape.add_single(&all::DISTRO_IGNORED, distro.future_records);
 }
 
-fn write_raft(scrape: &mut Scrape, durable: &RaftOverview) {
-    let RaftOverview { raft, progress, elections, disk, .. } = durable;
+fn write_raft(scrape: &mut Scrape, durable: &DurableStatus) {
+    let DurableStatus { raft, progress, elections, disk, .. } = durable;
     let mut roles = scrape.metric(&all::RAFT_ROLE);
     for role in ["leader", "isolated", "follower", "candidate", "learner", "stopped"] {
         roles.add(&[role], u8::from(role == raft.role_name()));

@@ -6,7 +6,7 @@
 use super::all;
 use super::daily::DailyCounts;
 use super::text::{Samples, Scrape};
-use crate::overview::RaftOverview;
+use crate::status::DurableStatus;
 use muster_base::machine::SystemLoad;
 use muster_base::request_stats::RequestTotals;
 use muster_config::ListenerCounts;
@@ -36,7 +36,7 @@ pub(super) struct Sources<'a> {
     pub(super) naming: Option<&'a NamingCounters>,
     pub(super) configs: Option<usize>,
     pub(super) listeners: ListenerCounts,
-    pub(super) durable: &'a RaftOverview,
+    pub(super) durable: &'a DurableStatus,
     pub(super) http: Vec<RouteStats<'a>>,
     pub(super) grpc: &'a GrpcServer,
     pub(super) udp: PushCounters,

@@ -29,7 +29,7 @@ const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
 /// Measuring the log reads all of it, so the result is cached.
 const LOG_SIZE_TTL: Duration = Duration::from_secs(60);
 
-pub(crate) struct OverviewSources {
+pub(crate) struct StatusSources {
     pub(crate) status: Arc<NodeStatus>,
     pub(crate) store: Store,
     /// Tracks the clients that fail to authenticate.
@@ -47,10 +47,10 @@ pub(crate) struct OverviewSources {
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct NodeOverview(Arc<OverviewInner>);
+pub(crate) struct StatusCollector(Arc<CollectorInner>);
 
-struct OverviewInner {
-    sources: OverviewSources,
+struct CollectorInner {
+    sources: StatusSources,
     /// The Raft term at startup.
     first_term: u64,
     log: Mutex<CachedLogSize>,
@@ -63,7 +63,7 @@ struct CachedLogSize {
 }
 
 /// The state of the store and its Raft group.
-pub(crate) struct RaftOverview {
+pub(crate) struct DurableStatus {
     pub(crate) raft: RaftStatus,
     pub(crate) progress: ReplicationStatus,
     /// Terms that began since startup.
@@ -84,23 +84,23 @@ pub(crate) struct DiskUsage {
     pub(crate) total: Option<u64>,
 }
 
-impl std::fmt::Debug for NodeOverview {
+impl std::fmt::Debug for StatusCollector {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("NodeOverview").finish_non_exhaustive()
+        f.debug_struct("StatusCollector").finish_non_exhaustive()
     }
 }
 
-impl NodeOverview {
-    pub(crate) fn new(sources: OverviewSources) -> Self {
+impl StatusCollector {
+    pub(crate) fn new(sources: StatusSources) -> Self {
         let first_term = sources.store.status().term;
-        Self(Arc::new(OverviewInner { sources, first_term, log: Mutex::default() }))
+        Self(Arc::new(CollectorInner { sources, first_term, log: Mutex::default() }))
     }
 
-    pub(crate) async fn durable(&self) -> RaftOverview {
-        let OverviewSources { status, store, .. } = &self.0.sources;
+    pub(crate) async fn durable(&self) -> DurableStatus {
+        let StatusSources { status, store, .. } = &self.0.sources;
         let (progress, disk) = tokio::join!(store.progress(), self.disk());
         let raft = store.status();
-        RaftOverview {
+        DurableStatus {
             elections: raft.term.saturating_sub(self.0.first_term),
             writable: status.writes_possible.failure().is_none(),
             raft,
@@ -123,7 +123,7 @@ impl NodeOverview {
     /// Returns the status as the API shows it.
     pub(crate) async fn to_json(&self) -> Value {
         let (durable, counters) = tokio::join!(self.durable(), self.counters());
-        let OverviewSources { status, store, plugins, members, .. } = &self.0.sources;
+        let StatusSources { status, store, plugins, members, .. } = &self.0.sources;
         let mut json = status.to_json();
         let quarantined = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
         let members = members.load();
@@ -194,8 +194,8 @@ impl NodeOverview {
     }
 }
 
-fn raft_json(durable: &RaftOverview, group: Option<String>, quarantined: u64) -> Value {
-    let RaftOverview { raft, progress, elections, .. } = durable;
+fn raft_json(durable: &DurableStatus, group: Option<String>, quarantined: u64) -> Value {
+    let DurableStatus { raft, progress, elections, .. } = durable;
     json!({
         "id": raft.node_id,
         "group": group,
