@@ -1,3 +1,238 @@
-//! Routes.
+//! The state of everything that the caller may see.
 
-routes! {}
+use crate::common::MissingMember;
+use crate::views::ServiceSummary;
+use muster_core::Millis;
+use muster_core::cluster::quorum::Quorum;
+use muster_core::naming::InstanceCause;
+
+types! {
+    /// Get the problems, the worst incident and totals.
+    ///
+    /// Open to every caller who may list namespaces. Each part is filtered by the permissions of the caller.
+    /// Works without a quorum.
+    pub struct GetOverview {
+        /// Restricts services and configurations. Default: all namespaces.
+        pub namespace_id: Option<String>,
+    }
+
+    pub struct Overview {
+        pub time: u64,
+        /// Worst first; at most 100.
+        pub problems: Vec<Problem>,
+        /// Including those that are not listed.
+        pub problem_count: usize,
+        /// Details of the first problem of a service.
+        pub incident: Option<Incident>,
+        /// Null without the permission to read any service.
+        pub services: Option<ServiceTotals>,
+        /// Null without the permission to read any configuration.
+        pub configs: Option<ConfigTotals>,
+        /// Null without the permission to read members.
+        pub cluster: Option<ClusterTotals>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub missing_members: Vec<MissingMember>,
+    }
+
+    pub struct ServiceTotals {
+        pub total: usize,
+        /// Services without instances are not counted.
+        pub healthy: usize,
+        pub degraded: usize,
+        /// Including empty services that have subscribers.
+        pub down: usize,
+        pub instances: usize,
+        /// Enabled and unhealthy.
+        pub unhealthy_instances: usize,
+        pub disabled_instances: usize,
+    }
+
+    pub struct ConfigTotals {
+        pub total: usize,
+        pub stale_listeners: u64,
+    }
+
+    pub struct ClusterTotals {
+        pub members: usize,
+        pub members_up: usize,
+        pub leader: Option<String>,
+        pub quorum: Quorum,
+        /// gRPC clients.
+        pub connections: u64,
+        pub pushes_per_second: f64,
+        /// Of all namespaces; every 30 s for the last 30 minutes, oldest first.
+        pub series: Vec<LoadSample>,
+    }
+
+    #[derive(Copy)]
+    pub struct LoadSample {
+        /// A multiple of the step, so that the members' series can be added.
+        #[schemars(with = "u64")]
+        pub time: Millis,
+        pub instances: u64,
+        pub connections: u64,
+    }
+
+    /// The unhealthy instances of a service, and who depends on it.
+    pub struct Incident {
+        pub service: ServiceSummary,
+        pub protect_threshold: f64,
+        pub since: Option<u64>,
+        /// Enabled and unhealthy; at most 100.
+        pub instances: Vec<IncidentInstance>,
+        pub subscribers: usize,
+        /// Most subscribers first; at most 20.
+        pub applications: Vec<IncidentApplication>,
+    }
+
+    pub struct IncidentInstance {
+        pub ip: String,
+        pub port: u16,
+        pub cluster_name: String,
+        pub cause: Option<InstanceCause>,
+    }
+
+    pub struct IncidentApplication {
+        /// Empty if the client reports none.
+        pub name: String,
+        pub subscribers: usize,
+    }
+
+    #[serde(untagged, rename_all_fields = "camelCase")]
+    pub enum Problem {
+        /// `service-down`: no enabled instance is healthy. `service-protected`: some are, and the protection
+        /// threshold is reached. `service-degraded`: some are unhealthy. `service-empty`: it has subscribers
+        /// but no enabled instance. The other codes are for a service that declares a single primary.
+        Service {
+            #[schemars(with = "String", extend("enum" = codes_about(Subject::Service)))]
+            code: ProblemCode,
+            severity: Severity,
+            since: Option<u64>,
+            service: ServiceSummary,
+        },
+        Quorum {
+            #[schemars(with = "String", extend("enum" = codes_about(Subject::Quorum)))]
+            code: ProblemCode,
+            severity: Severity,
+            since: Option<u64>,
+            quorum: Quorum,
+        },
+        Member {
+            #[schemars(with = "String", extend("enum" = codes_about(Subject::Member)))]
+            code: ProblemCode,
+            severity: Severity,
+            since: Option<u64>,
+            member: String,
+            /// Entries behind (`member-lagging`), free bytes (`disk-low`), commands (`commands-quarantined`)
+            /// or consecutive failures (`lookup-failing`).
+            value: Option<u64>,
+            /// The cause as the member reports it, in English.
+            detail: Option<String>,
+            /// How to fix it, in English.
+            advice: String,
+        },
+        Plugin {
+            #[schemars(with = "String", extend("enum" = codes_about(Subject::Plugin)))]
+            code: ProblemCode,
+            severity: Severity,
+            since: Option<u64>,
+            plugin: String,
+            /// Those that report it; empty for `rollout-paused`.
+            members: Vec<String>,
+            /// The cause as a member reports it, in English.
+            detail: Option<String>,
+        },
+        /// Listeners that have had outdated content for more than 10 s.
+        Config {
+            #[schemars(with = "String", extend("enum" = codes_about(Subject::Config)))]
+            code: ProblemCode,
+            severity: Severity,
+            since: Option<u64>,
+            namespace_id: String,
+            group_name: String,
+            data_id: String,
+            listeners: u64,
+        },
+    }
+}
+
+codes! {
+    pub enum Severity {
+        Critical,
+        Warning,
+    }
+}
+
+routes! {
+    GetOverview: Get "/v3/admin/muster/overview", Read Namespaces => Overview;
+}
+
+/// A variant of [`Problem`].
+#[derive(Clone, Copy, PartialEq)]
+enum Subject {
+    Service,
+    Quorum,
+    Member,
+    Plugin,
+    Config,
+}
+
+/// Declares each code with its subject, so that the schema of each variant of [`Problem`] lists only its own.
+macro_rules! problem_codes {
+    ($($code:ident: $subject:ident,)*) => {
+        codes! {
+            /// The kinds of problems, worst first within a severity.
+            pub enum ProblemCode {
+                $($code,)*
+                #[serde(other)]
+                Unknown,
+            }
+        }
+
+        fn codes_about(subject: Subject) -> Vec<ProblemCode> {
+            let all = [$((ProblemCode::$code, Subject::$subject)),*];
+            all.into_iter().filter_map(|(code, about)| (about == subject).then_some(code)).collect()
+        }
+    };
+}
+
+problem_codes! {
+    GroupsDiffer: Member,
+    NoQuorum: Quorum,
+    DataCorrupt: Member,
+    DataFileMissing: Member,
+    MemberStale: Member,
+    WritesFailing: Member,
+    MemberListDiffers: Member,
+    MemberBehind: Member,
+    InstancesDiffer: Member,
+    CertificateExpired: Member,
+    ServiceDown: Service,
+    ServiceProtected: Service,
+    MemberDown: Member,
+    MemberUnknown: Member,
+    MemberUnreachable: Member,
+    VotersDiffer: Member,
+    ClockDiffers: Member,
+    ServiceMultiplePrimaries: Service,
+    ServiceNoPrimary: Service,
+    ServiceDegraded: Service,
+    ServiceEmpty: Service,
+    MemberNotReady: Member,
+    CommandsQuarantined: Member,
+    DiskLow: Member,
+    PluginQuarantined: Plugin,
+    PluginFailing: Plugin,
+    LookupFailing: Member,
+    MemberLagging: Member,
+    MemberNotVoter: Member,
+    MemberUnlisted: Member,
+    RolloutPaused: Plugin,
+    SettingsDiffer: Member,
+    PluginsDiffer: Member,
+    LastKnownDiffer: Member,
+    MemberNotCompared: Member,
+    ReloadFailed: Member,
+    CertificateExpiring: Member,
+    ConfigStale: Config,
+}

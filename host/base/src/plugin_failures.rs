@@ -3,14 +3,16 @@
 //! A failed plugin call changes nothing: an instance keeps its health, and the member list stays. Without this
 //! record, an operator would not notice that they are no longer updated.
 
+use muster_core::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::{Millis, ServiceKey};
 use parking_lot::{Mutex, MutexGuard};
-use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::fmt::Display;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+pub use muster_core::plugin_failure::FailureKind;
 
 /// Consecutive failures, and the time that they must span, after which a failure is lasting.
 const MIN_FAILURES: u64 = 3;
@@ -32,20 +34,6 @@ const MAX_MESSAGE_CHARS: usize = 400;
 const QUARANTINED: &str = "plugin.quarantined";
 /// Code of a call to a plugin that an operator has disabled.
 const DISABLED: &str = "plugin.called-off";
-
-/// The kind of plugin that failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum FailureKind {
-    /// A member lookup.
-    Lookup,
-    /// A health check.
-    Check,
-    /// A push filter.
-    Filter,
-    /// An event hook.
-    Hook,
-}
 
 /// The subject of a plugin call.
 #[derive(Clone, Copy, Debug, Hash)]
@@ -112,53 +100,8 @@ impl<'a> FailureSubject<'a> {
     }
 }
 
-/// Consecutive failures for one subject.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct PluginFailure {
-    /// The kind of plugin.
-    pub kind: FailureKind,
-    /// Plugin name.
-    pub plugin: String,
-    /// Error code of the latest failure.
-    pub code: String,
-    /// Its message.
-    pub message: String,
-    /// Namespace of the service, for a check or filter.
-    pub namespace_id: Option<String>,
-    /// Group of the service.
-    pub group_name: Option<String>,
-    /// Name of the service.
-    pub service_name: Option<String>,
-    /// The instance, subscriber or hook.
-    pub target: Option<String>,
-    /// Number of consecutive failures.
-    pub count: u64,
-    /// Date of the first.
-    pub since: Millis,
-    /// Date of the latest.
-    pub last: Millis,
-}
-
-impl PluginFailure {
-    /// Returns the service as `NAMESPACE/GROUP/NAME`.
-    pub fn service(&self) -> Option<String> {
-        let (namespace, group) = self.namespace_id.as_ref().zip(self.group_name.as_ref())?;
-        Some(format!("{namespace}/{group}/{}", self.service_name.as_ref()?))
-    }
-
-    fn is_lasting(&self) -> bool {
-        self.count >= MIN_FAILURES && self.last.since(self.since) >= MIN_DURATION
-    }
-}
-
-/// The lasting failures of a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LastingFailures {
-    /// Their number, including those that are not listed.
-    pub total: usize,
-    /// The oldest of each kind.
-    pub items: Vec<PluginFailure>,
+fn is_lasting(failure: &PluginFailure) -> bool {
+    failure.count >= MIN_FAILURES && failure.last.since(failure.since) >= MIN_DURATION
 }
 
 /// The plugin failures of this node. Cheap to clone.
@@ -220,7 +163,7 @@ impl PluginFailures {
             *entry = first();
         }
         let failure = &mut entry.failure;
-        let was_lasting = failure.is_lasting();
+        let was_lasting = is_lasting(failure);
         if failure.count > 0 {
             let missed = Millis(date.since(failure.last).0.saturating_mul(MISSED_INTERVALS));
             entry.expires = date + missed.max(MIN_RETENTION);
@@ -230,7 +173,7 @@ impl PluginFailures {
             failure.message = error.to_string().chars().take(MAX_MESSAGE_CHARS).collect();
         }
         (failure.count, failure.last) = (failure.count + 1, date);
-        if failure.is_lasting() && !was_lasting {
+        if is_lasting(failure) && !was_lasting {
             let PluginFailure { plugin, code, message, target, count, .. } = &*failure;
             let service = failure.service();
             tracing::warn!(
@@ -247,7 +190,7 @@ impl PluginFailures {
 
     /// Records a successful call, which ends the subject's failure.
     pub fn record_success(&self, subject: &FailureSubject<'_>) {
-        if let Some(failure) = self.remove(subject).filter(PluginFailure::is_lasting) {
+        if let Some(failure) = self.remove(subject).filter(is_lasting) {
             let PluginFailure { plugin, target, count, .. } = &failure;
             tracing::info!(
                 plugin,
@@ -267,7 +210,7 @@ impl PluginFailures {
             entries.retain(|_, entry| !entry.is_expired(date));
             self.0.has_entries[kind].store(!entries.is_empty(), Ordering::Relaxed);
             let failures = entries.values().map(|entry| &entry.failure);
-            let mut lasting: Vec<_> = failures.filter(|failure| failure.is_lasting()).collect();
+            let mut lasting: Vec<_> = failures.filter(|failure| is_lasting(failure)).collect();
             lasting.sort_by_key(|failure| (failure.since, &failure.target));
             all.total += lasting.len();
             all.items.extend(lasting.into_iter().take(MAX_LISTED).cloned());

@@ -8,7 +8,6 @@ use crate::plugin_failures::PluginFailures;
 use arc_swap::ArcSwapOption;
 use muster_core::cluster::lag::Lag;
 use muster_core::switches::Switches;
-use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 use tokio::sync::watch;
@@ -157,24 +156,10 @@ impl NodeStatus {
         Some(format!("the durable data of this node is {state}: {reason}. Ask another member"))
     }
 
-    /// Returns the status for operators, with each condition as `{"ok":BOOL,"reason":TEXT}`.
-    pub fn to_json(&self) -> Value {
-        let condition = |failure: Option<&str>| json!({"ok": failure.is_none(), "reason": failure});
-        let condition_json =
-            |state: &StatusCondition| condition(state.failure().as_deref().map(String::as_str));
-        let (readiness_error, reason) = (self.readiness_error(), self.reason());
-        let readiness_error =
-            readiness_error.as_deref().map(|text| reason.as_deref().map_or(text, String::as_str));
-        json!({
-            "status": self.computed().as_str(),
-            "ready": condition(readiness_error),
-            "dataLoaded": condition_json(&self.data_loaded),
-            "dataCurrent": condition_json(&self.data_current),
-            "dataFresh": condition_json(&self.data_fresh),
-            "lag": self.lag(),
-            "writesPossible": condition_json(&self.writes_possible),
-            "reload": condition_json(&self.reload),
-        })
+    /// Returns why the node is not ready, for operators. It is more specific than the readiness error.
+    pub fn not_ready_reason(&self) -> Option<String> {
+        let error = self.readiness_error()?;
+        Some(self.reason().map_or(error, Arc::unwrap_or_clone))
     }
 }
 
@@ -196,23 +181,14 @@ mod tests {
     }
 
     #[test]
-    fn json_reports_each_condition_with_its_reason() {
+    fn operators_get_the_specific_reason_for_not_being_ready() {
         let status = NodeStatus::default();
-        let (yes, no) =
-            (json!({"ok": true, "reason": null}), |reason: &str| json!({"ok": false, "reason": reason}));
-        let report = status.to_json();
-        assert_eq!(
-            (&report["status"], &report["ready"]),
-            (&"STARTING".into(), &no("naming not in readiness"))
-        );
-        assert_eq!((&report["dataCurrent"], &report["writesPossible"]), (&yes, &yes));
+        assert_eq!(status.not_ready_reason().as_deref(), Some("naming not in readiness"));
         status.set(ServerStatus::Up, None);
         status.writes_possible.set(Some("no leader".into()));
-        let report = status.to_json();
-        assert_eq!((&report["ready"], &report["writesPossible"]), (&yes, &no("no leader")));
-        status.writes_possible.set(None);
+        assert_eq!(status.not_ready_reason(), None);
         status.set(ServerStatus::Down, Some("no data".into()));
-        assert_eq!(status.to_json()["ready"], no("no data"));
+        assert_eq!(status.not_ready_reason().as_deref(), Some("no data"));
         assert_eq!(status.readiness_error().as_deref(), Some("naming not in readiness"));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::node_api::NodeClient;
 use super::{Failure, eprint_line, exit, runtime};
+use muster_api::members::GetBackup;
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_base::date::format_utc;
 use muster_core::Millis;
@@ -24,22 +25,17 @@ pub(super) struct BackupArgs {
 }
 
 pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
-    let failed = |reason: String| Failure::new(exit::FAILED, reason);
     let verified = match &backup.out {
         None if io::stdout().is_terminal() => {
-            return Err(Failure::new(
-                exit::USAGE,
-                "no output given: pass --out FILE, or --out - for standard output",
-            ));
+            return Err(Failure::usage("no output given: pass --out FILE, or --out - for standard output"));
         }
         Some(path) if path != Path::new("-") => {
-            let mut out =
-                create_output(path).map_err(|error| Failure::new(exit::USAGE, path_error(path, &error)))?;
-            let verified = download(&backup.server, &mut out).map_err(failed)?;
-            out.commit(Fsync::FileAndDirectory).map_err(|error| failed(path_error(path, &error)))?;
+            let mut out = create_output(path).map_err(|error| Failure::usage(path_error(path, &error)))?;
+            let verified = download(&backup.server, &mut out)?;
+            out.commit(Fsync::FileAndDirectory).map_err(|error| Failure::failed(path_error(path, &error)))?;
             verified
         }
-        _ => download(&backup.server, &mut io::stdout().lock()).map_err(failed)?,
+        _ => download(&backup.server, &mut io::stdout().lock())?,
     };
     let VerifiedBackup { header, rows, bytes } = verified;
     eprint_line(&format!("{rows} rows, {bytes} bytes, {}", describe_backup(&header)));
@@ -47,21 +43,22 @@ pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
 }
 
 /// Streams the backup to `out` and verifies that it is complete.
-fn download(server: &NodeClient, out: &mut dyn Write) -> Result<VerifiedBackup, String> {
+fn download(server: &NodeClient, out: &mut dyn Write) -> Result<VerifiedBackup, Failure> {
+    let unwritable = |error| Failure::failed(format!("cannot write: {error}"));
+    let invalid = |error| Failure::failed(format!("the backup {error}"));
     let (mut verifier, mut bytes) = (BackupVerifier::default(), 0);
     let mut on_chunk = |chunk: &[u8]| {
-        out.write_all(chunk).map_err(|error| format!("cannot write: {error}"))?;
+        out.write_all(chunk).map_err(unwritable)?;
         let before = bytes / PROGRESS_INTERVAL_BYTES;
         bytes += chunk.len() as u64;
         if bytes / PROGRESS_INTERVAL_BYTES > before {
             eprint_line(&format!("{} MiB …", bytes >> 20));
         }
-        verifier.feed(chunk).map_err(|error| format!("the backup {error}"))
+        verifier.feed(chunk).map_err(invalid)
     };
-    let fetched = server.stream("/v3/admin/muster/backup", &mut on_chunk);
-    runtime().map_err(|failure| failure.message().to_owned())?.block_on(fetched)?;
-    out.flush().map_err(|error| format!("cannot write: {error}"))?;
-    verifier.finish().map_err(|error| format!("the backup {error}"))
+    runtime()?.block_on(server.download(&GetBackup {}, &mut on_chunk))?;
+    out.flush().map_err(unwritable)?;
+    verifier.finish().map_err(invalid)
 }
 
 /// Starts the file that replaces `path`. A symbolic link is followed, and a device is never replaced.

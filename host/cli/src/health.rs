@@ -30,9 +30,9 @@ pub(crate) struct HealthArgs {
 /// Every failure exits with 1, because Docker reserves 2.
 pub(super) fn run(health: &HealthArgs) -> Result<u8, Failure> {
     let state = if health.live { "live" } else { "ready" };
-    let result = runtime()?.block_on(health.probe());
+    let result = runtime()?.block_on(health.probe()).map_err(|failure| failure.to_string());
     let report = json!({"ok": result.is_ok(), "reason": result.as_ref().err()});
-    if !health.output.print(&report).map_err(|error| Failure::new(exit::FAILED, error))? {
+    if !health.output.print(&report)? {
         print_line(
             &result.as_ref().map_or_else(|reason| format!("not {state}: {reason}"), |()| state.into()),
         );
@@ -41,22 +41,24 @@ pub(super) fn run(health: &HealthArgs) -> Result<u8, Failure> {
 }
 
 impl HealthArgs {
-    async fn probe(&self) -> Result<(), String> {
-        let endpoint = Endpoint::discover(self.config.as_deref())?;
+    async fn probe(&self) -> Result<(), Failure> {
+        let endpoint = Endpoint::discover(self.config.as_deref()).map_err(Failure::failed)?;
         let address = endpoint.address;
         let tls = endpoint.requires_tls.then(|| self.tls(&endpoint)).transpose()?;
         let scheme = if tls.is_some() { "https" } else { "http" };
         let probe = if self.live { "liveness" } else { "readiness" };
         let url = format!("{scheme}://{address}{}/v3/console/health/{probe}", endpoint.context_path);
         let result = node_api::probe(&Client::new(tls), &url, self.timeout).await;
-        result.map_err(|error| format!("{address}: {error}"))
+        result.map_err(|error| Failure::failed(format!("{address}: {error}")))
     }
 
-    fn tls(&self, endpoint: &Endpoint) -> Result<Tls, String> {
+    fn tls(&self, endpoint: &Endpoint) -> Result<Tls, Failure> {
         if endpoint.requires_certificate && self.cert.is_none() {
-            return Err("the node accepts only mutual TLS; pass a client certificate with --cert".into());
+            return Err(Failure::failed(
+                "the node accepts only mutual TLS; pass a client certificate with --cert",
+            ));
         }
-        let tls = Tls::load(None, self.cert.as_deref()).map_err(|error| error.to_string())?;
+        let tls = Tls::load(None, self.cert.as_deref()).map_err(Failure::failed)?;
         // As in the kubelet's probes: a node's certificate rarely names its local address, and no secret is sent.
         Ok(tls.with_verifier(muster_wasm::accept_any_certificate()))
     }

@@ -4,15 +4,16 @@ use super::access::lockouts::{self, AccessStatus};
 use super::node_api::NodeClient;
 use super::{Failure, columns, exit, print_line, runtime};
 use crate::output::OutputArgs;
-use http::Method;
-use hyper::body::Bytes;
+use muster_api::members::{
+    ClusterHealth, CodedFinding, GetStatus, MemberCondition, MemberReport, RaftProgress, StatusReport,
+    StatusResponse,
+};
 use muster_base::escape;
-use muster_server::{ClusterHealth, CodedFinding, MemberReport, format_size};
+use muster_server::{format_size, judge_reports};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::collections::BTreeMap;
 
-const PATH: &str = "/v3/admin/muster/status?scope=cluster&problems=true";
 /// Maximum number of lines in a list of warnings.
 const MAX_LISTED_WARNINGS: usize = 20;
 
@@ -43,12 +44,14 @@ pub(super) struct ClusterStatusArgs {
 }
 
 pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
-    let failed = |reason: String| Failure::new(exit::FAILED, reason);
-    let request = status.server.request(Method::GET, PATH, Bytes::new());
-    let data = runtime()?.block_on(request).map_err(failed)?;
-    let health = ClusterHealth::from_response(data).map_err(|error| {
-        failed(format!("cannot parse the response; the node may run a newer release: {error}"))
-    })?;
+    let request = GetStatus { problems: true, ..GetStatus::of_cluster() };
+    let health = match runtime()?.block_on(status.server.call(&request))?.data {
+        StatusResponse::Health(health) => health,
+        StatusResponse::Members(reports) => judge_reports(reports),
+        StatusResponse::Node(_) => {
+            return Err(Failure::failed("cannot parse the response; the node may run a newer release"));
+        }
+    };
     print_line(&if status.output.is_structured() {
         status.output.format(&json!(health))
     } else {
@@ -59,9 +62,11 @@ pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
 
 fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
     let ClusterHealth { members, findings, warnings, .. } = health;
-    let leader = members.iter().map(|member| &member.status["raft"]).find(|raft| role(raft) == "leader");
+    let read = |member: &MemberReport| Option::deserialize(crate::escaped(&member.status)).ok().flatten();
+    let statuses: Vec<Option<StatusReport>> = members.iter().map(read).collect();
+    let leader = statuses.iter().flatten().map(|status| &status.raft).find(|raft| raft.role() == "leader");
     let mut rows = vec![HEADERS.map(str::to_owned).to_vec()];
-    rows.extend(members.iter().map(|member| row(member, leader)));
+    rows.extend(members.iter().zip(&statuses).map(|(member, status)| row(member, status.as_ref(), leader)));
     let verdict = match (health.well, health.agreed) {
         (false, _) => "Problems:",
         (true, false) => "The cluster has no problems, but its members may answer differently.",
@@ -70,17 +75,15 @@ fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
     let mut lines = vec![columns::table(&rows), String::new(), verdict.to_owned()];
     lines.extend(findings.iter().map(describe));
     lines.extend(list("Warnings:", warnings.iter().map(describe), health.warning_count));
-    lines.extend(check_warnings(members));
-    let access =
-        |member: &MemberReport| AccessStatus::deserialize(crate::escaped(&member.status["access"])).ok();
-    let access: Vec<_> = members.iter().map(access).collect();
-    if wants_lockouts || access.iter().flatten().any(AccessStatus::is_in_use) {
-        lines.extend(lockouts::lines(&access.iter().map(Option::as_ref).collect::<Vec<_>>()));
+    lines.extend(check_warnings(statuses.iter().flatten()));
+    let access: Vec<_> = statuses.iter().map(|status| status.as_ref()?.access.as_ref()).collect();
+    if wants_lockouts || access.iter().flatten().any(|access| access.is_in_use()) {
+        lines.extend(lockouts::lines(&access));
     }
     lines.join("\n")
 }
 
-fn describe(CodedFinding { finding, .. }: &CodedFinding) -> String {
+fn describe(finding: &CodedFinding) -> String {
     format!("- {}\n  -> {}", escape::line(&finding.what), escape::line(&finding.advice))
 }
 
@@ -92,13 +95,12 @@ fn list(title: &str, items: impl Iterator<Item = String>, total: usize) -> Vec<S
 }
 
 /// Lists the services whose checks pass with a warning.
-fn check_warnings(members: &[MemberReport]) -> Vec<String> {
-    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    let reported = members.iter().filter_map(|member| member.status["registry"]["warnings"].as_object());
-    for (service, count) in reported.flatten() {
-        *counts.entry(service).or_default() += count.as_u64().unwrap_or_default();
+fn check_warnings<'a>(statuses: impl Iterator<Item = &'a StatusReport>) -> Vec<String> {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for (service, count) in statuses.flat_map(|status| &status.registry).flat_map(|all| &all.warnings) {
+        *counts.entry(service).or_default() += count;
     }
-    let lines = counts.iter().map(|(service, count)| format!("- {count} of {}", escape::line(service)));
+    let lines = counts.iter().map(|(service, count)| format!("- {count} of {service}"));
     list(
         "Healthy instances with a health check warning (see `muster explain instance`):",
         lines,
@@ -106,33 +108,23 @@ fn check_warnings(members: &[MemberReport]) -> Vec<String> {
     )
 }
 
-/// Older releases report a leader that has lost its quorum as `leader`.
-fn role(raft: &Value) -> &str {
-    match raft["role"].as_str() {
-        Some("leader") if raft["leader"].is_null() => "isolated",
-        role => role.unwrap_or("-"),
-    }
-}
-
-fn row(member: &MemberReport, leader: Option<&Value>) -> Vec<String> {
-    let status = &member.status;
-    let number = |value: &Value| value.as_u64().map(|number| number.to_string());
-    let size = |key: &str| status["disk"][key].as_u64().map(format_size);
-    let holds = |key: &str| status[key]["ok"].as_bool().map(|ok| if ok { "yes" } else { "no" }.to_owned());
+fn row(member: &MemberReport, status: Option<&StatusReport>, leader: Option<&RaftProgress>) -> Vec<String> {
+    let holds = |condition: &MemberCondition| if condition.ok { "yes" } else { "no" }.to_owned();
+    let registry = status.and_then(|status| status.registry.as_ref());
     // The lag of a member that is down says only that nothing was written since.
-    let id = member.id.filter(|_| !status.is_null() || member.older);
+    let id = member.id.filter(|_| !member.status.is_null() || member.older);
     let cells = [
         Some(member.member.clone()),
-        json!(member.state).as_str().map(str::to_owned),
-        holds("ready"),
-        Some(role(&status["raft"]).to_owned()),
-        number(&status["raft"]["term"]),
-        leader.zip(id).and_then(|(leader, id)| number(&leader["lag"][id.to_string()])),
-        holds("writesPossible"),
-        number(&status["registry"]["instances"]),
-        number(&status["registry"]["clients"]),
-        size("fileBytes"),
-        size("logBytes"),
+        Some(member.state.as_str().to_owned()),
+        status.map(|status| holds(&status.ready)),
+        status.map(|status| status.raft.role().to_owned()),
+        status.map(|status| status.raft.term.to_string()),
+        leader.zip(id).and_then(|(leader, id)| leader.lag_of(id.0)).map(|lag| lag.to_string()),
+        status.map(|status| holds(&status.writes_possible)),
+        registry.map(|registry| registry.instances.to_string()),
+        registry.map(|registry| registry.clients.to_string()),
+        status.and_then(|status| status.disk.file_bytes).map(format_size),
+        status.and_then(|status| status.disk.log_bytes).map(format_size),
         if member.older { Some("older release".into()) } else { member.version.clone() },
     ];
     cells.map(|cell| cell.unwrap_or_else(|| "-".into())).into()
@@ -141,8 +133,10 @@ fn row(member: &MemberReport, leader: Option<&Value>) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::Value;
 
     fn text(change: impl FnOnce(&mut Value)) -> String {
+        let leader = json!({"id": 1, "address": "127.0.0.1:7848", "voter": true});
         let member = |id: u64| {
             let (role, lag) =
                 if id == 1 { ("leader", json!({"2": 0, "3": 7})) } else { ("follower", json!({})) };
@@ -150,7 +144,7 @@ mod tests {
                 "member": format!("127.0.0.{id}:8848"), "id": id, "state": "UP", "version": "muster-0.1.0",
                 "status": {
                     "ready": {"ok": true}, "writesPossible": {"ok": true},
-                    "raft": {"role": role, "term": 4, "lag": lag, "leader": {"id": 1}},
+                    "raft": {"role": role, "term": 4, "lag": lag, "leader": leader},
                     "disk": {"fileBytes": 1_600_000, "logBytes": 20_000},
                     "registry": {"instances": 60, "clients": 61},
                 },
@@ -161,7 +155,7 @@ mod tests {
             "members": [member(1), member(2), member(3)],
         });
         change(&mut health);
-        as_text(&ClusterHealth::from_response(health).unwrap(), false)
+        as_text(&serde_json::from_value(health).unwrap(), false)
     }
 
     #[test]

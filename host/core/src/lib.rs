@@ -23,6 +23,7 @@ pub mod naming;
 pub mod network;
 pub mod persist;
 pub mod plugin;
+pub mod plugin_failure;
 pub mod roles;
 pub mod rollout;
 pub mod service;

@@ -8,7 +8,5 @@ mod survey;
 mod without_data;
 
 pub use http::ConsoleFiles;
-pub use survey::health::{ClusterHealth, CodedFinding};
-pub use survey::problem::Finding;
+pub use survey::health::judge_reports;
 pub use survey::rules::format_size;
-pub use survey::status::MemberReport;

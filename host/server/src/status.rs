@@ -4,9 +4,13 @@
 
 use arc_swap::ArcSwap;
 use muster_access::AccessControl;
+use muster_api::members::{
+    DiskUsage, MemberCondition, RaftCorruption, RaftMember, RaftProgress, RegistryCounts, ServerCertificate,
+    StatusReport,
+};
 use muster_base::clock::Clock;
 use muster_base::member::Member;
-use muster_base::status::NodeStatus;
+use muster_base::status::{NodeStatus, StatusCondition};
 use muster_cluster::RequestKind;
 use muster_core::Millis;
 use muster_core::naming::NamingCounters;
@@ -16,7 +20,6 @@ use muster_registry::naming::NamingHandle;
 use muster_registry::rollout::RolloutHandle;
 use muster_wasm::{PluginHost, PluginState};
 use parking_lot::{Mutex, MutexGuard};
-use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -72,18 +75,6 @@ pub(crate) struct DurableStatus {
     pub(crate) disk: DiskUsage,
 }
 
-/// Sizes in bytes; `None` where unknown.
-pub(crate) struct DiskUsage {
-    /// The data file.
-    pub(crate) file: Option<u64>,
-    /// The log entries; up to a minute old.
-    pub(crate) log: Option<u64>,
-    /// Free space on the data file's file system.
-    pub(crate) free: Option<u64>,
-    /// Size of that file system.
-    pub(crate) total: Option<u64>,
-}
-
 impl std::fmt::Debug for StatusCollector {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("StatusCollector").finish_non_exhaustive()
@@ -120,43 +111,42 @@ impl StatusCollector {
         (self.0.sources.certificates)()
     }
 
-    /// Returns the status as the API shows it.
-    pub(crate) async fn to_json(&self) -> Value {
+    pub(crate) async fn report(&self) -> StatusReport {
         let (durable, counters) = tokio::join!(self.durable(), self.counters());
-        let StatusSources { status, store, plugins, members, .. } = &self.0.sources;
-        let mut json = status.to_json();
+        let StatusSources { status, store, access, plugins, rollouts, members, clock, .. } = &self.0.sources;
+        let condition = |state: &StatusCondition| {
+            MemberCondition::from_failure(state.failure().map(Arc::unwrap_or_clone))
+        };
+        let certificates = self.certificates().into_iter().map(|(port, not_after)| ServerCertificate {
+            port: port.into(),
+            not_after: not_after.0,
+            seconds_left: not_after.since(clock.date()).0.div_ceil(1_000),
+        });
         let quarantined = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
-        let members = members.load();
-        json["address"] = members.first().map(|member| member.address.as_str()).into();
-        json["version"] = concat!("muster-", env!("CARGO_PKG_VERSION")).into();
-        json["raft"] = raft_json(&durable, store.group().map(|group| group.to_string()), store.quarantined());
-        json["raft"]["corruption"] = json!(store.corruption());
-        json["disk"] = json!({
-            "fileBytes": durable.disk.file, "logBytes": durable.disk.log,
-            "freeBytes": durable.disk.free, "totalBytes": durable.disk.total,
-        });
-        json["registry"] = counters.map_or(Value::Null, |counters| {
-            let warned = counters.warned.iter().map(|(service, count)| (service.to_string(), json!(count)));
-            json!({
-                "warnings": warned.collect::<serde_json::Map<_, _>>(),
-                "services": counters.services, "instances": counters.instances,
-                "clients": counters.clients, "subscriptions": counters.subscriptions,
-            })
-        });
-        json["access"] = self.0.sources.access.status();
-        json["pluginFailures"] = json!(status.plugin_failures.lasting(self.0.sources.clock.date()));
-        let certificates = self.certificates().into_iter().map(|(port, not_after)| {
-            let seconds_left = not_after.since(self.0.sources.clock.date()).0.div_ceil(1_000);
-            json!({"port": port, "notAfter": not_after, "secondsLeft": seconds_left})
-        });
-        json["certificates"] = certificates.collect();
-        json["quarantinedPlugins"] = quarantined.map(|info| info.name).collect();
-        let views = self.0.sources.rollouts.views();
+        let views = rollouts.views();
         let paused = views.iter().filter(|view| {
             view.candidate.as_ref().is_some_and(|candidate| candidate.rollout.stage() == RolloutStage::Paused)
         });
-        json["pausedRollouts"] = paused.map(|view| view.name.as_str()).collect();
-        json
+        StatusReport {
+            address: members.load().first().map(|member| member.address.clone()),
+            version: concat!("muster-", env!("CARGO_PKG_VERSION")).into(),
+            status: status.computed().as_str().into(),
+            ready: MemberCondition::from_failure(status.not_ready_reason()),
+            data_loaded: Some(condition(&status.data_loaded)),
+            data_current: condition(&status.data_current),
+            data_fresh: Some(condition(&status.data_fresh)),
+            lag: Some(status.lag()),
+            writes_possible: condition(&status.writes_possible),
+            reload: Some(condition(&status.reload)),
+            raft: raft_progress(store, &durable),
+            disk: durable.disk,
+            registry: counters.as_ref().map(registry_counts),
+            access: Some(access.status()),
+            certificates: Some(certificates.collect()),
+            plugin_failures: status.plugin_failures.lasting(clock.date()),
+            quarantined_plugins: quarantined.map(|info| info.name).collect(),
+            paused_rollouts: paused.map(|view| view.name.clone()).collect(),
+        }
     }
 
     async fn disk(&self) -> DiskUsage {
@@ -165,10 +155,10 @@ impl StatusCollector {
         let stats = file.parent().and_then(|directory| rustix::fs::statvfs(directory).ok());
         let blocks = |count: u64, size: u64| count.saturating_mul(size);
         DiskUsage {
-            file: size,
-            log: self.log_bytes().await,
-            free: stats.as_ref().map(|stats| blocks(stats.f_bavail, stats.f_frsize)),
-            total: stats.as_ref().map(|stats| blocks(stats.f_blocks, stats.f_frsize)),
+            file_bytes: size,
+            log_bytes: self.log_bytes().await,
+            free_bytes: stats.as_ref().map(|stats| blocks(stats.f_bavail, stats.f_frsize)),
+            total_bytes: stats.as_ref().map(|stats| blocks(stats.f_blocks, stats.f_frsize)),
         }
     }
 
@@ -194,22 +184,37 @@ impl StatusCollector {
     }
 }
 
-fn raft_json(durable: &DurableStatus, group: Option<String>, quarantined: u64) -> Value {
+fn raft_progress(store: &Store, durable: &DurableStatus) -> RaftProgress {
     let DurableStatus { raft, progress, elections, .. } = durable;
-    json!({
-        "id": raft.node_id,
-        "group": group,
-        "role": raft.role_name(),
-        "term": raft.term,
-        "elections": elections,
-        "leader": raft.leader,
-        "members": raft.members,
-        "lastLog": raft.last_log,
-        "committed": progress.committed,
-        "lastApplied": raft.last_applied,
-        "snapshot": raft.snapshot_index,
-        "majorityAgoMs": progress.since_quorum_ack_ms,
-        "lag": progress.lag,
-        "quarantined": quarantined,
-    })
+    RaftProgress {
+        id: raft.node_id,
+        group: store.group().map(|group| group.to_string()),
+        role: raft.role_name().into(),
+        term: raft.term,
+        elections: *elections,
+        leader: raft.leader.as_ref().map(raft_member),
+        members: raft.members.iter().map(raft_member).collect(),
+        last_log: raft.last_log,
+        committed: progress.committed,
+        last_applied: raft.last_applied,
+        snapshot: raft.snapshot_index,
+        majority_ago_ms: progress.since_quorum_ack_ms,
+        lag: progress.lag.iter().map(|(id, lag)| (id.to_string(), *lag)).collect(),
+        quarantined: store.quarantined(),
+        corruption: corruption(store),
+    }
+}
+
+pub(crate) fn raft_member(member: &muster_raft::Member) -> RaftMember {
+    RaftMember { id: member.id, address: member.address.clone(), voter: member.voter }
+}
+
+pub(crate) fn corruption(store: &Store) -> Option<RaftCorruption> {
+    store.corruption().map(|found| RaftCorruption { what: found.description, remedy: found.remedy })
+}
+
+fn registry_counts(counters: &NamingCounters) -> RegistryCounts {
+    let NamingCounters { services, instances, clients, subscriptions, .. } = *counters;
+    let warnings = counters.warned.iter().map(|(service, count)| (service.to_string(), *count)).collect();
+    RegistryCounts { services, instances, clients, subscriptions, warnings }
 }

@@ -27,12 +27,10 @@ pub(super) fn run(doctor: &DoctorArgs) -> Result<u8, Failure> {
             message,
             "Run the release that wrote the file, or restore a backup with `muster restore`.".into(),
         ),
-        Err(error) => return Err(Failure::new(exit::USAGE, error)),
+        Err(error) => return Err(Failure::usage(error)),
     };
     let text = if doctor.output.is_structured() {
-        doctor
-            .output
-            .format(&serde_json::to_value(&examination).map_err(|error| Failure::new(exit::USAGE, error))?)
+        doctor.output.format(&serde_json::to_value(&examination).map_err(Failure::usage)?)
     } else {
         as_text(&locked.file.display().to_string(), &examination)
     };

@@ -23,8 +23,7 @@ pub(super) fn run(export: &RaftExportArgs) -> Result<u8, Failure> {
     let written = match &export.out {
         None => offline::export(&locked.file, &mut BufWriter::new(io::stdout().lock())),
         Some(path) => {
-            let create_error =
-                |error: io::Error| Failure::new(exit::USAGE, format!("{}: {error}", path.display()));
+            let create_error = |error: io::Error| Failure::usage(format!("{}: {error}", path.display()));
             let mut out = BufWriter::new(
                 File::options()
                     .write(true)
@@ -54,6 +53,6 @@ pub(super) fn run(export: &RaftExportArgs) -> Result<u8, Failure> {
         }
         // A closed pipe (`muster … | head`) is not an error.
         Err(ExportError::Write(error)) if error.kind() == io::ErrorKind::BrokenPipe => Ok(exit::OK),
-        Err(error) => Err(Failure::new(exit::FAILED, error)),
+        Err(error) => Err(Failure::failed(error)),
     }
 }

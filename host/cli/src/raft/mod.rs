@@ -7,7 +7,7 @@ mod recover;
 mod remove;
 mod status;
 
-use super::{Failure, exit};
+use super::Failure;
 use muster_server::node::{DATA_FILE, DataDir, DataDirError, ReadOnlyDataDir};
 use muster_settings::Settings;
 use std::num::NonZeroU64;
@@ -102,22 +102,21 @@ impl DataDirArgs {
         let file = path.join(DATA_FILE);
         if !file.is_file() {
             let text = format!("{}: not a node's data directory: {DATA_FILE} is missing", path.display());
-            return Err(Failure::new(exit::USAGE, text));
+            return Err(Failure::usage(text));
         }
         Ok(LockedData { file, _directory: open(&path).map_err(lock_failure)? })
     }
 
     /// Returns the data directory and, for a standalone node, its configured id.
     pub(crate) fn settings(&self) -> Result<(PathBuf, Option<u64>), Failure> {
-        let usage = |error: &dyn std::fmt::Display| Failure::new(exit::USAGE, error);
         match (&self.data_dir, &self.config) {
             (Some(path), _) => Ok((path.clone(), None)),
             // Never guess a directory that nothing names.
             (None, None) if muster_settings::default_file().is_none() && !muster_settings::is_container() => {
-                Err(usage(&"--config or --data-dir is required"))
+                Err(Failure::usage("--config or --data-dir is required"))
             }
             (None, config) => {
-                let settings = Settings::discover(config.as_deref()).map_err(|error| usage(&error))?;
+                let settings = Settings::discover(config.as_deref()).map_err(Failure::usage)?;
                 let id = settings.node.id.filter(|_| !settings.is_clustered());
                 Ok((settings.node.data_dir, id.map(NonZeroU64::get)))
             }
@@ -138,7 +137,7 @@ pub(crate) fn lock_failure(error: DataDirError) -> Failure {
         }
         error @ DataDirError::Unusable { .. } => error.to_string(),
     };
-    Failure::new(exit::USAGE, text)
+    Failure::usage(text)
 }
 
 /// Formats an optional log index.

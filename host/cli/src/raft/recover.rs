@@ -23,9 +23,9 @@ const WARNING: &str = "This makes the node the only member of a new Raft group, 
 pub(super) fn run(recover: &RecoverArgs) -> Result<u8, Failure> {
     let locked = recover.data_dir.lock_for_write()?;
     if !recover.yes {
-        return Err(Failure::new(exit::USAGE, format!("nothing was changed\n\n{WARNING}")));
+        return Err(Failure::usage(format!("nothing was changed\n\n{WARNING}")));
     }
-    let recovered = offline::recover(&locked.file).map_err(|error| Failure::new(exit::FAILED, error))?;
+    let recovered = offline::recover(&locked.file).map_err(Failure::failed)?;
     print_line(&as_text(&recovered));
     Ok(exit::OK)
 }

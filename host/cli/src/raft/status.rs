@@ -2,11 +2,9 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, print_line, runtime};
+use super::format_index;
 use crate::output::OutputArgs;
-use http::Method;
-use hyper::body::Bytes;
-use serde_json::Value;
-use std::fmt::Write;
+use muster_api::members::{GetRaftGroup, QuarantineEntry, RaftGroupStatus, RaftMember};
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct RaftStatusArgs {
@@ -17,63 +15,39 @@ pub(crate) struct RaftStatusArgs {
 }
 
 pub(super) fn run(status: &RaftStatusArgs) -> Result<u8, Failure> {
-    let request = status.server.request(Method::GET, "/v3/admin/core/ops/raft", Bytes::new());
-    let data = runtime()?.block_on(request).map_err(|reason| Failure::new(exit::FAILED, reason))?;
+    let received = runtime()?.block_on(status.server.call(&GetRaftGroup {}))?;
     if status.output.is_structured() {
-        print_line(&status.output.format(&data));
+        print_line(&status.output.format(&received.json));
     } else {
-        status.server.print(&as_text(&data));
+        status.server.print(&as_text(&received.data));
     }
     Ok(exit::OK)
 }
 
 /// Formats the Raft status of a node.
-fn as_text(data: &Value) -> String {
-    let field = |key: &str| display_value(&data[key]);
-    let leader = match &data["leader"] {
-        Value::Null => "none".into(),
-        leader => format!("{} ({})", display_value(&leader["address"]), leader["id"]),
-    };
-    let log = format!(
-        "last entry {}, applied {}, snapshot {}, purged up to {}",
-        field("lastLog"),
-        field("lastApplied"),
-        field("snapshot"),
-        field("purged")
-    );
-    let mut text = String::new();
-    let lines = [
-        ("node", format!("{}, {}", field("id"), field("role"))),
-        ("group", field("group")),
-        ("leader", format!("{leader}, term {}", field("term"))),
-        ("log", log),
-        ("quarantine", format!("{} commands", field("quarantined"))),
+fn as_text(status: &RaftGroupStatus) -> String {
+    let leader = status.leader.as_ref();
+    let leader_name =
+        leader.map_or_else(|| "none".into(), |leader| format!("{} ({})", leader.address, leader.id));
+    let [last, applied, snapshot, purged] =
+        [status.last_log, status.last_applied, status.snapshot, status.purged].map(format_index);
+    let mut lines = vec![
+        ("node", format!("{}, {}", status.id, status.role)),
+        ("group", status.group.clone().unwrap_or_else(|| "none".into())),
+        ("leader", format!("{leader_name}, term {}", status.term)),
+        ("log", format!("last entry {last}, applied {applied}, snapshot {snapshot}, purged up to {purged}")),
+        ("quarantine", format!("{} commands", status.quarantined)),
     ];
-    for (name, value) in lines {
-        let _ = writeln!(text, "{name:<11} {value}");
+    for RaftMember { id, address, voter } in &status.members {
+        let role = if *voter { "voter" } else { "learner" };
+        let leader_note = if leader.is_some_and(|leader| leader.id == *id) { ", leader" } else { "" };
+        let self_note = if *id == status.id { ", this node" } else { "" };
+        lines.push(("member", format!("{id} at {address}, {role}{leader_note}{self_note}")));
     }
-    for member in data["members"].as_array().into_iter().flatten() {
-        let role = if member["voter"] == true { "voter" } else { "learner" };
-        let leader_note = if member["id"] == data["leader"]["id"] { ", leader" } else { "" };
-        let self_note = if member["id"] == data["id"] { ", this node" } else { "" };
-        let address = display_value(&member["address"]);
-        let _ =
-            writeln!(text, "{:<11} {} at {address}, {role}{leader_note}{self_note}", "member", member["id"]);
+    for QuarantineEntry { index, number, reason, .. } in &status.quarantine {
+        lines.push(("quarantined", format!("command {number} of log entry {index}: {reason}")));
     }
-    for command in data["quarantine"].as_array().into_iter().flatten() {
-        let (index, number) = (&command["index"], &command["number"]);
-        let reason = display_value(&command["reason"]);
-        let _ = writeln!(text, "{:<11} command {number} of log entry {index}: {reason}", "quarantined");
-    }
-    text.trim_end().to_owned()
-}
-
-fn display_value(value: &Value) -> String {
-    match value {
-        Value::Null => "none".into(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    }
+    lines.iter().map(|(name, value)| format!("{name:<11} {value}")).collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
@@ -91,7 +65,7 @@ mod tests {
             "members": [member(1, true), member(2, true), member(3, false)],
             "quarantine": [{"index": 9, "number": 0, "bytes": 30, "reason": "unknown variant"}],
         });
-        let text = as_text(&data);
+        let text = as_text(&serde_json::from_value(data).unwrap());
         for line in [
             "node        2, follower",
             "leader      10.0.0.1:7848 (1), term 7",

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 const INSTALL_TIMEOUTS: u64 = 6;
 
 /// Whether a member is stuck behind the others, and what it does about it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema,
+)]
 #[serde(rename_all = "lowercase")]
 pub enum Lag {
     /// It is not known to be stuck.

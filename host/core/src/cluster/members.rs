@@ -15,7 +15,7 @@ pub const RECHECK_INTERVAL: Millis = Millis::from_secs(5);
 pub const MAX_FAILURES: u32 = 3;
 
 /// Liveness state of a member. Source: Nacos `NodeState`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum MemberState {
     /// Not serving yet.

@@ -1,9 +1,10 @@
 //! Whether the voters have a majority, and whether they would keep it.
 
-use serde::Serialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// The voters of the Raft group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Quorum {
     /// Whether there is a leader that a majority follows.
     pub available: bool,
@@ -16,7 +17,7 @@ pub struct Quorum {
 }
 
 /// The effect of stopping a member on durable writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum WriteImpact {
     /// They continue, and another voter could fail.

@@ -8,8 +8,8 @@ use super::counters::increment;
 use super::payload::encode_server_request;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use muster_api::members::{GrpcConnection, GrpcConnectionInfo, GrpcConnectionLabels};
 use serde::Serialize;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -87,7 +87,7 @@ impl GrpcServer {
     }
 
     /// Returns all clients by connection id, in Nacos's format.
-    pub fn client_connections(&self) -> BTreeMap<String, Value> {
+    pub fn client_connections(&self) -> BTreeMap<String, GrpcConnection> {
         let all = self.connections.all();
         let clients = all.iter().filter(|connection| is_client(connection));
         clients.map(|connection| (connection.id.to_string(), connection_view(connection))).collect()
@@ -141,28 +141,28 @@ fn is_client(connection: &Connection) -> bool {
     connection.source == ConnectionSource::Sdk && connection.setup().is_some()
 }
 
-fn connection_view(connection: &Connection) -> Value {
+fn connection_view(connection: &Connection) -> GrpcConnection {
     let setup = connection.setup().cloned().unwrap_or_default();
-    json!({
-        "connected": !connection.close.is_cancelled(),
-        "traced": false,
-        "metaInfo": {
-            "connectType": "GRPC",
-            "connectionId": &*connection.id,
-            "clientIp": &*connection.ip,
-            "remoteIp": &*connection.ip,
-            "remotePort": connection.remote.port(),
-            "version": &*setup.agent,
-            "appName": &*setup.app,
-            "tenant": &*setup.tenant,
-            "createTime": connection.since,
-            "lastActiveTime": connection.last_active(),
-            "tlsProtected": connection.tls.load(Ordering::Relaxed),
-            "labels": { "source": connection.source.as_str(), "module": &*setup.module },
-            "sdkSource": connection.source == ConnectionSource::Sdk,
-            "clusterSource": connection.source == ConnectionSource::Cluster,
+    let meta_info = GrpcConnectionInfo {
+        connect_type: "GRPC".into(),
+        connection_id: connection.id.to_string(),
+        client_ip: connection.ip.to_string(),
+        remote_ip: connection.ip.to_string(),
+        remote_port: connection.remote.port(),
+        version: setup.agent.to_string(),
+        app_name: setup.app.to_string(),
+        tenant: setup.tenant.to_string(),
+        create_time: connection.since.0,
+        last_active_time: connection.last_active().0,
+        tls_protected: connection.tls.load(Ordering::Relaxed),
+        labels: GrpcConnectionLabels {
+            source: connection.source.as_str().into(),
+            module: setup.module.to_string(),
         },
-    })
+        sdk_source: connection.source == ConnectionSource::Sdk,
+        cluster_source: connection.source == ConnectionSource::Cluster,
+    };
+    GrpcConnection { connected: !connection.close.is_cancelled(), traced: false, meta_info }
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! `/v3/admin/muster/backup`: streams a consistent backup in the format of `muster_raft::backup`.
 
-use super::V3;
+use muster_api::members::GetBackup;
 use muster_base::clock::Clock;
 use muster_protocols::async_handler;
-use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
+use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::stream::{BodyWriter, stream};
+use muster_protocols::http::{HttpCall, V3};
 use muster_raft::Store;
 use muster_raft::backup::{BackupError, BackupStats, BackupView, BackupWriter};
 use muster_registry::rollout::PluginFiles;
@@ -25,7 +25,7 @@ pub(crate) struct BackupApi {
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, BackupApi>) {
-    table.read(V3, GET, "/v3/admin/muster/backup", async_handler!(backup));
+    table.route::<GetBackup>(V3, async_handler!(backup));
 }
 
 /// Starts the response after a read barrier, so the backup has every write acknowledged before the request.

@@ -2,19 +2,18 @@
 
 use super::core::{self, CoreApi};
 use http::StatusCode;
-use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ErrorFormat;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{
     ApiVersion, CompatSwitch, GET, HttpResult, HttpRoutes, RouteFamily, RouteHandler,
 };
+use muster_protocols::http::{HttpCall, V3};
 use serde_json::json;
 
 const V1: RouteFamily =
     RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest).with_switch(CompatSwitch::Console, "/v3/admin/core");
 const V2: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
     .with_switch(CompatSwitch::Console, "/v3/admin/core");
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 const OPEN: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest);
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, CoreApi>) {

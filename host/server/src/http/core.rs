@@ -1,19 +1,22 @@
 //! `/v1/core`, `/v2/core` and `/v3/admin/core`: the member list and the state of this node.
 
-use super::{V1, V2, V3};
+use super::{V1, V2};
 use http::StatusCode;
 use muster_access::AccessControl;
+use muster_api::members::{
+    GetLiveness, GetOwnMember, GetOwnState, GetReadiness, GetServerState, ListIdGenerators, ListNacosMembers,
+    NacosMember, ServerState,
+};
 use muster_base::member::{Member, MemberState};
 use muster_base::status::NodeStatus;
 use muster_cluster::MemberRoster;
-use muster_protocols::http::HttpCall;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{DELETE, GET, HttpResult, HttpRoutes, POST, RouteHandler};
+use muster_protocols::http::{HttpCall, V3, respond};
+use muster_protocols::route;
 use serde::Deserialize;
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Shared state of the core and console routes.
@@ -48,31 +51,29 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, CoreApi>) {
         path("node/self/health"),
         RouteHandler::Immediate(|call| reply::data(local_member(call)?.state.as_str())),
     );
-    table.read(V2, GET, path("node/list"), RouteHandler::Immediate(node_list));
+    table.read(V2, GET, path("node/list"), RouteHandler::Immediate(|call| reply::data(&node_list(call)?)));
     table.write(V2, DELETE, path("nodes"), RouteHandler::Immediate(remove_nodes));
-    let path = |suffix: &str| format!("/v3/admin/core/{suffix}");
-    table.read(
-        V3,
-        GET,
-        path("cluster/node/self"),
-        RouteHandler::Immediate(|call| reply::data(&local_member(call)?)),
-    );
-    table.read(
-        V3,
-        GET,
-        path("cluster/node/self/health"),
-        RouteHandler::Immediate(|call| reply::data(local_member(call)?.state.as_str())),
-    );
-    table.read(V3, GET, path("cluster/node/list"), RouteHandler::Immediate(node_list));
-    // Nacos lists the id generators of its embedded database, and none with an external one.
-    table.read(V3, GET, path("ops/ids"), RouteHandler::Immediate(|_| reply::data(&json!([]))));
-    table.public(V3, GET, path("state"), RouteHandler::Immediate(|call| reply::data(&state(call))));
-    table.public(V3, GET, path("state/liveness"), RouteHandler::Immediate(|_| Ok(reply::data_ok())));
-    table.public(V3, GET, path("state/readiness"), RouteHandler::Immediate(readiness));
+    route!(table, V3, untyped GetOwnMember => local_member);
+    table.route::<GetOwnState>(V3, RouteHandler::Immediate(|call| reply::data(&local_member(call)?.state)));
+    route!(table, V3, untyped ListNacosMembers => node_list);
+    table
+        .route::<ListIdGenerators>(V3, RouteHandler::Immediate(|_| respond::<ListIdGenerators>(&Vec::new())));
+    table
+        .route::<GetServerState>(V3, RouteHandler::Immediate(|call| respond::<GetServerState>(&state(call))));
+    table.route::<GetLiveness>(V3, RouteHandler::Immediate(|_| Ok(reply::data_ok())));
+    table.route::<GetReadiness>(V3, RouteHandler::Immediate(readiness));
 }
 
-fn local_member(call: &HttpCall<'_, CoreApi>) -> Result<Member, ApiError> {
-    call.app.members.own_member().ok_or_else(|| ApiError::server_error(&"the member list is empty"))
+fn local_member(call: &HttpCall<'_, CoreApi>) -> Result<NacosMember, ApiError> {
+    let own = call.app.members.own_member();
+    own.map(member_view).ok_or_else(|| ApiError::server_error(&"the member list is empty"))
+}
+
+fn member_view(member: Member) -> NacosMember {
+    let Member {
+        ip, port, state, extend_info, address, fail_access_cnt, abilities, grpc_report_enabled, ..
+    } = member;
+    NacosMember { ip, port, state, extend_info, address, fail_access_cnt, abilities, grpc_report_enabled }
 }
 
 fn is_up(member: &Member) -> bool {
@@ -119,7 +120,7 @@ fn remove_nodes(call: &HttpCall<'_, CoreApi>) -> HttpResult {
     Err(ApiError::coded(StatusCode::METHOD_NOT_ALLOWED, codes::SERVER_ERROR, text))
 }
 
-fn node_list(call: &HttpCall<'_, CoreApi>) -> HttpResult {
+fn node_list(call: &HttpCall<'_, CoreApi>) -> Result<Vec<NacosMember>, ApiError> {
     let address = call.params.or("address", "");
     let state = call.params.get("state").map(|name| {
         let unknown = || ApiError::bad_request(codes::ILLEGAL_STATE, format!("Illegal state: {name}"));
@@ -129,24 +130,22 @@ fn node_list(call: &HttpCall<'_, CoreApi>) -> HttpResult {
     let matches = |member: &Member| {
         member.address.starts_with(address) && state.is_none_or(|state| state == member.state)
     };
-    reply::data(&call.app.members.members(matches))
+    Ok(call.app.members.members(matches).into_iter().map(member_view).collect())
 }
 
-/// Returns the node's state with the keys of Nacos's module states.
-pub(crate) fn state(call: &HttpCall<'_, CoreApi>) -> BTreeMap<&'static str, Value> {
-    let standalone = call.app.members.len() <= 1;
-    BTreeMap::from([
-        ("version", json!(concat!("muster-", env!("CARGO_PKG_VERSION")))),
-        ("standalone_mode", json!(if standalone { "standalone" } else { "cluster" })),
-        ("startup_mode", json!(if standalone { "standalone" } else { "cluster" })),
-        // Null means both naming and configurations.
-        ("function_mode", Value::Null),
-        ("server_port", json!(call.app.port.to_string())),
-        ("auth_enabled", json!(call.app.access.requires_client_login().to_string())),
-        ("auth_system_type", json!("nacos")),
-        ("auth_admin_request", json!((!call.app.access.has_administrator()).to_string())),
-        ("config_retention_days", json!(call.app.history_days.to_string())),
-    ])
+pub(super) fn state(call: &HttpCall<'_, CoreApi>) -> ServerState {
+    let mode = if call.app.members.len() <= 1 { "standalone" } else { "cluster" };
+    ServerState {
+        auth_admin_request: (!call.app.access.has_administrator()).to_string(),
+        auth_enabled: call.app.access.requires_client_login().to_string(),
+        auth_system_type: "nacos".into(),
+        config_retention_days: call.app.history_days.to_string(),
+        function_mode: None,
+        server_port: call.app.port.to_string(),
+        standalone_mode: mode.into(),
+        startup_mode: mode.into(),
+        version: concat!("muster-", env!("CARGO_PKG_VERSION")).into(),
+    }
 }
 
 pub(super) fn readiness(call: &HttpCall<'_, CoreApi>) -> HttpResult {

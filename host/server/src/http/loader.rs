@@ -1,9 +1,13 @@
 //! `/v2/core/loader` and `/v3/admin/core/loader`: counts and rebalances gRPC connections. Source: Nacos
 //! `ServerLoaderController`, `ServerLoaderControllerV3`.
 
-use super::{V2, V3};
+use super::V2;
 use futures_util::future::join_all;
 use http::StatusCode;
+use muster_api::members::{
+    ClusterLoad, GetClusterLoad, IncompleteRebalance, ListConnections, MemberConnections,
+    RebalanceConnections, ReloadConnection, ReloadConnections,
+};
 use muster_base::clock::Clock;
 use muster_base::machine::LoadSampler;
 use muster_base::status::NodeStatus;
@@ -12,13 +16,14 @@ use muster_core::cluster::NodeId;
 use muster_core::cluster::rebalance::{self, Transfer};
 use muster_protocols::async_handler;
 use muster_protocols::grpc::{ConnectionCounts, GrpcServer};
-use muster_protocols::http::HttpCall;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, POST, RouteHandler};
+use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, RouteHandler};
+use muster_protocols::http::{HttpCall, V3};
+use muster_registry::http::survey::missing_members;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use std::future::ready;
 use std::sync::Arc;
 
@@ -127,30 +132,29 @@ impl LoaderApi {
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, LoaderApi>) {
-    for (family, write_method, base) in [(V2, GET, "/v2/core/loader"), (V3, POST, "/v3/admin/core/loader")] {
-        let path = |suffix: &str| format!("{base}/{suffix}");
-        table.read(family, GET, path("current"), RouteHandler::Immediate(current));
-        table.read(family, GET, path("cluster"), async_handler!(cluster));
-        table.write(family, write_method, path("reloadCurrent"), RouteHandler::Immediate(reload_current));
-        table.write(family, write_method, path("reloadClient"), RouteHandler::Immediate(reload_client));
-        table.write(family, write_method, path("smartReloadCluster"), async_handler!(smart_reload));
-    }
-}
-
-/// v2 has no envelope.
-fn object_response(call: &HttpCall<'_, LoaderApi>, value: &impl Serialize) -> HttpResult {
-    if call.version == ApiVersion::V2 { reply::json(value) } else { reply::data(value) }
+    let path = |suffix: &str| format!("/v2/core/loader/{suffix}");
+    table.read(V2, GET, path("current"), RouteHandler::Immediate(current));
+    table.read(V2, GET, path("cluster"), async_handler!(cluster));
+    table.write(V2, GET, path("reloadCurrent"), RouteHandler::Immediate(reload_current));
+    table.write(V2, GET, path("reloadClient"), RouteHandler::Immediate(reload_client));
+    table.write(V2, GET, path("smartReloadCluster"), async_handler!(smart_reload));
+    table.route::<ListConnections>(V3, RouteHandler::Immediate(current));
+    table.route::<GetClusterLoad>(V3, async_handler!(cluster));
+    table.route::<ReloadConnections>(V3, RouteHandler::Immediate(reload_current));
+    table.route::<ReloadConnection>(V3, RouteHandler::Immediate(reload_client));
+    table.route::<RebalanceConnections>(V3, async_handler!(smart_reload));
 }
 
 fn done_response(call: &HttpCall<'_, LoaderApi>, text: &'static str) -> HttpResult {
     if call.version == ApiVersion::V2 {
         return Ok(reply::text(StatusCode::OK, text));
     }
-    reply::data(&Value::Null)
+    reply::data(&())
 }
 
 fn current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
-    object_response(call, &call.app.grpc.client_connections())
+    let connections = call.app.grpc.client_connections();
+    if call.version == ApiVersion::V2 { reply::json(&connections) } else { reply::data(&connections) }
 }
 
 fn redirect<'a>(call: &'a HttpCall<'_, LoaderApi>) -> Option<&'a str> {
@@ -190,7 +194,8 @@ async fn smart_reload(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
         return Ok(reply::text(StatusCode::OK, "Fail"));
     }
     let text = "Smart reload failed, please try again later.";
-    reply::result(StatusCode::OK, codes::SERVER_ERROR, text, &Aggregated { value: json!({}), missing })
+    let missing_members = missing_members(missing);
+    reply::result(StatusCode::OK, codes::SERVER_ERROR, text, &IncompleteRebalance { missing_members })
 }
 
 /// Returns the loads of the responding members and their totals (O-027).
@@ -201,29 +206,37 @@ async fn cluster(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let average = total / loads.len().max(1) as u64;
     #[allow(clippy::cast_precision_loss, reason = "a node has fewer than 2^52 connections")]
     let threshold = average as f64 * OVERLOAD_FACTOR;
-    let v2 = call.version == ApiVersion::V2;
-    let value = json!({
-        "detail": loads.iter().map(|load| detail(load, v2)).collect::<Vec<_>>(),
-        "memberCount": loads.len() + missing.len(),
-        "metricsCount": loads.len(),
-        "completed": missing.is_empty(),
-        "max": counts().max(),
-        "min": counts().min(),
-        "avg": average,
-        "threshold": if v2 { json!(threshold) } else { json!(threshold.to_string()) },
-        "total": total,
-    });
-    object_response(call, &Aggregated { value, missing })
+    let totals = ClusterLoad {
+        detail: loads.iter().map(detail).collect(),
+        member_count: loads.len() + missing.len(),
+        metrics_count: loads.len(),
+        completed: missing.is_empty(),
+        max: counts().max(),
+        min: counts().min(),
+        avg: average,
+        threshold: threshold.to_string(),
+        total,
+        missing_members: missing_members(missing),
+    };
+    if call.version != ApiVersion::V2 {
+        return reply::data(&totals);
+    }
+    let v2_detail = |MemberConnections { address, sdk_con_count, con_count, load, cpu }| {
+        let (sdk, total) = (sdk_con_count.to_string(), con_count.to_string());
+        json!({ "address": address, "metric": { "sdkConCount": sdk, "conCount": total, "load": load, "cpu": cpu } })
+    };
+    let mut v2 = json!(totals);
+    v2["threshold"] = threshold.into();
+    v2["detail"] = totals.detail.into_iter().map(v2_detail).collect();
+    reply::json(&v2)
 }
 
-fn detail(response: &PeerResponse<MemberLoad>, v2: bool) -> Value {
-    let (address, values) = (&response.member, &response.value);
-    let (sdk, total, load, cpu) =
-        (values.sdk_connections, values.connections, values.load.to_string(), values.cpu.to_string());
-    if v2 {
-        let metric = json!({ "sdkConCount": sdk.to_string(), "conCount": total.to_string(), "load": load, "cpu": cpu });
-        json!({ "address": address, "metric": metric })
-    } else {
-        json!({ "address": address, "sdkConCount": sdk, "conCount": total, "load": load, "cpu": cpu })
+fn detail(PeerResponse { member, value, .. }: &PeerResponse<MemberLoad>) -> MemberConnections {
+    MemberConnections {
+        address: member.clone(),
+        sdk_con_count: value.sdk_connections,
+        con_count: value.connections,
+        load: value.load.to_string(),
+        cpu: value.cpu.to_string(),
     }
 }

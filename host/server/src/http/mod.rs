@@ -30,7 +30,7 @@ use muster_config::http::ConfigHttpState;
 use muster_core::access::ResourceKind;
 use muster_protocols::http::error::ErrorFormat;
 use muster_protocols::http::router::{ApiVersion, CompatSwitch, RouteFamily};
-use muster_protocols::http::{FallbackHandler, HttpRouteTable, Router};
+use muster_protocols::http::{FallbackHandler, HttpRouteTable, Router, V3};
 use muster_protocols::rate_limit::RateLimits;
 use muster_raft::Store;
 use muster_registry::http::{NamingApi, PluginApi};
@@ -41,7 +41,6 @@ const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest)
     .with_switch(CompatSwitch::Admin, "/v3/admin/core/cluster");
 const V2: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
     .with_switch(CompatSwitch::Admin, "/v3/admin/core/cluster");
-const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
 
 /// The shared state of each group of routes.
 pub(crate) struct RouteStates {

@@ -1,10 +1,11 @@
 //! `/v3/admin/muster/overview`: problems and totals, as far as the caller may see them.
 
-use super::V3;
-use crate::survey::activity::{LoadSample, View};
+use crate::survey::activity::View;
 use crate::survey::cluster::{ClusterSurvey, Surveyor};
 use crate::survey::problem::{self, Problem, Subject};
 use crate::survey::rules;
+use muster_api::overview::{ClusterTotals, ConfigTotals, GetOverview, LoadSample, Overview, ServiceTotals};
+use muster_api::views::ServiceSummary;
 use muster_base::status::NodeStatus;
 use muster_cluster::{Aggregated, MissingMember};
 use muster_config::ConfigIndex;
@@ -15,13 +16,12 @@ use muster_core::events::HealthState;
 use muster_core::naming::ServiceStatus;
 use muster_core::rollout::RolloutStage;
 use muster_events::Events;
-use muster_protocols::async_handler;
-use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
-use muster_protocols::http::{HttpCall, reply};
+use muster_protocols::http::error::ApiError;
+use muster_protocols::http::{HttpCall, HttpRoutes, V3};
+use muster_protocols::route;
 use muster_registry::http::NamingApi;
-use muster_registry::http::survey::{self as services, ServiceSummary};
+use muster_registry::http::survey::{self as services, missing_members};
 use muster_registry::rollout::RolloutHandle;
-use serde_json::{Value, json};
 use std::sync::Arc;
 
 const MAX_PROBLEMS: usize = 100;
@@ -39,18 +39,18 @@ pub(crate) struct OverviewApi {
 type Call<'a> = HttpCall<'a, OverviewApi>;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, OverviewApi>) {
-    table.read(V3, GET, "/v3/admin/muster/overview", async_handler!(overview));
+    route!(table, V3, GetOverview => async overview);
 }
 
-async fn overview(call: &Call<'_>) -> HttpResult {
+async fn overview(call: &Call<'_>, request: GetOverview) -> Result<Overview, ApiError> {
     let may_read = |kind| call.principal.satisfies(AccessRequirement::Permission(Action::Read, kind));
     let naming = call.with_state(&*call.app.services);
     let (survey, summaries) =
         tokio::join!(call.app.surveyor.survey(View::Overview), services::services(&naming));
     let Aggregated { value: summaries, mut missing } = summaries?;
 
-    let namespace = call.params.get("namespaceId");
-    let (problems, stale_listeners) = problems(call, &survey, &summaries);
+    let namespace = request.namespace_id.as_deref();
+    let (problems, stale_listeners) = problems(call, namespace, &survey, &summaries);
     let worst = problems.iter().find_map(|problem| match &problem.subject {
         Subject::Service { service } => Some((service.clone(), problem.since)),
         _ => None,
@@ -61,28 +61,28 @@ async fn overview(call: &Call<'_>) -> HttpResult {
     };
     missing
         .extend(incident.missing.into_iter().chain(survey.missing.iter().cloned()).chain(truncated(&survey)));
-    let value = json!({
-        "time": call.app.surveyor.clock.date(),
-        "problems": problems[..problems.len().min(MAX_PROBLEMS)],
-        "problemCount": problems.len(),
-        "incident": incident.value,
-        "services": may_read(ResourceKind::Services).then(|| service_totals(&summaries)),
-        "configs": may_read(ResourceKind::Configs)
-            .then(|| json!({ "total": config_count(call, namespace), "staleListeners": stale_listeners })),
-        "cluster": may_read(ResourceKind::Members).then(|| cluster_totals(&survey)),
-    });
-    reply::data(&Aggregated { value, missing: MissingMember::merge(missing) })
+    Ok(Overview {
+        time: call.app.surveyor.clock.date().0,
+        problem_count: problems.len(),
+        problems: problems.into_iter().take(MAX_PROBLEMS).map(Into::into).collect(),
+        incident: incident.value,
+        services: may_read(ResourceKind::Services).then(|| service_totals(&summaries)),
+        configs: may_read(ResourceKind::Configs)
+            .then(|| ConfigTotals { total: config_count(call, namespace), stale_listeners }),
+        cluster: may_read(ResourceKind::Members).then(|| cluster_totals(&survey)),
+        missing_members: missing_members(MissingMember::merge(missing)),
+    })
 }
 
 /// Returns the problems that the caller may see, worst first, and the number of stale listeners.
 pub(super) fn problems(
     call: &Call<'_>,
+    namespace: Option<&str>,
     survey: &ClusterSurvey,
     services: &[ServiceSummary],
 ) -> (Vec<Problem>, u64) {
     let may_read_members =
         call.principal.satisfies(AccessRequirement::Permission(Action::Read, ResourceKind::Members));
-    let namespace = call.params.get("namespaceId");
     let is_visible =
         |key: &ConfigKey| namespace.is_none_or(|one| one == key.namespace()) && call.may_read(key);
     let (mut problems, stale_listeners) = rules::of_configs(survey, is_visible);
@@ -139,21 +139,21 @@ fn truncated(survey: &ClusterSurvey) -> impl Iterator<Item = MissingMember> {
     members.map(|one| MissingMember::new(&one.listed.address, "too many configurations have stale listeners"))
 }
 
-fn service_totals(services: &[ServiceSummary]) -> Value {
+fn service_totals(services: &[ServiceSummary]) -> ServiceTotals {
     let sum = |count: fn(&ServiceSummary) -> usize| services.iter().map(count).sum::<usize>();
-    json!({
-        "total": services.len(),
-        "healthy": sum(|service| (service.health.status == ServiceStatus::Healthy).into()),
-        "degraded": sum(|service| (service.health.status == ServiceStatus::Degraded).into()),
-        "down": sum(|service| match service.health.status {
+    ServiceTotals {
+        total: services.len(),
+        healthy: sum(|service| (service.health.status == ServiceStatus::Healthy).into()),
+        degraded: sum(|service| (service.health.status == ServiceStatus::Degraded).into()),
+        down: sum(|service| match service.health.status {
             ServiceStatus::Down => 1,
             ServiceStatus::Empty => service.subscribers.min(1),
             ServiceStatus::Healthy | ServiceStatus::Degraded => 0,
         }),
-        "instances": sum(|service| service.health.total),
-        "unhealthyInstances": sum(|service| service.health.unhealthy()),
-        "disabledInstances": sum(|service| service.health.disabled),
-    })
+        instances: sum(|service| service.health.total),
+        unhealthy_instances: sum(|service| service.health.unhealthy()),
+        disabled_instances: sum(|service| service.health.disabled),
+    }
 }
 
 fn config_count(call: &Call<'_>, namespace: Option<&str>) -> usize {
@@ -169,17 +169,17 @@ fn config_count(call: &Call<'_>, namespace: Option<&str>) -> usize {
     visible.sum()
 }
 
-fn cluster_totals(survey: &ClusterSurvey) -> Value {
+fn cluster_totals(survey: &ClusterSurvey) -> ClusterTotals {
     let connections = survey.activities().map(|activity| activity.details.connections);
-    json!({
-        "members": survey.members.len(),
-        "membersUp": survey.members.iter().filter(|member| member.is_up).count(),
-        "leader": survey.leader().map(|leader| &leader.listed.address),
-        "quorum": survey.quorum(),
-        "connections": connections.fold(0, u64::saturating_add),
-        "pushesPerSecond": survey.activities().map(|activity| activity.pushes_per_second).sum::<f64>(),
-        "series": series(survey),
-    })
+    ClusterTotals {
+        members: survey.members.len(),
+        members_up: survey.members.iter().filter(|member| member.is_up).count(),
+        leader: survey.leader().map(|leader| leader.listed.address.clone()),
+        quorum: survey.quorum(),
+        connections: connections.fold(0, u64::saturating_add),
+        pushes_per_second: survey.activities().map(|activity| activity.pushes_per_second).sum::<f64>(),
+        series: series(survey),
+    }
 }
 
 /// Returns the longest series, with the connections of all members. Every member counts all instances.

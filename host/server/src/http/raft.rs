@@ -2,95 +2,67 @@
 //! `CoreOpsController`, `JRaftOps`. `GET` on the v3 path is Muster's own, and returns this node's Raft
 //! status.
 
-use super::{V1, V2, V3};
-use muster_protocols::async_handler;
-use muster_protocols::http::HttpCall;
+use super::{V1, V2};
+use crate::status::{corruption, raft_member};
+use muster_api::members::{GetRaftGroup, QuarantineEntry, RaftGroupStatus, RemainingVoters, RunRaftCommand};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
-use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, POST};
-use muster_raft::{Member, MembershipError, QuarantinedCommand, RaftStatus, Store};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use muster_protocols::http::router::{ApiVersion, HttpResult, HttpRoutes, POST};
+use muster_protocols::http::{HttpCall, V3};
+use muster_protocols::{async_handler, route};
+use muster_raft::{Member, MembershipError, QuarantinedCommand, Store};
 
 /// Maximum number of quarantined commands in the status. `muster raft doctor` lists all, with their content.
 const MAX_LISTED_COMMANDS: usize = 100;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, Store>) {
-    let families = [(V1, "/v1/core/ops/raft"), (V2, "/v2/core/ops/raft"), (V3, "/v3/admin/core/ops/raft")];
-    for (family, path) in families {
-        table.write(family, POST, path, async_handler!(command));
-    }
-    table.read(V3, GET, families[2].1, async_handler!(status));
+    table.write(V1, POST, "/v1/core/ops/raft", async_handler!(command));
+    table.write(V2, POST, "/v2/core/ops/raft", async_handler!(command));
+    table.route::<RunRaftCommand>(V3, async_handler!(command));
+    route!(table, V3, GetRaftGroup => async status);
 }
 
-async fn status(call: &HttpCall<'_, Store>) -> HttpResult {
+async fn status(call: &HttpCall<'_, Store>, _: GetRaftGroup) -> Result<RaftGroupStatus, ApiError> {
     let store = call.app;
-    let corruption = store.corruption();
+    let corruption = corruption(store);
     let stored = match corruption {
         Some(_) => Vec::new(),
         None => store.quarantine().await.map_err(|error| ApiError::internal(&error))?,
     };
-    let mut view = status_view(
-        &store.status(),
-        store.group().map(|group| group.to_string()),
-        store.quarantined(),
-        &stored,
-    );
-    if let Some(corruption) = corruption {
-        view["corruption"] = json!(corruption);
-    }
-    reply::data(&view)
-}
-
-fn status_view(
-    status: &RaftStatus,
-    group: Option<String>,
-    quarantined: u64,
-    stored: &[QuarantinedCommand],
-) -> Value {
-    let member = |member: &Member| json!({"id": member.id, "address": member.address, "voter": member.voter});
-    let command = |entry: &QuarantinedCommand| json!({"index": entry.index, "number": entry.number, "bytes": entry.bytes, "reason": entry.reason});
-    json!({
-        "id": status.node_id,
-        "group": group,
-        "role": status.role_name(),
-        "term": status.term,
-        "leader": status.leader.as_ref().map(member),
-        "lastLog": status.last_log,
-        "lastApplied": status.last_applied,
-        "snapshot": status.snapshot_index,
-        "purged": status.purged,
-        "members": status.members.iter().map(member).collect::<Vec<_>>(),
-        "quarantined": quarantined,
-        "quarantine": stored.iter().take(MAX_LISTED_COMMANDS).map(command).collect::<Vec<_>>(),
+    let entry = |QuarantinedCommand { index, number, bytes, reason, .. }| QuarantineEntry {
+        index,
+        number,
+        bytes,
+        reason,
+    };
+    let status = store.status();
+    Ok(RaftGroupStatus {
+        id: status.node_id,
+        group: store.group().map(|group| group.to_string()),
+        role: status.role_name().into(),
+        term: status.term,
+        leader: status.leader.as_ref().map(raft_member),
+        last_log: status.last_log,
+        last_applied: status.last_applied,
+        snapshot: status.snapshot_index,
+        purged: status.purged,
+        members: status.members.iter().map(raft_member).collect(),
+        quarantined: store.quarantined(),
+        quarantine: stored.into_iter().take(MAX_LISTED_COMMANDS).map(entry).collect(),
+        corruption,
     })
 }
 
-/// The request body. `groupId` is ignored, since Muster has one Raft group.
-#[derive(Deserialize)]
-struct RaftCommand {
-    command: String,
-    #[serde(default)]
-    value: String,
-    /// Remove a member even if no quorum would remain.
-    #[serde(default)]
-    force: bool,
-}
-
 async fn command(call: &HttpCall<'_, Store>) -> HttpResult {
-    let request: RaftCommand = serde_json::from_slice(call.body).map_err(|error| {
+    let request: RunRaftCommand = serde_json::from_slice(call.body).map_err(|error| {
         ApiError::illegal(format!("the body must be a JSON object with a command: {error}"))
     })?;
     let store = call.app;
+    let mut remaining = None;
     match request.command.as_str() {
         "removePeer" | "removePeers" => {
             let voters = remove(store, &request).await?;
-            let remaining = json!({"voters": voters, "majority": voters / 2 + 1});
-            return if call.version == ApiVersion::V1 {
-                reply::rest(&remaining)
-            } else {
-                reply::data(&remaining)
-            };
+            remaining = Some(RemainingVoters { voters, majority: voters / 2 + 1 });
         }
         "doSnapshot" => store.snapshot_now().await.map_err(|error| ApiError::server_error(&error))?,
         "clearQuarantine" => {
@@ -110,11 +82,11 @@ async fn command(call: &HttpCall<'_, Store>) -> HttpResult {
             return Err(ApiError::illegal(text));
         }
     }
-    if call.version == ApiVersion::V1 { reply::rest(&Value::Null) } else { reply::data(&Value::Null) }
+    if call.version == ApiVersion::V1 { reply::rest(&remaining) } else { reply::data(&remaining) }
 }
 
 /// Removes members by address or id, one at a time. Returns the remaining number of voters.
-async fn remove(store: &Store, request: &RaftCommand) -> Result<usize, ApiError> {
+async fn remove(store: &Store, request: &RunRaftCommand) -> Result<usize, ApiError> {
     let members = store.status().members;
     let ids: Vec<u64> = request
         .value

@@ -1,14 +1,14 @@
 //! `/v3/admin/muster/status`: the status of this node or of all members, and the problems of the cluster.
 
-use super::V3;
 use super::lockouts::reply_redacted;
 use super::overview::{self, OverviewApi};
 use crate::survey::activity::View;
-use crate::survey::health::ClusterHealth;
+use crate::survey::health::{verdict, warn_of_unknown_services};
+use muster_api::members::{ClusterHealth, GetStatus, StatusResponse};
 use muster_protocols::async_handler;
-use muster_protocols::http::HttpCall;
 use muster_protocols::http::error::ApiError;
-use muster_protocols::http::router::{GET, HttpResult, HttpRoutes};
+use muster_protocols::http::router::{HttpResult, HttpRoutes};
+use muster_protocols::http::{HttpCall, V3};
 use muster_registry::http::survey as services;
 use serde_json::json;
 use std::time::Duration;
@@ -20,21 +20,19 @@ const SERVICES_TIMEOUT: Duration = Duration::from_secs(4);
 type Call<'a> = HttpCall<'a, OverviewApi>;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, OverviewApi>) {
-    table.read(V3, GET, "/v3/admin/muster/status", async_handler!(status));
+    table.route::<GetStatus>(V3, async_handler!(status));
 }
 
-/// Returns this node's status, or with `scope=cluster` that of every member, this node first. `problems=true` wraps
-/// the latter in a [`ClusterHealth`].
 async fn status(call: &Call<'_>) -> HttpResult {
-    let with_problems = call.params.flag("problems", call.bool_syntax())?.unwrap_or(false);
-    let data = match (call.params.or("scope", "node"), with_problems) {
-        ("node", false) => call.app.surveyor.collector.to_json().await,
+    let GetStatus { scope, problems } = call.parse()?;
+    let response = match (scope.as_deref().unwrap_or("node"), problems) {
+        ("node", false) => StatusResponse::Node(call.app.surveyor.collector.report().await.into()),
         ("node", true) => return Err(ApiError::illegal("problems: needs scope=cluster")),
-        ("cluster", false) => json!(call.app.surveyor.reports().await),
-        ("cluster", true) => json!(health(call).await),
+        ("cluster", false) => StatusResponse::Members(call.app.surveyor.reports().await),
+        ("cluster", true) => StatusResponse::Health(health(call).await),
         (other, _) => return Err(ApiError::illegal(format!("scope: must be node or cluster, is {other:?}"))),
     };
-    reply_redacted(call, data).await
+    reply_redacted(call, json!(response)).await
 }
 
 async fn health(call: &Call<'_>) -> ClusterHealth {
@@ -48,10 +46,15 @@ async fn health(call: &Call<'_>) -> ClusterHealth {
         Ok(Ok(summaries)) => Ok(summaries.value),
         Ok(Err(_)) | Err(_) => Err("this node is overloaded or shutting down"),
     };
-    let (problems, _) = overview::problems(call, &survey, summaries.as_deref().unwrap_or_default());
-    let mut health = ClusterHealth::new(problems, survey.reports);
+    let (problems, _) = overview::problems(
+        call,
+        call.params.get("namespaceId"),
+        &survey,
+        summaries.as_deref().unwrap_or_default(),
+    );
+    let mut health = verdict(problems, survey.reports);
     if let Err(reason) = summaries {
-        health.warn_of_unknown_services(reason);
+        warn_of_unknown_services(&mut health, reason);
     }
     health
 }

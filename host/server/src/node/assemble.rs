@@ -11,9 +11,9 @@ use super::{
 };
 use crate::http::{ConsoleFiles, WebConsole};
 use crate::status::{StatusCollector, StatusSources};
-use crate::survey::activity::MemberPorts;
 use arc_swap::ArcSwap;
 use muster_access::AccountIndex;
+use muster_api::members::MemberPorts;
 use muster_base::clock::Clock;
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{MemberLinks, Psk};

@@ -103,7 +103,7 @@ fn member_handlers(
     });
     handlers.register(STATUS, move |()| {
         let collector = collector.clone();
-        async move { Some(collector.to_json().await) }
+        async move { Some(collector.report().await) }
     });
     handlers
 }

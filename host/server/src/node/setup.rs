@@ -66,7 +66,7 @@ pub(super) struct StartContext<'a> {
     pub(super) host: String,
     pub(super) port: u16,
     /// All bound ports, for operators.
-    pub(super) ports: crate::survey::activity::MemberPorts,
+    pub(super) ports: muster_api::members::MemberPorts,
 }
 
 /// Loads the TLS configuration of the gRPC port, if enabled.

@@ -2,6 +2,8 @@
 
 use super::stale::{StaleConfigs, StaleSearch};
 use super::timeline::{Tick, Timeline};
+use muster_api::members::{MemberDetails, MemberLookup, MemberPorts};
+use muster_api::overview::LoadSample;
 use muster_base::machine;
 use muster_base::tasks::Tasks;
 use muster_cluster::{RequestHandlers, RequestKind};
@@ -15,8 +17,6 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
-
-pub(crate) use super::timeline::LoadSample;
 
 /// Requests a member's [`Activity`].
 pub(super) const ACTIVITY: RequestKind = RequestKind { name: "activity", supported_by_all: false };
@@ -35,6 +35,7 @@ pub(crate) enum View {
 /// A member's response to [`ACTIVITY`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Activity {
+    /// Has the memory and the checks only for [`View::Members`].
     pub(crate) details: MemberDetails,
     pub(crate) pushes_per_second: f64,
     pub(crate) writes_per_second: f64,
@@ -45,36 +46,6 @@ pub(crate) struct Activity {
     pub(crate) series: Vec<LoadSample>,
     /// Only for [`View::Overview`].
     pub(crate) stale: StaleConfigs,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct MemberDetails {
-    started_at: Millis,
-    /// Only for [`View::Members`].
-    memory_bytes: Option<u64>,
-    pub(crate) connections: u64,
-    /// Only for [`View::Members`].
-    pub(crate) checks: Option<usize>,
-    pub(crate) lookup: LookupState,
-    ports: MemberPorts,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct LookupState {
-    #[serde(rename = "type")]
-    kind: String,
-    /// Consecutive failures.
-    pub(crate) failures: u32,
-    from_cache: bool,
-}
-
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct MemberPorts {
-    pub(crate) http: u16,
-    pub(crate) grpc: Option<u16>,
-    pub(crate) member: Option<u16>,
 }
 
 /// Records this node's activity and reports it.
@@ -147,7 +118,7 @@ impl ActivityMonitor {
                 checks = timeout(NAMING_TIMEOUT, count).await.ok().and_then(Result::ok);
             }
         }
-        let (started_at, connections, ports) = (self.started_at, self.connections(), self.ports);
+        let (started_at, connections, ports) = (self.started_at.0, self.connections(), self.ports);
         let details =
             MemberDetails { started_at, memory_bytes, connections, checks, lookup: self.lookup(), ports };
         let timeline = self.timeline();
@@ -166,9 +137,9 @@ impl ActivityMonitor {
         })
     }
 
-    pub(crate) fn lookup(&self) -> LookupState {
+    pub(crate) fn lookup(&self) -> MemberLookup {
         let progress = self.lookup.progress();
-        LookupState {
+        MemberLookup {
             kind: progress.kind().to_string(),
             failures: progress.consecutive_failures(),
             from_cache: progress.is_from_cache(),

@@ -2,9 +2,9 @@
 
 use super::activity::{ACTIVITY, Activity, ActivityMonitor, View};
 use super::agreement::{AgreementMonitor, MEMBER_TIMEOUT, distinct_members};
-use super::status::{MemberReport, RaftMember, Status};
 use crate::status::{STATUS, StatusCollector};
 use futures_util::future::join_all;
+use muster_api::members::{MemberReport, RaftMember, StatusReport};
 use muster_base::clock::Clock;
 use muster_base::member::{Member, MemberState};
 use muster_cluster::{
@@ -14,8 +14,7 @@ use muster_cluster::{
 use muster_core::Millis;
 use muster_core::cluster::agreement::Comparison;
 use muster_core::cluster::quorum::Quorum;
-use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 /// Where the reports come from.
@@ -44,7 +43,7 @@ pub(crate) struct ClusterSurvey {
 #[derive(Debug)]
 pub(crate) struct SurveyedMember {
     pub(crate) listed: Member,
-    pub(crate) status: Option<Status>,
+    pub(crate) status: Option<StatusReport>,
     /// Why there is no status.
     pub(crate) error: Option<String>,
     /// How to fix that, if its cause is known.
@@ -91,7 +90,7 @@ impl Surveyor {
 
     async fn request_report(&self, member: &Member, is_local: bool) -> (MemberReport, Option<MissingMember>) {
         let status = match self.links.as_ref().zip(member.id) {
-            _ if is_local => Ok(self.collector.to_json().await),
+            _ if is_local => Ok(json!(self.collector.report().await)),
             Some((links, id)) => links.request(id, STATUS, &(), MEMBER_TIMEOUT).await,
             None => Err(PeerRequestError::NeverReached),
         };
@@ -134,7 +133,7 @@ fn take<T>(responses: &mut Vec<PeerResponse<T>>, member: &Member) -> Option<T> {
 
 impl SurveyedMember {
     fn new(listed: Member, report: &MemberReport, activity: Option<Activity>) -> Self {
-        let (status, error) = match Option::<Status>::deserialize(&report.status) {
+        let (status, error) = match report.read_status() {
             Ok(status) => (status, report.error.clone()),
             Err(error) => (None, Some(format!("its response cannot be read: {error}"))),
         };
@@ -200,7 +199,7 @@ impl ClusterSurvey {
     }
 
     /// Returns the status that knows the group best: the leader's, or else the one with the longest log.
-    pub(crate) fn authority(&self) -> Option<&Status> {
+    pub(crate) fn authority(&self) -> Option<&StatusReport> {
         let leader = self.named_leader().and_then(|leader| leader.status.as_ref());
         leader.or_else(|| self.statuses().max_by_key(|status| status.raft.last_log))
     }
@@ -222,7 +221,7 @@ impl ClusterSurvey {
     /// Returns how many entries `member` is behind the leader, and the last one that it has.
     pub(crate) fn progress(&self, member: &SurveyedMember) -> Option<(u64, u64)> {
         let leader = &self.leader()?.status.as_ref()?.raft;
-        let lag = *leader.lag.get(&self.group().iter().find(|other| member.is(other))?.id)?;
+        let lag = leader.lag_of(self.group().iter().find(|other| member.is(other))?.id)?;
         // A leader that has not reached the member yet counts the whole log.
         Some((lag, leader.last_log?.checked_sub(lag)?))
     }
@@ -231,7 +230,7 @@ impl ClusterSurvey {
         self.members.iter().filter_map(|member| member.activity.as_ref())
     }
 
-    pub(crate) fn statuses(&self) -> impl Iterator<Item = &Status> {
+    pub(crate) fn statuses(&self) -> impl Iterator<Item = &StatusReport> {
         self.members.iter().filter_map(|member| member.status.as_ref())
     }
 }

@@ -9,5 +9,4 @@ pub(crate) mod health;
 pub(crate) mod problem;
 pub(crate) mod rules;
 mod stale;
-pub(crate) mod status;
 mod timeline;

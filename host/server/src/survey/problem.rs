@@ -1,54 +1,10 @@
 //! Problems: codes with values for the console, and sentences for `muster status`.
 
+use muster_api::overview::{self as api, ProblemCode as Code, Severity};
+use muster_api::views::ServiceSummary;
 use muster_core::Millis;
 use muster_core::cluster::quorum::Quorum;
-use muster_registry::http::survey::ServiceSummary;
-use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-
-/// The kinds of problems, worst first within a severity.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(crate) enum Code {
-    GroupsDiffer,
-    NoQuorum,
-    DataCorrupt,
-    DataFileMissing,
-    MemberStale,
-    WritesFailing,
-    MemberListDiffers,
-    MemberBehind,
-    InstancesDiffer,
-    CertificateExpired,
-    ServiceDown,
-    ServiceProtected,
-    MemberDown,
-    MemberUnknown,
-    MemberUnreachable,
-    VotersDiffer,
-    ClockDiffers,
-    ServiceMultiplePrimaries,
-    ServiceNoPrimary,
-    ServiceDegraded,
-    ServiceEmpty,
-    MemberNotReady,
-    CommandsQuarantined,
-    DiskLow,
-    PluginQuarantined,
-    PluginFailing,
-    LookupFailing,
-    MemberLagging,
-    MemberNotVoter,
-    MemberUnlisted,
-    RolloutPaused,
-    SettingsDiffer,
-    PluginsDiffer,
-    LastKnownDiffer,
-    MemberNotCompared,
-    ReloadFailed,
-    CertificateExpiring,
-    ConfigStale,
-}
 
 /// The effect of a problem on the cluster as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,55 +17,45 @@ pub(crate) enum Impact {
     Notice,
 }
 
-impl Code {
-    pub(crate) const fn impact(self) -> Impact {
-        match self {
-            Self::SettingsDiffer | Self::PluginsDiffer | Self::LastKnownDiffer | Self::MemberNotCompared => {
-                Impact::Transition
+impl Impact {
+    pub(crate) const fn of(code: Code) -> Self {
+        match code {
+            Code::SettingsDiffer | Code::PluginsDiffer | Code::LastKnownDiffer | Code::MemberNotCompared => {
+                Self::Transition
             }
-            Self::ServiceDown
-            | Self::ServiceProtected
-            | Self::ServiceMultiplePrimaries
-            | Self::ServiceNoPrimary
-            | Self::ServiceDegraded
-            | Self::ServiceEmpty
-            | Self::ConfigStale
-            | Self::ReloadFailed
-            | Self::CertificateExpiring
+            Code::ServiceDown
+            | Code::ServiceProtected
+            | Code::ServiceMultiplePrimaries
+            | Code::ServiceNoPrimary
+            | Code::ServiceDegraded
+            | Code::ServiceEmpty
+            | Code::ConfigStale
+            | Code::ReloadFailed
+            | Code::CertificateExpiring
             // It becomes `PluginFailing` if it lasts.
-            | Self::LookupFailing => Impact::Notice,
-            _ => Impact::Fault,
+            | Code::LookupFailing => Self::Notice,
+            _ => Self::Fault,
         }
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Severity {
-    Critical,
-    Warning,
-}
-
-#[derive(Debug, Serialize)]
+#[derive(Debug)]
 pub(crate) struct Problem {
     pub(crate) code: Code,
     pub(crate) severity: Severity,
     pub(crate) since: Option<Millis>,
-    #[serde(flatten)]
     pub(crate) subject: Subject,
     /// At least one. They may name members and services, so they are only for callers who may read members.
-    #[serde(skip)]
     pub(crate) findings: Vec<Finding>,
 }
 
 /// A problem in words.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
+#[derive(Debug)]
+pub(crate) struct Finding {
     /// What is wrong.
-    pub what: String,
+    pub(crate) what: String,
     /// How to fix it.
-    #[serde(rename = "do")]
-    pub advice: String,
+    pub(crate) advice: String,
 }
 
 impl Finding {
@@ -118,8 +64,7 @@ impl Finding {
     }
 }
 
-#[derive(Debug, Serialize)]
-#[serde(untagged, rename_all_fields = "camelCase")]
+#[derive(Debug)]
 pub(crate) enum Subject {
     Service { service: ServiceSummary },
     Quorum { quorum: Quorum },
@@ -158,6 +103,25 @@ impl Problem {
             *detail = cause.map(str::to_owned);
         }
         self
+    }
+}
+
+impl From<Problem> for api::Problem {
+    fn from(Problem { code, severity, since, subject, .. }: Problem) -> Self {
+        let since = since.map(|since| since.0);
+        match subject {
+            Subject::Service { service } => Self::Service { code, severity, since, service },
+            Subject::Quorum { quorum } => Self::Quorum { code, severity, since, quorum },
+            Subject::Member { member, value, detail, advice } => {
+                Self::Member { code, severity, since, member, value, detail, advice }
+            }
+            Subject::Plugin { plugin, members, detail } => {
+                Self::Plugin { code, severity, since, plugin, members, detail }
+            }
+            Subject::Config { namespace_id, group_name, data_id, listeners } => {
+                Self::Config { code, severity, since, namespace_id, group_name, data_id, listeners }
+            }
+        }
     }
 }
 

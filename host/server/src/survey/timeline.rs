@@ -1,7 +1,7 @@
 //! Observations of this node over time: rates, a short series of its load, and changes of leadership.
 
+use muster_api::overview::LoadSample;
 use muster_core::Millis;
-use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 
 const SERIES_STEP: Millis = Millis::from_secs(30);
@@ -18,14 +18,6 @@ pub(super) struct Tick {
     pub(super) has_leader: bool,
     /// The term, if this node leads it.
     pub(super) led_term: Option<u64>,
-}
-
-/// A point of the series. Its time is a multiple of the step, so that the members' series can be added.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct LoadSample {
-    pub(crate) time: Millis,
-    pub(crate) instances: u64,
-    pub(crate) connections: u64,
 }
 
 #[derive(Debug, Default)]

@@ -7,42 +7,14 @@ use crate::http::error::ApiError;
 use crate::http::ops::service;
 use crate::http::ops::subscribers::{self, Subscriber, SubscriberQuery};
 use arcstr::ArcStr;
+use muster_api::overview::{Incident, IncidentApplication, IncidentInstance};
 use muster_cluster::Aggregated;
 use muster_core::Millis;
-use muster_core::naming::InstanceCause;
-use serde::Serialize;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 const MAX_INSTANCES: usize = 100;
 const MAX_APPLICATIONS: usize = 20;
-
-/// The unhealthy instances of a service, and who depends on it.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Incident {
-    service: ServiceSummary,
-    protect_threshold: f64,
-    since: Option<Millis>,
-    instances: Vec<UnhealthyInstance>,
-    subscribers: usize,
-    applications: Vec<Application>,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct UnhealthyInstance {
-    ip: ArcStr,
-    port: u16,
-    cluster_name: ArcStr,
-    cause: Option<InstanceCause>,
-}
-
-#[derive(Debug, Serialize)]
-struct Application {
-    name: ArcStr,
-    subscribers: usize,
-}
 
 /// Describes the problem that `summary` has had `since`, or returns `None` if the service was removed meanwhile.
 ///
@@ -63,10 +35,10 @@ pub async fn incident(
     let Aggregated { value: subscribers, mut missing } = subscribers?;
     missing.extend(causes.missing);
     let unhealthy = snapshot.instances.iter().filter(|instance| instance.enabled && !instance.healthy);
-    let instances = unhealthy.take(MAX_INSTANCES).map(|instance| UnhealthyInstance {
-        ip: instance.ip.clone(),
+    let instances = unhealthy.take(MAX_INSTANCES).map(|instance| IncidentInstance {
+        ip: instance.ip.to_string(),
         port: instance.port,
-        cluster_name: instance.cluster.clone(),
+        cluster_name: instance.cluster.to_string(),
         cause: causes.value.of(instance),
     });
     let incident = Incident {
@@ -74,7 +46,7 @@ pub async fn incident(
         protect_threshold: service::decimal(
             snapshot.metadata.as_ref().map_or(0.0, |stored| stored.protect_threshold),
         ),
-        since,
+        since: since.map(|since| since.0),
         instances: instances.collect(),
         subscribers: subscribers.len(),
         applications: applications(&subscribers),
@@ -82,14 +54,14 @@ pub async fn incident(
     Ok(Aggregated { value: Some(incident), missing })
 }
 
-fn applications(subscribers: &[Subscriber]) -> Vec<Application> {
+fn applications(subscribers: &[Subscriber]) -> Vec<IncidentApplication> {
     let mut counts = BTreeMap::<&ArcStr, usize>::new();
     for subscriber in subscribers {
         *counts.entry(&subscriber.subscription.app).or_default() += 1;
     }
     let mut all: Vec<_> = counts
         .into_iter()
-        .map(|(name, subscribers)| Application { name: name.clone(), subscribers })
+        .map(|(name, subscribers)| IncidentApplication { name: name.to_string(), subscribers })
         .collect();
     all.sort_by_key(|application| Reverse(application.subscribers));
     all.truncate(MAX_APPLICATIONS);

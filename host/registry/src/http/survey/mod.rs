@@ -9,11 +9,11 @@ mod incident;
 pub(super) mod summary;
 
 pub use counts::SubscriberCountCache;
-pub use incident::{Incident, incident};
+pub use incident::incident;
 pub use summary::{ServiceName, ServiceSummary, services};
 
 /// Converts the members that a result lacks to the type of the API.
-pub(crate) fn missing_members(
+pub fn missing_members(
     missing: Vec<muster_cluster::MissingMember>,
 ) -> Vec<muster_api::common::MissingMember> {
     let convert = |muster_cluster::MissingMember { member, code, reason }| {

@@ -10,9 +10,10 @@ mod docs;
 mod nacos;
 mod text;
 
-use crate::status::{DiskUsage, DurableStatus, StatusCollector};
+use crate::status::{DurableStatus, StatusCollector};
 use crate::survey::agreement::AgreementMonitor;
 use http::StatusCode;
+use muster_api::members::DiskUsage;
 use muster_base::clock::Clock;
 use muster_base::histogram::DurationHistogram;
 use muster_base::log_dedup;
@@ -299,7 +300,7 @@ fn write_raft(scrape: &mut Scrape, durable: &DurableStatus) {
     scrape.add_if_known(&all::RAFT_COMMITTED, progress.committed);
     scrape.add_if_known(&all::RAFT_APPLIED, raft.last_applied);
     scrape.add_if_known(&all::RAFT_SNAPSHOT, raft.snapshot_index);
-    let DiskUsage { file, log, free, total } = disk;
+    let DiskUsage { file_bytes: file, log_bytes: log, free_bytes: free, total_bytes: total } = disk;
     scrape.add_if_known(&all::RAFT_LOG, *log);
     scrape.add_if_known(&all::DATA_FILE, *file);
     scrape.add_if_known(&all::DISK_FREE, *free);

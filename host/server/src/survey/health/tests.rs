@@ -1,6 +1,8 @@
 use super::*;
+use muster_api::members::StatusResponse;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::agreement::{Comparison, Difference, Topic};
+use serde_json::Value;
 use std::sync::Arc;
 
 fn report(id: u64) -> Value {
@@ -28,13 +30,13 @@ fn reports(change: impl FnOnce(&mut Value)) -> Value {
 }
 
 fn health(change: impl FnOnce(&mut Value)) -> ClusterHealth {
-    ClusterHealth::from_response(reports(change)).unwrap()
+    judge_reports(serde_json::from_value(reports(change)).unwrap())
 }
 
 fn compared(comparison: Comparison, change: impl FnOnce(&mut Value)) -> ClusterHealth {
     let members: Vec<MemberReport> = serde_json::from_value(reports(change)).unwrap();
     let survey = ClusterSurvey { comparison: Arc::new(comparison), ..ClusterSurvey::from_reports(&members) };
-    ClusterHealth::new(rules::of_members(&survey), members)
+    verdict(rules::of_members(&survey), members)
 }
 
 fn differing(topic: Topic) -> Comparison {
@@ -53,7 +55,7 @@ fn failing(reason: &str) -> Value {
 /// Checks that each finding, written as `code: what -> advice`, contains its expected text.
 #[track_caller]
 fn assert_findings(health: &ClusterHealth, expected: &[&str]) -> String {
-    let line = |one: &CodedFinding| format!("{}: {} -> {}", one.code, one.finding.what, one.finding.advice);
+    let line = |one: &CodedFinding| format!("{}: {} -> {}", one.code, one.what, one.advice);
     let lines: Vec<_> = health.findings.iter().map(line).collect();
     assert_eq!((lines.len(), health.well), (expected.len(), expected.is_empty()), "{lines:#?}");
     assert!(lines.iter().zip(expected).all(|(line, expected)| line.contains(expected)), "{lines:#?}");
@@ -66,7 +68,9 @@ fn members_agree_only_if_they_were_compared() {
     assert!(older.well && !older.agreed && older.warnings[0].code == "member-not-compared", "{older:?}");
     let current = compared(Comparison::default(), |_| ());
     assert!(current.agreed && current.warnings.is_empty(), "{current:?}");
-    assert!(ClusterHealth::from_response(json!(current)).unwrap().agreed);
+    let received = |data| serde_json::from_value::<StatusResponse>(data).unwrap();
+    assert_eq!(received(json!(current.members)), StatusResponse::Members(current.members.clone()));
+    assert_eq!(received(json!(current)), StatusResponse::Health(current));
 }
 
 #[test]
@@ -204,4 +208,12 @@ fn a_paused_rollout_is_reported_once() {
     let health =
         health(|all| (0..3).for_each(|index| all[index]["status"]["pausedRollouts"] = json!(["ping"])));
     assert_findings(&health, &["the rollout of the plugin ping is paused"]);
+}
+
+#[test]
+fn a_failure_of_an_unknown_kind_does_not_hide_the_others() {
+    let failure = |kind| json!({"kind": kind, "plugin": "dns", "code": "c", "message": "m", "count": 3, "since": 0, "last": 0});
+    let failures = json!({"total": 2, "items": [failure("future"), failure("lookup")]});
+    let health = health(|all| all[2]["status"]["pluginFailures"] = failures);
+    assert_findings(&health, &["the lookup dns has failed 3 times", "has 1 more"]);
 }

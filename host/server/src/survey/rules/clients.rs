@@ -1,11 +1,12 @@
 //! Problems of services and of configuration listeners.
 
 use crate::survey::cluster::ClusterSurvey;
-use crate::survey::problem::{Code, Finding, Problem, Severity, Subject};
+use crate::survey::problem::{Finding, Problem, Subject};
+use muster_api::overview::{ProblemCode as Code, Severity};
+use muster_api::views::ServiceSummary;
 use muster_core::Millis;
 use muster_core::config::ConfigKey;
 use muster_core::naming::ServiceStatus;
-use muster_registry::http::survey::ServiceSummary;
 use std::collections::BTreeMap;
 
 /// Returns the problem of a service, if it has one. `since` is when it got into its state; an empty service has

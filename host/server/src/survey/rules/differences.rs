@@ -1,7 +1,8 @@
 //! Problems that follow from comparing the members' notes.
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
-use crate::survey::problem::{Code, Problem};
+use crate::survey::problem::Problem;
+use muster_api::overview::ProblemCode as Code;
 use muster_core::cluster::agreement::{Difference, Topic};
 use muster_core::cluster::lag::Lag;
 
@@ -10,9 +11,9 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
     // Another problem of this member has the cause.
     let is_explained = |topic| match topic {
         Topic::Unknown => status.map_or(!member.is_older, |status| !status.ready.ok),
-        Topic::DurableData => {
-            status.is_some_and(|status| status.raft.corruption.is_some() || status.lag != Lag::None)
-        }
+        Topic::DurableData => status.is_some_and(|status| {
+            status.raft.corruption.is_some() || status.lag.is_some_and(|lag| lag != Lag::None)
+        }),
         _ => false,
     };
     let differences = survey.comparison.differences.iter();

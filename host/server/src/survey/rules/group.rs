@@ -2,8 +2,9 @@
 
 use super::member::write_failure;
 use crate::survey::cluster::ClusterSurvey;
-use crate::survey::problem::{Code, Finding, Problem, Subject};
-use crate::survey::status::RaftMember;
+use crate::survey::problem::{Finding, Problem, Subject};
+use muster_api::members::RaftMember;
+use muster_api::overview::ProblemCode as Code;
 use muster_core::cluster::NodeId;
 use std::collections::{BTreeMap, BTreeSet};
 

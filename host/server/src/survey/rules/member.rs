@@ -1,9 +1,11 @@
 //! Problems that a member reports about itself, or that the leader reports about it.
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
-use crate::survey::problem::{Code, Finding, Problem};
-use crate::survey::status::{Certificate, Condition, Corruption, Status};
+use crate::survey::problem::{Finding, Problem};
+use muster_api::members::{MemberCondition, RaftCorruption, ServerCertificate, StatusReport};
+use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
+use muster_core::Millis;
 use muster_core::cluster::lag::Lag;
 
 /// Maximum replication lag. Beyond it the log may be purged before the member catches up, which forces a
@@ -21,7 +23,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
     let Some(status) = &member.status else {
         return (!member.is_older).then(|| silence(survey, member)).into_iter().collect();
     };
-    if let Some(Corruption { what, remedy }) = &status.raft.corruption {
+    if let Some(RaftCorruption { what, remedy }) = &status.raft.corruption {
         // All its other problems follow from the corruption.
         let text = format!("{name} serves no durable data: {what}");
         return vec![Problem::of_member(Code::DataCorrupt, name, text, remedy).with_detail(Some(what))];
@@ -31,7 +33,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
         None => vec![readiness(name, status), writes(survey, name, status), progress(survey, member)],
     };
     let local = [quarantine(name, status), disk(name, status), lookup(member), reload(name, status)];
-    let certificates = status.certificates.iter().map(|one| certificate(name, one));
+    let certificates = status.certificates.iter().flatten().map(|one| certificate(name, one));
     replication.into_iter().chain(local).chain(certificates).flatten().collect()
 }
 
@@ -64,31 +66,36 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
         .with_detail(member.advice.as_ref().map(|_| reason))
 }
 
-fn staleness(name: &str, status: &Status) -> Option<Problem> {
-    let consequence = match status.lag {
+fn staleness(name: &str, status: &StatusReport) -> Option<Problem> {
+    let consequence = match status.lag? {
         Lag::None => return None,
         Lag::Serving => "serves old data",
         Lag::Withdrawn => "has sent its clients to the others",
     };
-    let reason = status.data_fresh.reason.as_deref().unwrap_or("it makes no progress");
+    let reason = status
+        .data_fresh
+        .as_ref()
+        .and_then(|fresh| fresh.reason.as_deref())
+        .unwrap_or("it makes no progress");
     let what = format!("{name} is stale and {consequence}: {reason}");
     let advice = "remove the cause, and it recovers by itself; see \"Recover a stale member\" in the manual";
     Some(Problem::of_member(Code::MemberStale, name, what, advice).with_detail(Some(reason)))
 }
 
-fn readiness(name: &str, status: &Status) -> Option<Problem> {
-    let data = match (status.data_loaded.as_ref().and_then(Condition::failure), status.data_current.failure())
-    {
-        (Some(reason), _) => Some(Finding::new(
-            format!("{name} refuses requests for durable data: {reason}"),
-            "clients use the other members meanwhile; its log shows the progress or the cause",
-        )),
-        (None, Some(reason)) => Some(Finding::new(
-            format!("{name} may serve stale persistent instances from before it started: {reason}"),
-            "make sure that it can reach a leader",
-        )),
-        (None, None) => None,
-    };
+fn readiness(name: &str, status: &StatusReport) -> Option<Problem> {
+    let data =
+        match (status.data_loaded.as_ref().and_then(MemberCondition::failure), status.data_current.failure())
+        {
+            (Some(reason), _) => Some(Finding::new(
+                format!("{name} refuses requests for durable data: {reason}"),
+                "clients use the other members meanwhile; its log shows the progress or the cause",
+            )),
+            (None, Some(reason)) => Some(Finding::new(
+                format!("{name} may serve stale persistent instances from before it started: {reason}"),
+                "make sure that it can reach a leader",
+            )),
+            (None, None) => None,
+        };
     let reason = status.ready.failure().or_else(|| status.data_current.failure())?;
     let what = format!("{name} is not ready: {reason}");
     let mut problem = Problem::of_member(Code::MemberNotReady, name, what, "wait, or check its log");
@@ -97,7 +104,7 @@ fn readiness(name: &str, status: &Status) -> Option<Problem> {
 }
 
 /// Without a quorum, the failures of all members are one problem.
-fn writes(survey: &ClusterSurvey, name: &str, status: &Status) -> Option<Problem> {
+fn writes(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<Problem> {
     let reason = status.writes_possible.failure().filter(|_| survey.quorum().available)?;
     let Finding { what, advice } = write_failure(name, reason);
     Some(Problem::of_member(Code::WritesFailing, name, what, advice).with_detail(Some(reason)))
@@ -135,14 +142,14 @@ fn progress(survey: &ClusterSurvey, member: &SurveyedMember) -> Option<Problem> 
     Some(Problem::of_member(Code::MemberLagging, name, what, advice).with_value(lag))
 }
 
-fn quarantine(name: &str, status: &Status) -> Option<Problem> {
+fn quarantine(name: &str, status: &StatusReport) -> Option<Problem> {
     let count = Some(status.raft.quarantined).filter(|count| *count > 0)?;
     let what = format!("{name} could not apply {count} committed commands");
     let advice = "list them with `muster raft status`, and see \"Troubleshooting\" in the manual";
     Some(Problem::of_member(Code::CommandsQuarantined, name, what, advice).with_value(count))
 }
 
-fn disk(name: &str, status: &Status) -> Option<Problem> {
+fn disk(name: &str, status: &StatusReport) -> Option<Problem> {
     if status.disk.file_bytes.is_none() {
         return Some(Problem::of_member(
             Code::DataFileMissing,
@@ -166,7 +173,7 @@ fn lookup(member: &SurveyedMember) -> Option<Problem> {
     })
 }
 
-fn reload(name: &str, status: &Status) -> Option<Problem> {
+fn reload(name: &str, status: &StatusReport) -> Option<Problem> {
     let reason = status.reload.as_ref()?.failure()?;
     let what = format!("the last reload of {name} failed: {reason}");
     let advice =
@@ -174,13 +181,17 @@ fn reload(name: &str, status: &Status) -> Option<Problem> {
     Some(Problem::of_member(Code::ReloadFailed, name, what, advice).with_detail(Some(reason)))
 }
 
-fn certificate(name: &str, Certificate { port, not_after, seconds_left }: &Certificate) -> Option<Problem> {
+fn certificate(
+    name: &str,
+    ServerCertificate { port, not_after, seconds_left }: &ServerCertificate,
+) -> Option<Problem> {
     let (code, verb) = match seconds_left {
         0 => (Code::CertificateExpired, "expired"),
         1..MIN_CERTIFICATE_SECONDS => (Code::CertificateExpiring, "expires"),
         _ => return None,
     };
-    let detail = format!("the certificate of {port}.tls {verb} at {}", format_utc(*not_after, "%F %T UTC"));
+    let detail =
+        format!("the certificate of {port}.tls {verb} at {}", format_utc(Millis(*not_after), "%F %T UTC"));
     let advice = "replace the certificate, and send SIGHUP to the node";
     Some(Problem::of_member(code, name, format!("on {name}, {detail}"), advice).with_detail(Some(&detail)))
 }

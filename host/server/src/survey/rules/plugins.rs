@@ -1,11 +1,11 @@
 //! Problems of plugins.
 
 use crate::survey::cluster::ClusterSurvey;
-use crate::survey::problem::{Code, Finding, Problem, Subject};
+use crate::survey::problem::{Finding, Problem, Subject};
+use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
-use muster_base::plugin_failures::{FailureKind, PluginFailure};
 use muster_core::Millis;
-use serde::Deserialize;
+use muster_core::plugin_failure::{FailureKind, PluginFailure};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The members' reports on one plugin.
@@ -35,8 +35,7 @@ pub(crate) fn of_plugins(survey: &ClusterSurvey, is_visible: impl Fn(&str) -> bo
                 .or_default()
                 .add(name, quarantine(name, plugin));
         }
-        let items = status.plugin_failures.items.iter();
-        let failures: Vec<_> = items.filter_map(|item| PluginFailure::deserialize(item).ok()).collect();
+        let failures = &status.plugin_failures.items;
         let unlisted = status.plugin_failures.total.saturating_sub(failures.len());
         for (index, failure) in failures.iter().enumerate() {
             let is_quarantined = status.quarantined_plugins.contains(&failure.plugin);

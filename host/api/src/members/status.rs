@@ -1,0 +1,222 @@
+//! A member's status, which members also send to each other, and the verdict on the cluster.
+
+use super::{RaftCorruption, RaftMember};
+use crate::access::AccessStatus;
+use crate::common::is_default;
+use muster_core::cluster::lag::Lag;
+use muster_core::cluster::{MemberState, NodeId};
+use muster_core::plugin_failure::LastingFailures;
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+types! {
+    /// Get the status of this member, or of all.
+    ///
+    /// A status has `ready`, `dataCurrent` and `writesPossible`, with reasons. With both parameters, the
+    /// response is what `muster status -o json` prints.
+    #[derive(Default)]
+    pub struct GetStatus {
+        /// `cluster` lists the report of every member, this one first. Default: `node`.
+        #[schemars(extend("enum" = ["node", "cluster"]))]
+        pub scope: Option<String>,
+        /// Adds the problems of the cluster to the reports. Needs `scope=cluster`.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub problems: bool,
+    }
+
+    #[serde(untagged)]
+    pub enum StatusResponse {
+        Health(ClusterHealth),
+        /// Older releases ignore `problems`, and send this instead.
+        Members(Vec<MemberReport>),
+        Node(Box<StatusReport>),
+    }
+
+    /// What `muster status` shows. It follows from the same rules as the problems of the overview.
+    pub struct ClusterHealth {
+        /// Whether there are no `findings`.
+        pub well: bool,
+        /// Whether, in addition, all members were compared and none has a lasting difference.
+        pub agreed: bool,
+        /// The problems of the cluster, worst first.
+        pub findings: Vec<CodedFinding>,
+        /// What is normal during a rolling change, then at most 100 others, such as the problems of services.
+        pub warnings: Vec<CodedFinding>,
+        /// Including those that are not listed.
+        pub warning_count: usize,
+        /// The queried node first.
+        pub members: Vec<MemberReport>,
+    }
+
+    /// A problem in words.
+    pub struct CodedFinding {
+        /// The code of a `Problem`, or `services-unknown`.
+        pub code: String,
+        pub what: String,
+        /// How to fix it.
+        #[serde(rename = "do")]
+        pub advice: String,
+    }
+
+    /// A member's status, as the queried node received it.
+    pub struct MemberReport {
+        /// Its address in the member list.
+        pub member: String,
+        /// Null until it has been reached.
+        #[schemars(with = "Option<u64>")]
+        pub id: Option<NodeId>,
+        pub state: MemberState,
+        pub version: Option<String>,
+        /// Whether its release does not report a status.
+        #[serde(default)]
+        pub older: bool,
+        /// Why there is no status.
+        pub error: Option<String>,
+        /// How to fix the error, if its cause is known.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub advice: Option<String>,
+        /// Relayed unchanged, with exactly the keys of the member's release.
+        #[serde(default)]
+        #[schemars(with = "Option<StatusReport>")]
+        pub status: Value,
+    }
+
+    /// The status of a node. Older releases omit some keys.
+    #[derive(Default)]
+    #[serde(default)]
+    #[schemars(rename = "NodeStatus")]
+    pub struct StatusReport {
+        pub address: Option<String>,
+        pub version: String,
+        /// Nacos's server status, such as `STARTING` or `UP`.
+        pub status: String,
+        pub ready: MemberCondition,
+        /// The durable data are complete and intact, and the node has not withdrawn.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub data_loaded: Option<MemberCondition>,
+        /// The durable data have been up to date at least once since startup.
+        pub data_current: MemberCondition,
+        /// Nothing suggests that the durable data are stale now.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub data_fresh: Option<MemberCondition>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub lag: Option<Lag>,
+        pub writes_possible: MemberCondition,
+        /// The latest reload of the settings and certificates, if any, succeeded.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub reload: Option<MemberCondition>,
+        pub raft: RaftProgress,
+        pub disk: DiskUsage,
+        /// Null if the registry did not respond in time.
+        pub registry: Option<RegistryCounts>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub access: Option<AccessStatus>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub certificates: Option<Vec<ServerCertificate>>,
+        pub plugin_failures: LastingFailures,
+        pub quarantined_plugins: Vec<String>,
+        pub paused_rollouts: Vec<String>,
+    }
+
+    #[derive(Default)]
+    pub struct MemberCondition {
+        pub ok: bool,
+        /// Why it does not hold, in English.
+        pub reason: Option<String>,
+    }
+
+    /// A node's view of its Raft group.
+    #[derive(Default)]
+    #[serde(default)]
+    pub struct RaftProgress {
+        pub id: u64,
+        pub group: Option<String>,
+        pub role: String,
+        pub term: u64,
+        /// Terms that began since startup.
+        pub elections: u64,
+        pub leader: Option<RaftMember>,
+        pub members: Vec<RaftMember>,
+        pub last_log: Option<u64>,
+        pub committed: Option<u64>,
+        pub last_applied: Option<u64>,
+        pub snapshot: Option<u64>,
+        /// On the leader: the time since a majority last acknowledged it.
+        pub majority_ago_ms: Option<u64>,
+        /// On the leader: the other members' lag in entries, by id.
+        pub lag: BTreeMap<String, u64>,
+        /// Committed commands that were not applied.
+        pub quarantined: u64,
+        pub corruption: Option<RaftCorruption>,
+    }
+
+    /// Sizes of the data file, the Raft log and their file system; null where unknown.
+    #[derive(Default)]
+    pub struct DiskUsage {
+        pub file_bytes: Option<u64>,
+        /// Up to a minute old.
+        pub log_bytes: Option<u64>,
+        pub free_bytes: Option<u64>,
+        pub total_bytes: Option<u64>,
+    }
+
+    #[derive(Default)]
+    #[serde(default)]
+    pub struct RegistryCounts {
+        pub services: usize,
+        pub instances: usize,
+        pub clients: usize,
+        pub subscriptions: usize,
+        /// The number of instances whose health check passes with a warning, by service.
+        pub warnings: BTreeMap<String, usize>,
+    }
+
+    /// The certificate of a port with TLS.
+    pub struct ServerCertificate {
+        pub port: String,
+        pub not_after: u64,
+        /// By the member's clock; 0 once it has expired.
+        pub seconds_left: u64,
+    }
+}
+
+impl GetStatus {
+    /// Requests the reports of all members.
+    pub fn of_cluster() -> Self {
+        Self { scope: Some("cluster".into()), problems: false }
+    }
+}
+
+impl MemberReport {
+    /// Returns the status, if the member sent one.
+    ///
+    /// # Errors
+    /// Fails if this release cannot read it.
+    pub fn read_status(&self) -> serde_json::Result<Option<StatusReport>> {
+        Option::deserialize(&self.status)
+    }
+}
+
+impl MemberCondition {
+    pub fn from_failure(reason: Option<String>) -> Self {
+        Self { ok: reason.is_none(), reason }
+    }
+
+    /// Returns the reason if the condition does not hold.
+    pub fn failure(&self) -> Option<&str> {
+        (!self.ok).then(|| self.reason.as_deref().unwrap_or("no reason given"))
+    }
+}
+
+impl RaftProgress {
+    /// Returns the role. Older releases report a leader that has lost its quorum as `leader`.
+    pub fn role(&self) -> &str {
+        if self.role == "leader" && self.leader.is_none() { "isolated" } else { &self.role }
+    }
+
+    /// On the leader, returns how many entries the member `id` is behind.
+    pub fn lag_of(&self, id: u64) -> Option<u64> {
+        self.lag.get(&id.to_string()).copied()
+    }
+}
