@@ -5,7 +5,7 @@ use super::raft::{DataDirArgs, lock_failure};
 use super::{Failure, eprint_line, exit, print_line};
 use muster_raft::backup::{BackupReader, FileChunk};
 use muster_raft::offline::{self, RestoreObserver, RestoreSummary};
-use muster_registry::rollout::PluginRestore;
+use muster_rollout::PluginRestore;
 use muster_server::node::{DATA_FILE, DataDir, LOCK_FILE};
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, ErrorKind};

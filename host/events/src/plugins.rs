@@ -4,8 +4,8 @@ use muster_core::Millis;
 use muster_core::events::{Event, EventKind, PluginEvent, Reason, Subject};
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{DesiredPlugin, PluginDigests};
-use muster_registry::desired_state::DesiredPlugins;
-use muster_registry::rollout::RolloutHandle;
+use muster_rollout::RolloutHandle;
+use muster_rollout::desired_state::DesiredPlugins;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -27,8 +27,6 @@ pub use explain::FilterExplanation;
 pub use local::LocalFilters;
 pub use subscribers::{LabelledNetwork, SubscriberInfo};
 
-use crate::rollout::ActiveTrials;
-use crate::secrets::SecretStore;
 use arc_swap::ArcSwap;
 use binding::ActiveBinding;
 use cache::{CachedList, ListKey};
@@ -36,7 +34,9 @@ use last_results::LastResults;
 use muster_base::clock::Clock;
 use muster_base::plugin_failures::PluginFailures;
 use muster_core::persist::Labels;
+use muster_rollout::ActiveTrials;
 use muster_settings as settings;
+use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;
 use parking_lot::Mutex;
 use retries::FilterRetries;

@@ -3,11 +3,11 @@
 //!
 //! The naming loop delivers the rows in log order. Nothing here blocks.
 
-use crate::secrets::{SecretStore, parse_reference};
 use arc_swap::ArcSwap;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::ClusterGrants;
 use muster_settings as settings;
+use muster_settings::plugin_secrets::{SecretStore, parse_reference};
 use muster_wasm::{HostRule, InvalidHostRule, PluginHost};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -21,6 +21,3 @@ pub mod rollout_target;
 pub mod shutdown;
 pub mod udp;
 pub mod wire;
-
-pub use muster_rollout::{self as rollout, desired_state, plugins};
-pub use muster_settings::plugin_secrets as secrets;

@@ -1,9 +1,9 @@
 //! Validates the checks of `[health.checks]` against their plugins.
 
-use crate::secrets::SecretStore;
 use muster_core::plugin::PluginKind;
 use muster_core::service::CheckerSettings;
 use muster_settings::Settings;
+use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;
 
 /// The invalid named checks, one line each.

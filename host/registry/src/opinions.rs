@@ -2,7 +2,6 @@
 
 use crate::naming::{NamingHandle, OpinionRequest};
 use crate::probe::ProbeRunner;
-use crate::secrets::SecretStore;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -13,6 +12,7 @@ use muster_core::naming::ProbeReport;
 use muster_core::plugin::{Outcome, Target};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
+use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

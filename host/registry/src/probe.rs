@@ -7,8 +7,6 @@ mod trial;
 
 use crate::check_failures::CheckFailures;
 use crate::naming::{NamingHandle, Proposal};
-use crate::rollout::ActiveTrials;
-use crate::secrets::{SecretGrants, SecretStore};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
@@ -22,6 +20,8 @@ use muster_core::plugin::{Descriptor, Outcome, PluginKind, Settings, Target, Ver
 use muster_core::service::CheckerSettings;
 use muster_core::targets::{TargetAllowList, TargetDenied};
 use muster_raft::AuditContext;
+use muster_rollout::ActiveTrials;
+use muster_settings::plugin_secrets::{SecretGrants, SecretStore};
 use muster_wasm::{CheckCall, HealthCheck, PluginError, PluginHost, ResolveError};
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};

@@ -17,7 +17,7 @@ use muster_core::naming::NamingCounters;
 use muster_core::rollout::RolloutStage;
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
-use muster_registry::rollout::RolloutHandle;
+use muster_rollout::RolloutHandle;
 use muster_wasm::{PluginHost, PluginState};
 use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;

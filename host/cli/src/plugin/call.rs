@@ -6,8 +6,8 @@ use crate::exit;
 use muster_core::ServiceKey;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target};
-use muster_registry::plugins::PluginComponent;
-use muster_registry::secrets::SecretStore;
+use muster_rollout::plugins::PluginComponent;
+use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, Settings};
 use muster_wasm::{
     CheckCall, FilterCall, FilterSubscriber, HookCall, LiveCall, LookupCall, LookupFiles, LookupNames,

@@ -3,7 +3,7 @@
 use super::{Failure, PluginLocation, load_component, locate};
 use crate::output::OutputArgs;
 use crate::{exit, print_line, runtime};
-use muster_registry::plugins::PluginComponent;
+use muster_rollout::plugins::PluginComponent;
 use muster_trust::{Capabilities, CapabilityChange, CapabilityDifference, Package, differences};
 use muster_wasm::PluginInfo;
 use serde_json::{Value, json};

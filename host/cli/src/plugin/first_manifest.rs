@@ -2,7 +2,7 @@
 
 use super::{Failure, host, load_one};
 use muster_core::plugin::{Descriptor, PluginKind};
-use muster_registry::plugins::{self, PluginComponent};
+use muster_rollout::plugins::{self, PluginComponent};
 use muster_wasm::{ComponentInfo, PluginManifest};
 use std::path::Path;
 

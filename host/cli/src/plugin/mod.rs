@@ -28,7 +28,7 @@ mod wit;
 use super::Failure;
 use crate::output::OutputArgs;
 use muster_core::plugin::PluginKind;
-use muster_registry::plugins::{self, PluginComponent};
+use muster_rollout::plugins::{self, PluginComponent};
 use muster_settings::Settings;
 use muster_wasm::{PluginHost, PluginHostOptions, PluginInfo, PluginManifest};
 use std::path::{Path, PathBuf};

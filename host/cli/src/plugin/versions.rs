@@ -13,7 +13,7 @@ use muster_api::plugins::{
     PluginVersionList, PluginVersionState as State, PluginVersions, PromotePlugin, QuarantinePlugin,
     RollBackPlugin,
 };
-use muster_registry::rollout::PluginPackage;
+use muster_rollout::PluginPackage;
 use std::path::PathBuf;
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! Resolves and validates the settings of a hook.
 
 use muster_core::plugin::{Descriptor, PluginKind};
-use muster_registry::rollout::ActiveTrials;
-use muster_registry::secrets::{SecretError, SecretStore};
+use muster_rollout::ActiveTrials;
 use muster_settings::HookSettings;
+use muster_settings::plugin_secrets::{SecretError, SecretStore};
 use muster_wasm::{Delivery, EventHook, HookCall, HookEvent, InvalidProxy, PluginError, PluginHost};
 use std::sync::Arc;
 

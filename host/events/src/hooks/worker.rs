@@ -6,7 +6,7 @@ use crate::queue::{Attempt, HookQueue, Outcome};
 use muster_base::clock::Clock;
 use muster_base::plugin_failures::{FailureKind, FailureSubject, PluginFailures};
 use muster_core::Millis;
-use muster_registry::rollout::ActiveTrials;
+use muster_rollout::ActiveTrials;
 use muster_settings::HookSettings;
 use muster_wasm::{Delivery, HookEvent};
 use std::convert::Infallible;

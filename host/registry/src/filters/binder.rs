@@ -3,15 +3,15 @@
 use super::binding::{ActiveBinding, bind, validate_settings};
 use super::retries::RETRY_POLL_INTERVAL;
 use super::{FilterError, LocalFilters, PushFilters, covers, lock};
-use crate::desired_state::DesiredPlugins;
 use crate::naming::NamingHandle;
-use crate::plugins::PluginIdentity;
-use crate::secrets::SecretStore;
 use muster_base::tasks::TaskResult;
 use muster_core::ServiceKey;
 use muster_core::health::ServiceScope;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{FilterBinding, MAX_BINDINGS};
+use muster_rollout::desired_state::DesiredPlugins;
+use muster_rollout::plugins::PluginIdentity;
+use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, FILTER_TIMEOUT_RANGE, FilterPolicy};
 use muster_wasm::PluginHost;
 use std::sync::Arc;

@@ -2,11 +2,11 @@
 
 use super::error::FilterError;
 use super::{PushFilters, lock};
-use crate::secrets::SecretStore;
 use arc_swap::ArcSwap;
 use muster_core::ServiceKey;
 use muster_core::health::ServiceScope;
 use muster_core::plugin::{PluginKind, Settings};
+use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, FilterPolicy};
 use muster_wasm::{OnFault, PluginHost, PushFilter};
 use std::sync::Arc;

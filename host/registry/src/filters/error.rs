@@ -1,6 +1,6 @@
 //! Errors in the filter settings of a node.
 
-use crate::secrets::SecretError;
+use muster_settings::plugin_secrets::SecretError;
 use muster_wasm::PluginError;
 
 /// Error returned when a configured filter cannot be used.

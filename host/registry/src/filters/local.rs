@@ -2,7 +2,7 @@
 
 use super::binding::{ActiveBinding, bind, validate_settings};
 use super::{FilterError, LabelledNetwork, PushFilters};
-use crate::secrets::SecretStore;
+use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{FilterSettings, SubscriberSettings};
 use muster_wasm::PluginHost;
 use std::sync::Arc;

@@ -2,10 +2,10 @@
 
 use super::candidates::SnapshotCandidates;
 use super::comparison::{addresses, describe, merge_reads};
-use crate::rollout::{TrialInput, VersionTrial};
 use futures_util::future::BoxFuture;
 use muster_core::plugin::Selection;
 use muster_core::rollout::{CallEffect, Difference, fingerprint};
+use muster_rollout::{TrialInput, VersionTrial};
 use muster_wasm::{FilterCall, PluginError, PluginVersion, SubscriberReads};
 use std::sync::atomic::{AtomicU64, Ordering};
 

@@ -1,11 +1,12 @@
 use super::*;
 use crate::lists::ListBuilder;
 use crate::naming::PublishedServices;
-use crate::{plugins, wire};
+use crate::wire;
 use muster_core::health::ServiceScope;
 use muster_core::naming::{InstanceQuery, Protection, ServiceSnapshot};
 use muster_core::plugin::PluginKind;
 use muster_core::{Instance, ServiceKey};
+use muster_rollout::plugins;
 use muster_settings::FilterPolicy;
 use muster_wasm::PluginHostOptions;
 use std::collections::BTreeMap;

@@ -1,11 +1,11 @@
 //! Compares two versions of the lookup in use, by the members that they find.
 
 use super::plugin::{Listing, LookupInput};
-use crate::rollout::ActiveTrials;
 use arc_swap::ArcSwapOption;
 use muster_cluster::MemberList;
 use muster_core::plugin::{LookupResponse, Outcome};
 use muster_core::rollout::{Comparison, Difference, VerdictSummary};
+use muster_rollout::ActiveTrials;
 use muster_wasm::{PluginError, PluginVersion};
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -3,10 +3,10 @@
 use super::comparison::ActiveLookup;
 use super::plugin::{LookupGrants, LookupInput, PluginSource, unknown_lookup_error};
 use super::{LookupSchedule, MemberSource, SwitchError};
-use crate::plugins::{PluginComponent, PluginsError};
-use crate::rollout::{PluginPackage, PluginSelection, RolloutHandle, RolloutRequest};
-use crate::secrets::SecretStore;
 use muster_core::plugin::PluginKind;
+use muster_rollout::plugins::{PluginComponent, PluginsError};
+use muster_rollout::{PluginPackage, PluginSelection, RolloutHandle, RolloutRequest};
+use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{STANDALONE, Settings};
 use muster_trust::sha256;
 use muster_wasm::{PluginHost, PluginState, PluginVersion};

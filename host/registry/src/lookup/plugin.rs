@@ -1,14 +1,14 @@
 //! Member source backed by a lookup plugin.
 
 use super::{MemberSource, NoMembers};
-use crate::plugins::PluginComponent;
-use crate::rollout::{ActiveTrials, TrialInput};
-use crate::secrets::{SecretError, SecretStore};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use futures_util::future::BoxFuture;
 use muster_core::facts;
 use muster_core::plugin::{Descriptor, FoundMember, LookupResponse, PluginKind, SettingSpec, Settings};
 use muster_core::rollout::{CallEffect, Difference};
+use muster_rollout::plugins::PluginComponent;
+use muster_rollout::{ActiveTrials, TrialInput};
+use muster_settings::plugin_secrets::{SecretError, SecretStore};
 use muster_settings::{self as settings, STANDALONE, nearest};
 use muster_wasm::{
     FaultKind, LookupCall, LookupFiles, LookupNames, PluginError, PluginHost, PluginVersion, ThisNode,
@@ -400,8 +400,8 @@ async fn validate_settings(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plugins;
-    use crate::rollout::PluginSelection;
+    use muster_rollout::PluginSelection;
+    use muster_rollout::plugins;
     use muster_wasm::PluginHostOptions;
     use std::path::Path;
 

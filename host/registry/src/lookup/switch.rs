@@ -2,9 +2,9 @@
 
 use super::plugin::LookupError;
 use super::progress::LookupProgress;
-use crate::plugins::PluginsError;
-use crate::secrets::SecretError;
+use muster_rollout::plugins::PluginsError;
 use muster_settings::SettingsError;
+use muster_settings::plugin_secrets::SecretError;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};

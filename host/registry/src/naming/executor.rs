@@ -175,12 +175,12 @@ impl NamingSender {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::desired_state::DesiredPlugins;
     use crate::naming::{PublishedServices, queues, start};
     use muster_base::tasks::Tasks;
     use muster_core::persist::{Row, RowChange, RowKey};
     use muster_core::service::ServiceMetadata;
     use muster_core::{ClientId, Instance, ServiceKey};
+    use muster_rollout::desired_state::DesiredPlugins;
     use std::panic::{AssertUnwindSafe, catch_unwind};
 
     struct TestStep<F>(F);

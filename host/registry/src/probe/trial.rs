@@ -2,12 +2,12 @@
 //! during a rollout.
 
 use super::{CheckAttempt, CheckVersion, PendingProbe};
-use crate::rollout::{ProbeRoute, ProbeSample, ProbeSamples, TrialCall, VersionTrial};
 use futures_util::FutureExt;
 use futures_util::future::join;
 use muster_core::naming::ProbeJob;
 use muster_core::plugin::{Outcome, Verdict};
 use muster_core::rollout::{CallEffect, Difference, Finding, VerdictSummary, fingerprint};
+use muster_rollout::{ProbeRoute, ProbeSample, ProbeSamples, TrialCall, VersionTrial};
 use muster_wasm::PluginError;
 use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;

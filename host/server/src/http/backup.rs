@@ -10,7 +10,7 @@ use muster_protocols::http::stream::{BodyWriter, stream};
 use muster_protocols::http::{HttpCall, V3};
 use muster_raft::Store;
 use muster_raft::backup::{BackupError, BackupStats, BackupView, BackupWriter};
-use muster_registry::rollout::PluginFiles;
+use muster_rollout::PluginFiles;
 use tokio::sync::Semaphore;
 
 /// Limits concurrent backups. Each holds a thread and keeps the pages that it reads from being reused.

@@ -21,7 +21,7 @@ use muster_protocols::http::{HttpCall, HttpRoutes, V3};
 use muster_protocols::route;
 use muster_registry::http::NamingApi;
 use muster_registry::http::survey::{self as services, missing_members};
-use muster_registry::rollout::RolloutHandle;
+use muster_rollout::RolloutHandle;
 use std::sync::Arc;
 
 const MAX_PROBLEMS: usize = 100;

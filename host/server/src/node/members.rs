@@ -13,8 +13,8 @@ use muster_config::ConfigService;
 use muster_config::listening::LISTENER_QUERY;
 use muster_core::cluster::NodeId;
 use muster_registry::opinions::{SECOND_OPINION, SecondOpinionProber};
-use muster_registry::rollout::{FETCH_FILE, PLUGIN_VERSIONS, VersionsRequest};
 use muster_registry::shutdown;
+use muster_rollout::{FETCH_FILE, PLUGIN_VERSIONS, VersionsRequest};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 

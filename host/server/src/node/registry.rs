@@ -14,18 +14,18 @@ use muster_protocols::grpc::{GrpcRouteTable, GrpcServer};
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::InitialRows;
 use muster_registry::check_failures::CheckFailures;
-use muster_registry::desired_state::DesiredPlugins;
 use muster_registry::dns::DnsResponder;
 use muster_registry::filters::{FilterBinder, PushFilters};
 use muster_registry::grants::PluginGrants;
 use muster_registry::lists::ListBuilder;
 use muster_registry::lookup::{ActiveLookup, LookupAdmin, LookupHandle, LookupPreviewer};
 use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingSender, PublishedServices, Pusher};
-use muster_registry::plugins::PluginsError;
-use muster_registry::rollout::{self, PluginFiles, RolloutHandle, VersionReporter};
 use muster_registry::rollout_target::RolloutTarget;
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_registry::{grpc, http, named_checks, opinions, probe};
+use muster_rollout::desired_state::DesiredPlugins;
+use muster_rollout::plugins::PluginsError;
+use muster_rollout::{PluginFiles, RolloutContext, RolloutHandle, VersionReporter};
 use muster_wasm::PluginHost;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -48,7 +48,7 @@ pub(super) struct RunningRegistry {
     pub(super) grants: PluginGrants,
     pub(super) binder: FilterBinder,
     pub(super) rollouts: RolloutHandle,
-    pub(super) rollout_context: rollout::RolloutContext,
+    pub(super) rollout_context: RolloutContext,
     pub(super) files: PluginFiles,
     pub(super) plugin_status: VersionReporter,
     pub(super) members: MemberList,
@@ -202,8 +202,8 @@ fn rollout_context(
     context: &StartContext<'_>,
     parts: &RegistryParts,
     lookup: ActiveLookup,
-) -> rollout::RolloutContext {
-    rollout::RolloutContext {
+) -> RolloutContext {
+    RolloutContext {
         settings: context.current_settings.clone(),
         plugins: parts.plugins.clone(),
         secrets: context.secrets.clone(),
@@ -226,7 +226,7 @@ async fn start_tasks(
     parts: &RegistryParts,
     rows: InitialRows,
     inbox: naming::NamingInbox,
-    rollout_context: &rollout::RolloutContext,
+    rollout_context: &RolloutContext,
     configs: &ConfigService,
 ) -> Result<(), StartError> {
     let StartContext { settings, stages, clock, secrets, store, links, .. } = context;

@@ -13,8 +13,8 @@ use muster_registry::filters::{FilterBinder, LocalFilters};
 use muster_registry::grants::PluginGrants;
 use muster_registry::named_checks;
 use muster_registry::naming::NamingError;
-use muster_registry::rollout::RolloutContext;
-use muster_registry::secrets::SecretStore;
+use muster_rollout::RolloutContext;
+use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{CurrentSettings, Settings, SettingsChanges, SettingsError};
 use std::sync::Arc;
 

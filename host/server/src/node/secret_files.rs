@@ -1,7 +1,7 @@
 //! Reloads secrets when their files change. Kubernetes, for one, replaces tokens without sending a signal.
 
 use muster_base::tasks::Tasks;
-use muster_registry::secrets::{SecretFileWatcher, SecretStore};
+use muster_settings::plugin_secrets::{SecretFileWatcher, SecretStore};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -23,10 +23,10 @@ use muster_registry::lookup::{
     self, LookupHandle, LookupOptions, LookupSchedule, LookupTask, PluginSource, PluginSourceFactory,
 };
 use muster_registry::naming::{self, EffectExecutors, NamingInbox};
-use muster_registry::plugins::{self, PluginsError};
-use muster_registry::rollout::{PluginSelection, PluginStore, RolloutHandle};
-use muster_registry::secrets::SecretStore;
 use muster_registry::udp::{UdpOptions, UdpPush};
+use muster_rollout::plugins::{self, PluginsError};
+use muster_rollout::{PluginSelection, PluginStore, RolloutHandle};
+use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{AccessMode, PortTls, Settings};
 use muster_wasm::PluginHost;
 use std::io;

@@ -16,7 +16,7 @@ use muster_core::events::{Event, EventKind, Reason, Subject};
 use muster_events::Events;
 use muster_raft::Store;
 use muster_registry::naming::NamingHandle;
-use muster_registry::rollout::RolloutHandle;
+use muster_rollout::RolloutHandle;
 use muster_settings::CurrentSettings;
 use parking_lot::Mutex;
 use std::collections::BTreeSet;

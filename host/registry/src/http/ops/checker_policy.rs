@@ -3,9 +3,9 @@
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
-use crate::secrets::parse_reference;
 use http::StatusCode;
 use muster_core::plugin::{Descriptor, Settings};
+use muster_settings::plugin_secrets::parse_reference;
 use muster_wasm::HealthCheck;
 
 /// Rejects privileged settings unless the caller is an administrator. `stored` has the current settings for

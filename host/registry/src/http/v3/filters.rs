@@ -4,7 +4,6 @@ use crate::filters::BindError;
 use crate::http::PluginApi;
 use crate::http::error::ApiError;
 use crate::http::router::HttpRoutes;
-use crate::rollout::RolloutError;
 use muster_api::plugins::{
     BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
 };
@@ -16,6 +15,7 @@ use muster_core::plugin::{PluginKind, Settings};
 use muster_core::rollout::{FilterBinding, PluginOp};
 use muster_protocols::http::{HttpCall, V3};
 use muster_protocols::route;
+use muster_rollout::RolloutError;
 use muster_settings::{self as settings, FILTER_TIMEOUT};
 use serde_json::{Map, Value};
 

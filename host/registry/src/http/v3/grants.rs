@@ -4,7 +4,6 @@ use crate::grants::{GrantError, PluginGrants};
 use crate::http::PluginApi;
 use crate::http::error::ApiError;
 use crate::http::router::HttpRoutes;
-use crate::rollout::RolloutError;
 use muster_api::plugins::{
     self as api, GrantPluginAccess, ListPluginGrants, PluginAccess, PluginGrantParams, PluginLimits,
     RevokePluginAccess,
@@ -15,6 +14,7 @@ use muster_core::plugin::{PluginKind, SettingKind};
 use muster_core::rollout::{ClusterGrants, PluginOp};
 use muster_protocols::http::{HttpCall, V3};
 use muster_protocols::route;
+use muster_rollout::RolloutError;
 use muster_wasm::{ManifestLimits, PluginLimitCaps, effective_hosts};
 use std::collections::BTreeSet;
 

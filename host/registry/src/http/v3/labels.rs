@@ -3,7 +3,6 @@
 use crate::http::PluginApi;
 use crate::http::error::ApiError;
 use crate::http::router::HttpRoutes;
-use crate::rollout::RolloutError;
 use ipnet::IpNet;
 use muster_api::plugins::{
     FilterSource, LabelSubscribers, ListSubscriberLabels, NetworkLabels, UnlabelSubscribers,
@@ -13,6 +12,7 @@ use muster_core::persist::outcome::LabelsOutcome;
 use muster_core::persist::{Command, MAX_LABELLED_NETWORKS};
 use muster_protocols::http::{HttpCall, V3};
 use muster_protocols::route;
+use muster_rollout::RolloutError;
 use std::collections::BTreeMap;
 
 /// Labels affect every filter.

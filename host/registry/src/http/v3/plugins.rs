@@ -3,7 +3,6 @@
 use crate::http::PluginApi;
 use crate::http::error::ApiError;
 use crate::http::router::HttpRoutes;
-use crate::rollout::{PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, VersionsRequest};
 use bytes::Bytes;
 use muster_api::plugins::{
     AcceptPlugin, InstallPlugin, InstalledPlugin, ListPluginVersions, ListPlugins, MemberPlugins, Plugin,
@@ -13,6 +12,7 @@ use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::plugin::PluginKind;
 use muster_protocols::http::{HttpCall, V3};
 use muster_protocols::route;
+use muster_rollout::{PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, VersionsRequest};
 use muster_trust as trust;
 use std::time::Duration;
 
