@@ -44,32 +44,3 @@ impl Failure {
         }
     }
 }
-
-// TRANSITIONAL: everything below is removed once all commands are converted.
-impl Failure {
-    pub(crate) fn new(code: u8, message: impl Display) -> Self {
-        if code == exit::USAGE { Self::usage(message) } else { Self::failed(message) }
-    }
-
-    pub(crate) fn message(&self) -> String {
-        self.to_string()
-    }
-}
-
-impl From<String> for Failure {
-    fn from(message: String) -> Self {
-        Self::Failed(message)
-    }
-}
-
-impl From<Failure> for String {
-    fn from(failure: Failure) -> Self {
-        failure.to_string()
-    }
-}
-
-impl From<RequestFailure> for String {
-    fn from(failure: RequestFailure) -> Self {
-        failure.to_string()
-    }
-}

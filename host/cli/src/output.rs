@@ -97,9 +97,8 @@ pub(crate) fn print_raw(text: &str) -> Result<(), Failure> {
 }
 
 /// Formats milliseconds since the Unix epoch as a UTC date.
-pub(crate) fn date(millis: impl serde::Serialize) -> String {
-    // TRANSITIONAL: pass a `u64`.
-    format_utc(Millis(serde_json::json!(millis).as_u64().unwrap_or_default()), "%a, %d %b %Y %T GMT")
+pub(crate) fn date(millis: u64) -> String {
+    format_utc(Millis(millis), "%a, %d %b %Y %T GMT")
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! `muster status`: shows the members, and the problems that the node finds.
 
-use super::access::lockouts::{self, AccessStatus};
+use super::access::lockouts;
 use super::node_api::NodeClient;
 use super::{Failure, columns, exit, print_line, runtime};
 use crate::output::OutputArgs;

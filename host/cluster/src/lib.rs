@@ -24,7 +24,9 @@ pub use group::{raft_address, raft_info};
 pub use hub::{ClusterHub, HubError, HubOptions};
 pub use links::{ConnectFailure, LinkCounters, MemberLinks, PeerRequestError};
 pub use list::MemberList;
-pub use peers::{Aggregated, BoundedList, MemberClient, MissingMember, PeerResponse, fits_in_response};
+pub use peers::{
+    Aggregated, BoundedList, MemberClient, MissingMember, PeerResponse, fits_in_response, missing_members,
+};
 pub use replication::{DeliveryError, DeliveryFuture, ReplicationHandler};
 pub use request_handlers::{RequestHandlers, RequestKind};
 pub use roster::MemberRoster;

@@ -31,6 +31,16 @@ pub struct MissingMember {
     pub reason: String,
 }
 
+/// Converts the members that a result lacks to the type of the admin API.
+pub fn missing_members(missing: Vec<MissingMember>) -> Vec<muster_api::common::MissingMember> {
+    let convert = |MissingMember { member, code, reason }| muster_api::common::MissingMember {
+        member,
+        reason,
+        code: Some(code.into()),
+    };
+    missing.into_iter().map(convert).collect()
+}
+
 impl MissingMember {
     /// Records that the response of `member` is incomplete because of `reason`.
     pub fn new(member: &str, reason: impl Display) -> Self {

@@ -4,8 +4,7 @@ use crate::identity::{self, password};
 use crate::node_api::NodeClient;
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use http::header::AUTHORIZATION;
-use muster_api::Route;
-use muster_api::access::{BootstrapAdministrator, GetCredentialFiles, LogIn, LoginToken};
+use muster_api::access::{BootstrapAdministrator, GetCredentialFiles, LogIn};
 use muster_api::common::Verbatim;
 use muster_base::text::decode_bom;
 use serde_json::Value;
@@ -33,12 +32,11 @@ pub(crate) fn log_in(login: &LoginArgs) -> Result<u8, Failure> {
 
 async fn token(server: &NodeClient, user: &str, password: &str) -> Result<String, Failure> {
     let request = LogIn { username: user.into(), password: Verbatim(password.into()) };
-    let pairs = muster_api::form::parameters(&request).map_err(Failure::failed)?;
-    let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
-    // A rejection is plain text, as on v1. The form carries the credentials, so disable the key file fallback.
-    let body = server.post_query(LogIn::PATH, form, vec![(AUTHORIZATION.as_str(), "none".into())]).await?;
-    let token: LoginToken =
-        serde_json::from_slice(&body).map_err(|error| Failure::failed(format!("{}: {error}", server.url)))?;
+    // The form carries the credentials, so disable the key file fallback.
+    let token = server
+        .send(&request, |request| request.with_header(AUTHORIZATION.as_str(), "none".into()).read_only())
+        .await?
+        .data;
     // With authentication disabled, a node accepts any password so that SDKs can connect.
     if token.anonymous {
         return Err(Failure::failed(format!("{}: wrong user or password", server.url)));

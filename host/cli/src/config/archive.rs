@@ -109,7 +109,7 @@ pub(super) async fn import(
 
 /// Prints the result of an import. Fails if anything was omitted that the user did not ask to skip.
 fn print_report(
-    Received { data: report, json }: &Received<ImportReport>,
+    Received { data: report, json, .. }: &Received<ImportReport>,
     dry_run: bool,
     output: OutputArgs,
 ) -> Result<(), Failure> {

@@ -1,10 +1,10 @@
 //! Reads, publishes, deletes and rolls back a single configuration.
 
 use super::{ConfigKeyArgs, list, read_text};
+use crate::node_api::AdminRequest;
 use crate::node_api::Received;
 use crate::output::{OutputArgs, print_raw};
 use crate::{Failure, namespace, print_line};
-use muster_api::Route;
 use muster_api::common::Verbatim;
 use muster_api::configs::{
     ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, ConfigTypeName,
@@ -132,11 +132,11 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
 async fn publish(config: &ConfigKeyArgs, mut request: PublishConfig) -> Result<(), Failure> {
     // Nodes of every release read these from the headers.
     let headers = [("casMd5", request.cas_md5.take()), ("betaIps", request.beta_ips.take())];
-    let headers = headers.into_iter().filter_map(|(name, text)| Some((name, text?))).collect();
-    let fields = muster_api::form::parameters(&request).map_err(Failure::failed)?;
-    let form = form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish();
-    let response =
-        config.scope.server.post_form(PublishConfig::PATH, form, headers).await.map_err(Failure::failed)?;
+    let headers = headers.into_iter().filter_map(|(name, text)| Some((name, text?)));
+    let add_headers = |request| {
+        headers.fold(request, |request: AdminRequest, (name, text)| request.with_header(name, text))
+    };
+    let response = config.scope.server.send(&request, add_headers).await?.headers;
     if let Some(syntax_error) = response.get("muster-syntax").and_then(|value| value.to_str().ok()) {
         crate::eprint_line(&format!("muster: published, but the content has a syntax error: {syntax_error}"));
     }

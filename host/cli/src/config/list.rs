@@ -32,7 +32,7 @@ async fn fetch_all<T, R: Route<Response = Page<T>>>(
             break;
         }
     }
-    Ok(Received { data, json: json.into() })
+    Ok(Received { data, json: json.into(), headers: http::HeaderMap::new() })
 }
 
 async fn find_configs(

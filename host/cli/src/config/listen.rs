@@ -48,14 +48,8 @@ async fn wait_for_change(config: &ConfigKeyArgs, md5: &str) -> Result<(), Failur
     let line = [&config.name, config.group(), md5, &config.scope.namespace].join("\u{2}") + "\u{1}";
     let form =
         form_urlencoded::Serializer::new(String::new()).append_pair("Listening-Configs", &line).finish();
-    let headers = vec![("Long-Pulling-Timeout", LONG_POLL_TIMEOUT_MILLIS.to_owned())];
-    config
-        .scope
-        .server
-        .post_query("/v1/cs/configs/listener", form, headers)
-        .await
-        .map(drop)
-        .map_err(Failure::failed)
+    let header = ("Long-Pulling-Timeout", LONG_POLL_TIMEOUT_MILLIS.to_owned());
+    Ok(config.scope.server.long_poll("/v1/cs/configs/listener", form, header).await?)
 }
 
 fn write_file(file: &Path, text: &str) -> Result<(), Failure> {

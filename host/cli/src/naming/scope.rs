@@ -20,7 +20,7 @@ pub(crate) struct NamingScopeArgs {
 
 impl NamingScopeArgs {
     pub(super) async fn namespace_id(&self) -> Result<String, Failure> {
-        Ok(namespace::resolve(&self.server, &self.namespace).await?)
+        namespace::resolve(&self.server, &self.namespace).await
     }
 }
 

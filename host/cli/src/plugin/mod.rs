@@ -235,15 +235,6 @@ fn host_with(settings: &Settings, cache_dir: Option<PathBuf>) -> Result<PluginHo
         .map_err(Failure::failed)
 }
 
-// TRANSITIONAL: `failed` and `usage` are removed once the local commands are converted.
-fn failed(error: impl std::fmt::Display) -> Failure {
-    Failure::failed(error)
-}
-
-fn usage(error: impl std::fmt::Display) -> Failure {
-    Failure::usage(error)
-}
-
 /// Where a plugin argument resolves to.
 enum PluginLocation {
     /// Bundled with this binary.

@@ -2,7 +2,7 @@
 
 use super::explain::{label_texts, version_status};
 use super::history::gray_name;
-use super::listen::{listeners, missing_members};
+use super::listen::listeners;
 use super::{Call, ConfigHttpState, common, content};
 use crate::listening::ListenerQuery;
 use crate::{ListenerInfo, PublishError};
@@ -12,6 +12,7 @@ use muster_api::configs::{
     ConfigSyntaxError, GetConfigAudience, GetConfigState, ListConfigChanges,
 };
 use muster_cluster::Aggregated;
+use muster_cluster::missing_members;
 use muster_core::config::{
     Config, ConfigReader, ConfigVersion, GrayRule, HistoryOp, PublishMetadata, SyntaxCheck, check,
 };

@@ -1,6 +1,6 @@
 //! Explains which version a client receives, and which version each listener has.
 
-use super::listen::{listeners, missing_members, reply_for_client};
+use super::listen::{listeners, reply_for_client};
 use super::{Call, common};
 use crate::listening::ListenerQuery;
 use crate::{ConfigService, ListenerInfo};
@@ -10,6 +10,7 @@ use muster_api::configs::{
     ListenerExplanation, ListenerVersion,
 };
 use muster_cluster::Aggregated;
+use muster_cluster::missing_members;
 use muster_core::config::{ClientVersion, Config, ConfigReader, ConfigVersion, GrayRule};
 use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, codes, reply};
 use muster_protocols::{async_handler, route};

@@ -9,9 +9,9 @@ use crate::listening::ListenerQuery;
 use crate::{ListenerInfo, PollClient, WatchedConfig};
 use ::http::StatusCode;
 use ::http::header::{HeaderName, HeaderValue};
-use muster_api::common::MissingMember;
 use muster_api::configs::ConfigListenerInfo;
 use muster_cluster::Aggregated;
+use muster_cluster::missing_members;
 use muster_core::config::ConfigKey;
 use muster_core::ids::PUBLIC;
 use muster_core::validate;
@@ -231,15 +231,6 @@ fn v3_status(query_type: &str, Aggregated { value, missing }: ListenerStatus) ->
         listeners_status: value,
         missing_members: missing_members(missing),
     }
-}
-
-pub(super) fn missing_members(missing: Vec<muster_cluster::MissingMember>) -> Vec<MissingMember> {
-    let convert = |muster_cluster::MissingMember { member, code, reason }| MissingMember {
-        member,
-        reason,
-        code: Some(code.to_owned()),
-    };
-    missing.into_iter().map(convert).collect()
 }
 
 pub(super) async fn v3_by_config(call: &Call<'_>) -> HttpResult {

@@ -11,7 +11,9 @@ use muster_api::members::{
 use muster_base::clock::Clock;
 use muster_base::machine::LoadSampler;
 use muster_base::status::NodeStatus;
-use muster_cluster::{Aggregated, MemberClient, MissingMember, PeerResponse, RequestHandlers, RequestKind};
+use muster_cluster::{
+    Aggregated, MemberClient, MissingMember, PeerResponse, RequestHandlers, RequestKind, missing_members,
+};
 use muster_core::cluster::NodeId;
 use muster_core::cluster::rebalance::{self, Transfer};
 use muster_protocols::async_handler;
@@ -21,7 +23,6 @@ use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, RouteHandler};
 use muster_protocols::http::{HttpCall, V3};
-use muster_registry::http::survey::missing_members;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::future::ready;

@@ -4,10 +4,10 @@ use crate::survey::activity::View;
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember, Surveyor};
 use crate::survey::{problem, rules};
 use muster_api::members::{GetMembers, Member, MemberStatus, Members, StatusReport, StopImpact};
+use muster_cluster::missing_members;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::{HttpCall, HttpRoutes, V3};
 use muster_protocols::route;
-use muster_registry::http::survey::missing_members;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, Surveyor>) {
     route!(table, V3, GetMembers => async members);

@@ -30,7 +30,7 @@ use muster_config::http::ConfigHttpState;
 use muster_core::access::ResourceKind;
 use muster_protocols::http::error::ErrorFormat;
 use muster_protocols::http::router::{ApiVersion, CompatSwitch, RouteFamily};
-use muster_protocols::http::{FallbackHandler, HttpRouteTable, Router, V3};
+use muster_protocols::http::{FallbackHandler, HttpRouteTable, Router};
 use muster_protocols::rate_limit::RateLimits;
 use muster_raft::Store;
 use muster_registry::http::{NamingApi, PluginApi};

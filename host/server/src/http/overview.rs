@@ -7,7 +7,7 @@ use crate::survey::rules;
 use muster_api::overview::{ClusterTotals, ConfigTotals, GetOverview, LoadSample, Overview, ServiceTotals};
 use muster_api::views::ServiceSummary;
 use muster_base::status::NodeStatus;
-use muster_cluster::{Aggregated, MissingMember};
+use muster_cluster::{Aggregated, MissingMember, missing_members};
 use muster_config::ConfigIndex;
 use muster_core::Millis;
 use muster_core::access::{AccessRequirement, Action, ResourceKind, ResourceRef};
@@ -20,7 +20,7 @@ use muster_protocols::http::error::ApiError;
 use muster_protocols::http::{HttpCall, HttpRoutes, V3};
 use muster_protocols::route;
 use muster_registry::http::NamingApi;
-use muster_registry::http::survey::{self as services, missing_members};
+use muster_registry::http::survey::{self as services};
 use muster_rollout::RolloutHandle;
 use std::sync::Arc;
 

@@ -11,13 +11,3 @@ pub(super) mod summary;
 pub use counts::SubscriberCountCache;
 pub use incident::incident;
 pub use summary::{ServiceName, ServiceSummary, services};
-
-/// Converts the members that a result lacks to the type of the API.
-pub fn missing_members(
-    missing: Vec<muster_cluster::MissingMember>,
-) -> Vec<muster_api::common::MissingMember> {
-    let convert = |muster_cluster::MissingMember { member, code, reason }| {
-        muster_api::common::MissingMember { member, reason, code: Some(code.into()) }
-    };
-    missing.into_iter().map(convert).collect()
-}

@@ -8,12 +8,13 @@ use crate::http::router::{HttpResult, RouteHandler, Table};
 use crate::http::views::{PageView, address_of};
 use crate::http::{forms, long_reply, reply, v2};
 use crate::wire::{Host, Hosts};
-use muster_api::common::{MissingMember, Page};
+use muster_api::common::Page;
 use muster_api::naming::{
     self as api, NacosClient, NacosPublication, NacosSubscriber, NacosSubscriberPage, NacosSubscription,
     NamingSwitches, PublishingClient, SubscribingClient,
 };
 use muster_cluster::Aggregated;
+use muster_cluster::missing_members;
 use muster_core::ids::ClientId;
 use muster_core::naming::{PublisherView, Subscription};
 use muster_protocols::http::V3;
@@ -111,15 +112,6 @@ async fn subscribers(call: &Call<'_>) -> Result<NacosSubscriberPage, ApiError> {
         page_items: page.slice(&found).iter().map(|entry| view(&entry.subscription)).collect(),
     };
     Ok(NacosSubscriberPage { page, missing_members: missing_members(missing) })
-}
-
-fn missing_members(missing: Vec<muster_cluster::MissingMember>) -> Vec<MissingMember> {
-    let convert = |muster_cluster::MissingMember { member, code, reason }| MissingMember {
-        member,
-        reason,
-        code: Some(code.into()),
-    };
-    missing.into_iter().map(convert).collect()
 }
 
 async fn update_cluster(call: &Call<'_>) -> HttpResult {

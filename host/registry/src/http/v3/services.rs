@@ -5,13 +5,13 @@ use crate::http::ops::{checker, service, subscribers};
 use crate::http::router::{HttpResult, Table};
 use crate::http::survey::causes::Causes;
 use crate::http::survey::counts::SubscriberCounts;
-use crate::http::survey::{self, missing_members, summary};
+use crate::http::survey::{self, summary};
 use crate::http::{forms, long_reply, reply};
 use muster_api::views::{
     GetServiceDetail, ListClusterSubscribers, ListServiceSummaries, PushTransport, ServiceCluster,
     ServiceDetail, ServiceInstance, ServiceSummaries, Subscriber, Subscribers,
 };
-use muster_cluster::{Aggregated, MissingMember};
+use muster_cluster::{Aggregated, MissingMember, missing_members};
 use muster_core::ClientId;
 use muster_core::access::Action;
 use muster_core::naming::ServiceSnapshot;

@@ -6,14 +6,13 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::client;
 use crate::http::router::{HttpResult, Table};
-use crate::http::survey::missing_members;
 use crate::http::{long_reply, reply};
 use local::{CLIENT, CLIENTS, ClientRecord, ClientsQuery, DISCONNECT, DisconnectQuery};
 use muster_api::views::{
     ClientDetail, ClientDetailInstance, ClientDetailSubscription, ClientSummaries, ClientSummary,
     DisconnectClients, GetClientDetail, ListClientSummaries, ServiceName,
 };
-use muster_cluster::{Aggregated, MissingMember, fits_in_response};
+use muster_cluster::{Aggregated, MissingMember, fits_in_response, missing_members};
 use muster_core::ClientId;
 use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_protocols::http::{Unchanged, V3, respond};

@@ -15,13 +15,14 @@ use crate::http::forms;
 use crate::http::ops::subscribers::{self, SubscriberQuery};
 use crate::http::params::is_true;
 use crate::http::router::Table;
-use crate::http::survey::missing_members;
 use muster_api::explain::{
     ExplainInstance, ExplainSubscriber, ExplainedQuery, ExplainedSubscriber, InstanceExplanation,
     ListExplanation, ListSelection,
 };
 use muster_api::views::ServiceName;
-use muster_cluster::{Aggregated, MemberClient, MissingMember, RequestKind, fits_in_response};
+use muster_cluster::{
+    Aggregated, MemberClient, MissingMember, RequestKind, fits_in_response, missing_members,
+};
 use muster_core::cluster::NodeId;
 use muster_core::naming::HealthExplanation;
 use muster_core::{ClientId, ServiceKey};
