@@ -2,8 +2,7 @@
 
 use crate::common::{MissingMember, ServiceParams};
 use crate::naming::{CheckSource, InstanceOverrides, InstanceValues};
-use crate::views::ServiceName;
-use muster_core::plugin::Outcome;
+use crate::views::{CheckOutcome, ServiceName};
 use serde_json::{Number, Value};
 use std::collections::BTreeMap;
 
@@ -106,9 +105,6 @@ types! {
         pub history: Vec<VerdictStreak>,
         pub damping: DampingState,
     }
-
-    #[schemars(extend("enum" = ["passed", "warning", "failed", "failed-now", "inconclusive"]))]
-    pub struct CheckOutcome(pub String);
 
     pub struct LastVerdict {
         pub time: u64,
@@ -294,12 +290,6 @@ impl ListStepKind {
             Self::Filter => "filter",
             Self::Unknown => "unknown",
         }
-    }
-}
-
-impl From<Outcome> for CheckOutcome {
-    fn from(outcome: Outcome) -> Self {
-        Self(outcome.as_str().into())
     }
 }
 

@@ -5,7 +5,7 @@
 #![expect(missing_docs, reason = "a field is documented only if its name does not explain it")]
 
 #[macro_use]
-mod route;
+mod macros;
 
 pub mod access;
 pub mod common;
@@ -23,6 +23,7 @@ pub mod overview;
 pub mod plugins;
 #[cfg(test)]
 mod reference;
+mod route;
 pub mod views;
 
 pub use route::{Input, Method, Output, Route};

@@ -3,10 +3,10 @@
 //! Every member returns the same result, filtered by the caller's permissions, and none needs a quorum.
 
 use crate::common::{MissingMember, ServiceParams};
-use crate::explain::CheckOutcome;
 use crate::naming::{CheckSource, HealthChecker, ServiceSelector};
 use muster_core::access::LoginEnded;
 use muster_core::naming::{HealthSummary, InstanceCause};
+use muster_core::plugin::Outcome;
 use muster_core::{Metadata, ServiceKey};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -167,6 +167,9 @@ types! {
         pub result: Option<CheckTestResult>,
     }
 
+    #[schemars(extend("enum" = ["passed", "warning", "failed", "failed-now", "inconclusive"]))]
+    pub struct CheckOutcome(pub String);
+
     pub struct CheckTestError {
         /// The setting. Empty if the error concerns the whole checker.
         pub key: String,
@@ -308,6 +311,12 @@ struct NameFields<T> {
     namespace_id: T,
     group_name: T,
     service_name: T,
+}
+
+impl From<Outcome> for CheckOutcome {
+    fn from(outcome: Outcome) -> Self {
+        Self(outcome.as_str().into())
+    }
 }
 
 impl Serialize for ServiceName {

@@ -1,7 +1,7 @@
 //! Why a command failed, and the exit code that results.
 
 use crate::exit;
-use crate::node_api::RequestFailure;
+use crate::node_error::RequestFailure;
 use std::fmt::Display;
 use std::io;
 use std::path::{Path, PathBuf};

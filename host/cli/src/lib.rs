@@ -19,6 +19,7 @@ mod lookup;
 mod namespace;
 mod naming;
 mod node_api;
+mod node_error;
 mod output;
 mod overrides;
 mod plugin;

@@ -5,7 +5,8 @@ mod directory;
 pub(crate) use directory::{is_missing, resolve, select};
 pub(crate) use muster_api::namespaces::Namespace as ListedNamespace;
 
-use crate::node_api::{NodeClient, NodeError};
+use crate::node_api::NodeClient;
+use crate::node_error::NodeError;
 use crate::output::{OutputArgs, rows};
 use crate::{Failure, exit, runtime};
 use muster_api::namespaces::{

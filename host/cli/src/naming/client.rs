@@ -1,7 +1,8 @@
 //! Requests about one service.
 
 use crate::Failure;
-use crate::node_api::{NodeClient, RequestFailure};
+use crate::node_api::NodeClient;
+use crate::node_error::RequestFailure;
 use muster_api::Route;
 use muster_api::common::ServiceParams;
 use muster_api::naming::{

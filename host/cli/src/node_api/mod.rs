@@ -4,9 +4,10 @@ mod request;
 mod response;
 
 pub(crate) use request::AdminRequest;
-pub(crate) use response::{NodeError, Received, RequestFailure};
+pub(crate) use response::Received;
 
 use super::identity::{self, CliIdentity};
+use super::node_error::{NodeError, RequestFailure};
 use super::{Failure, eprint_line, local_node, print_line};
 use http::header::AUTHORIZATION;
 use http::uri::Builder;

@@ -1,6 +1,6 @@
 //! Encodes a request to a node.
 
-use super::response::NodeError;
+use crate::node_error::NodeError;
 use http::Method;
 use http::header::CONTENT_TYPE;
 use hyper::body::Bytes;
