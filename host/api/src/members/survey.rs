@@ -29,7 +29,7 @@ types! {
         /// Log entries.
         pub writes_per_second: f64,
         /// The lookup of this member.
-        pub lookup: MemberLookup,
+        pub lookup: LookupStatus,
         /// Sorted by address.
         pub members: Vec<Member>,
         /// Those of the quorum and of members, worst first.
@@ -38,7 +38,7 @@ types! {
         pub missing_members: Vec<MissingMember>,
     }
 
-    pub struct MemberLookup {
+    pub struct LookupStatus {
         #[serde(rename = "type")]
         pub kind: String,
         /// In a row.
@@ -96,7 +96,7 @@ types! {
         pub connections: u64,
         /// Targets that it probes.
         pub checks: Option<usize>,
-        pub lookup: MemberLookup,
+        pub lookup: LookupStatus,
         pub ports: MemberPorts,
     }
 

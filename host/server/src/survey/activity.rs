@@ -2,7 +2,7 @@
 
 use super::stale::{StaleConfigs, StaleSearch};
 use super::timeline::{Tick, Timeline};
-use muster_api::members::{MemberDetails, MemberLookup, MemberPorts};
+use muster_api::members::{LookupStatus, MemberDetails, MemberPorts};
 use muster_api::overview::LoadSample;
 use muster_base::machine;
 use muster_base::tasks::Tasks;
@@ -137,9 +137,9 @@ impl ActivityMonitor {
         })
     }
 
-    pub(crate) fn lookup(&self) -> MemberLookup {
+    pub(crate) fn lookup(&self) -> LookupStatus {
         let progress = self.lookup.progress();
-        MemberLookup {
+        LookupStatus {
             kind: progress.kind().to_string(),
             failures: progress.consecutive_failures(),
             from_cache: progress.is_from_cache(),
