@@ -1,9 +1,19 @@
 //! Checks that this crate has no I/O: its dependencies and its use of `std` are restricted.
 
 /// The build check, which has no code; then shared strings, hex digests, networks, port formatting,
-/// serialization, errors and logging.
-const ALLOWED: [&str; 9] =
-    ["muster-preflight", "arcstr", "hex", "ipnet", "itoa", "serde", "serde_json", "thiserror", "tracing"];
+/// JSON schemas, serialization, errors and logging.
+const ALLOWED: [&str; 10] = [
+    "muster-preflight",
+    "arcstr",
+    "hex",
+    "ipnet",
+    "itoa",
+    "schemars",
+    "serde",
+    "serde_json",
+    "thiserror",
+    "tracing",
+];
 
 #[test]
 fn core_depends_on_nothing_that_does_io() {
