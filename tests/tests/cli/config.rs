@@ -59,7 +59,10 @@ fn rollback_restores_content_and_metadata() {
     assert!(!config_ok(&node, &["list", "app*", "--containing", "9"]).contains("app.yaml"));
     let (succeeded, output) =
         config(&node, &["set", "app.yaml", path, "--cas", "0cc175b9c0f1b6a831c399e269772661"]);
-    assert!(!succeeded && output.contains("md5 may have changed"), "{output}");
+    assert!(
+        !succeeded && output.contains("md5 may have changed") && !output.contains("unexpected"),
+        "{output}"
+    );
 
     config_ok(&node, &["rollback", "app.yaml", &latest_history_id(&node)]);
     assert_eq!(config_detail(&node), before);

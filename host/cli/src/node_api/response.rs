@@ -5,6 +5,7 @@ use crate::node_error::NodeError;
 use http::{HeaderMap, Response, StatusCode};
 use hyper::body::Bytes;
 use muster_api::Output;
+use muster_protocols::http::codes::RESOURCE_CONFLICT;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -62,7 +63,10 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
         (_, Some(message)) if status == StatusCode::FORBIDDEN && json.get("path").is_some() => {
             format!("{message}{}", authentication_hint(json["reason"].as_str()))
         }
-        (Some(data), _) if status.is_client_error() => data.to_owned(),
+        // Nacos reports a failed compare-and-set with status 500.
+        (Some(data), _) if status.is_client_error() || code == Some(RESOURCE_CONFLICT.number.into()) => {
+            data.to_owned()
+        }
         _ => format!("unexpected response {status}: {}", excerpt(body)),
     };
     NodeError::Rejected { status, code, message }
