@@ -33,6 +33,20 @@ fn namespaces_are_created_updated_and_deleted() {
 }
 
 #[test]
+fn write_to_an_unknown_namespace_warns() {
+    let node = unchecked(Config::new());
+    exits(&node, 0, "namespace create dev --name Development");
+    std::fs::write(node.directory().join("a.yml"), "a: 1").expect("written");
+    prints(&node, 0, "config set a.yml a.yml -n development", "did you mean the ID dev?");
+    prints(&node, 0, "config set a.yml a.yml -n other", "no namespace has the ID other");
+    assert!(!exits(&node, 0, "config set a.yml a.yml -n Development").contains("no namespace"));
+
+    let services = "[[service]]\nname = 'web'\nnamespace = 'Development'\n";
+    std::fs::write(node.directory().join("services.toml"), services).expect("written");
+    prints(&node, 0, "apply services.toml --dry-run", "did you mean the ID dev?");
+}
+
+#[test]
 fn every_command_takes_a_name_and_an_id_wins() {
     let node = unchecked(Config::new());
     for line in ["id-7 --name test", "id-8 --name twin", "id-9 --name twin", "id-10 --name id-7"] {

@@ -123,6 +123,7 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
         gray_labels: set.for_labels,
         ..PublishConfig::default()
     };
+    namespace::warn_if_missing(&set.config.scope.server, &set.config.scope.namespace).await;
     publish(&set.config, request).await?;
     print_line(&format!("Published {} for {}.", set.config, audience.as_deref().unwrap_or("all clients")));
     Ok(())

@@ -3,6 +3,7 @@
 use crate::node_api::NodeClient;
 use crate::{Failure, eprint_line};
 use muster_api::namespaces::{ListNamespaces, Namespace};
+use muster_base::escape;
 use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
 
@@ -58,4 +59,25 @@ pub(crate) async fn is_missing(server: &NodeClient, id: &str) -> bool {
     let id = canonical_namespace(id);
     id != PUBLIC
         && server.call(&ListNamespaces {}).await.is_ok_and(|all| all.data.iter().all(|one| one.id != id))
+}
+
+/// Warns before a write to the namespace `id` if it is known not to exist, and names the one that was probably meant.
+pub(crate) async fn warn_if_missing(server: &NodeClient, id: &str) {
+    let id = canonical_namespace(id);
+    if id == PUBLIC {
+        return;
+    }
+    // The command's own request reports errors.
+    let Ok(all) = server.call(&ListNamespaces {}).await else { return };
+    if all.data.iter().any(|one| one.id == id) {
+        return;
+    }
+    let is_similar = |one: &&Namespace| one.name.eq_ignore_ascii_case(id) || one.id.eq_ignore_ascii_case(id);
+    let advice = match all.data.iter().find(is_similar) {
+        Some(one) => format!("did you mean the ID {}?", one.id),
+        None => "see `muster namespace list`".to_owned(),
+    };
+    eprint_line(&escape::line(&format!(
+        "muster: no namespace has the ID {id} yet, so it starts empty; {advice}"
+    )));
 }

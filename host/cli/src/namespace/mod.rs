@@ -2,7 +2,7 @@
 
 mod directory;
 
-pub(crate) use directory::{is_missing, resolve, select};
+pub(crate) use directory::{is_missing, resolve, select, warn_if_missing};
 pub(crate) use muster_api::namespaces::Namespace as ListedNamespace;
 
 use crate::node_api::NodeClient;

@@ -5,7 +5,7 @@ mod plan;
 use super::client::ServiceClient;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, announce_server};
-use crate::{Failure, eprint_line, exit, print_line, runtime};
+use crate::{Failure, eprint_line, exit, namespace, print_line, runtime};
 use muster_base::escape;
 use muster_settings::declaration::{self, DeclaredService};
 use plan::{Action, Change};
@@ -45,6 +45,9 @@ pub(crate) fn run(arguments: &ApplyArgs) -> Result<u8, Failure> {
 
 async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<(), Failure> {
     let ApplyArgs { dry_run, prune, server, output, .. } = arguments;
+    for id in services.iter().map(|declared| declared.key.namespace()).collect::<BTreeSet<_>>() {
+        namespace::warn_if_missing(server, id).await;
+    }
     let mut plans = Vec::new();
     for declared in services {
         let client = ServiceClient { server, key: declared.key.clone() };
