@@ -36,6 +36,9 @@ pub(crate) struct ImportArgs {
     /// Apply, then keep copying changes and seeding ephemeral instances until stopped
     #[arg(long)]
     pub(super) follow: bool,
+    /// Also write to Nacos: Muster's instances, and its configurations after `muster migration switch muster`
+    #[arg(long, requires = "follow")]
+    pub(super) two_way: bool,
     /// Pause between two rounds of --follow
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = interval, requires = "follow")]
     pub(super) interval: Duration,

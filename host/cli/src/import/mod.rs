@@ -148,6 +148,7 @@ async fn follow(
         guard,
         selection,
         interval: arguments.interval,
+        is_two_way: arguments.two_way,
         is_text: arguments.output.is_table(),
         status: Default::default(),
     };

@@ -1,10 +1,10 @@
-//! Authenticated GET requests. The login is the only other request that this crate can send.
+//! Authenticated requests.
 
 use crate::error::Error;
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::request::Builder;
-use http::{Request, Response, StatusCode, Uri};
+use http::{Method, Request, Response, StatusCode, Uri};
 use muster_base::secret::Secret;
 use muster_client::{Client, Tls};
 use serde_json::Value;
@@ -15,6 +15,7 @@ use tokio::sync::Mutex;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// A page of Nacos 1 and 2 includes the contents.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
+const FORM: &str = "application/x-www-form-urlencoded;charset=UTF-8";
 const LOGIN_PATHS: [&str; 2] = ["/v1/auth/users/login", "/v3/auth/user/login"];
 
 pub(super) type Query<'a> = [(&'a str, &'a str)];
@@ -119,15 +120,27 @@ impl Session {
         })
     }
 
-    /// Sends a GET. If it is denied, the token may have expired, so it logs in and repeats the request.
     pub(super) async fn get(&self, path: &str, query: &Query<'_>) -> Result<Reply, Error> {
+        self.call(Method::GET, path, query, &[], &[]).await
+    }
+
+    /// Sends a request with `form` as its body. Errors repeat `query`, but never `form`. If the request is denied,
+    /// the token may have expired, so it logs in and repeats the request.
+    pub(super) async fn call(
+        &self,
+        method: Method,
+        path: &str,
+        query: &Query<'_>,
+        form: &Query<'_>,
+        headers: &Query<'_>,
+    ) -> Result<Reply, Error> {
         let token = self.token.lock().await.clone();
-        let reply = self.get_with(path, query, token.as_ref()).await?;
+        let reply = self.call_with(&method, path, query, form, headers, token.as_ref()).await?;
         if !is_denied(reply.status) || self.login.is_none() {
             return Ok(reply);
         }
         let token = self.renew(token).await?;
-        self.get_with(path, query, token.as_ref()).await
+        self.call_with(&method, path, query, form, headers, token.as_ref()).await
     }
 
     pub(super) async fn get_with(
@@ -136,15 +149,33 @@ impl Session {
         query: &Query<'_>,
         token: Option<&Secret>,
     ) -> Result<Reply, Error> {
+        self.call_with(&Method::GET, path, query, &[], &[], token).await
+    }
+
+    async fn call_with(
+        &self,
+        method: &Method,
+        path: &str,
+        query: &Query<'_>,
+        form: &Query<'_>,
+        headers: &Query<'_>,
+        token: Option<&Secret>,
+    ) -> Result<Reply, Error> {
         let separator = if query.is_empty() { "" } else { "?" };
         let target = format!("{}{path}{separator}{}", self.context_path, encode(query));
-        let request = format!("GET {target}");
+        let request = format!("{method} {target}");
         let failed = |reason| Error::Request { request: request.clone(), reason };
-        let mut builder = Request::builder().header(ACCEPT, "application/json, */*;q=0.8");
+        let mut builder = Request::builder().method(method).header(ACCEPT, "application/json, */*;q=0.8");
+        if !form.is_empty() {
+            builder = builder.header(CONTENT_TYPE, FORM);
+        }
+        for (name, value) in headers {
+            builder = builder.header(*name, *value);
+        }
         if let Some(token) = token {
             builder = builder.header(AUTHORIZATION, format!("Bearer {}", token.reveal()));
         }
-        let response = self.send(builder, &target, Bytes::new()).await.map_err(failed)?;
+        let response = self.send(builder, &target, encode(form).into()).await.map_err(failed)?;
         let (status, body) = (response.status(), response.into_body());
         let json: Value =
             serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into());

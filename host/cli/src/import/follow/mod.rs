@@ -58,6 +58,8 @@ pub(super) struct Follower<'a> {
     pub guard: &'a LoopGuard,
     pub selection: Selection,
     pub interval: Duration,
+    /// Whether the source may be written to.
+    pub is_two_way: bool,
     pub is_text: bool,
     pub status: RefCell<FollowStatus>,
 }
@@ -97,7 +99,7 @@ impl Follower<'_> {
             print_line(&if self.is_text {
                 format!("caught up; changes copied: {changes}")
             } else {
-                json!({ "event": "caught-up", "changes": changes }).to_string()
+                json!({ "event": "caught-up", "changes": changes, "twoWay": self.is_two_way }).to_string()
             });
         }
     }
@@ -107,6 +109,12 @@ impl Follower<'_> {
         if self.status.borrow_mut().warnings.insert(warning) {
             eprint_line(&line);
         }
+    }
+
+    /// Reports an item that the current round of a lane could not copy.
+    fn leave_out(&self, _lane: Lane, item: String) {
+        self.status.borrow_mut().has_refusals = true;
+        self.warn(item);
     }
 
     fn report_change(&self, label: &Label, result: &ImportResult, is_deletion: bool) {
@@ -121,8 +129,11 @@ impl Follower<'_> {
                     self.warn(format!("{label}: {}", reason(result)));
                 }
             }
-            ImportStatus::Conflicting | ImportStatus::Refused => {
-                self.status.borrow_mut().has_refusals |= result.status == ImportStatus::Refused;
+            ImportStatus::Refused => {
+                let item = format!("{label} changed in the source, but was not copied: {}", reason(result));
+                self.leave_out(Lane::Services, item);
+            }
+            ImportStatus::Conflicting => {
                 self.warn(format!("{label} changed in the source, but was not copied: {}", reason(result)));
             }
             ImportStatus::Unchanged | ImportStatus::Skipped => {}
