@@ -21,6 +21,8 @@ use std::collections::BTreeMap;
 
 /// Dumps have times in whole seconds, and Nacos stamps a change and its history record separately.
 const TIME_TOLERANCE: Millis = Millis(1_000);
+/// Each read of the history occupies a thread, with its own stack and allocator pages.
+const MAX_CONCURRENT_READS: usize = 4;
 /// Source: Nacos, column `src_ip`.
 const MAX_IP_CHARS: usize = 50;
 /// Source: Nacos, columns `tenant_name` and `tenant_desc`.
@@ -162,8 +164,10 @@ impl ConfigService {
         planned: &mut PlannedCounts,
     ) -> Result<Vec<ImportResult>, ReadError> {
         let mut results = Vec::with_capacity(items.len());
-        for result in join_all(items.iter().map(|item| self.assess(item))).await {
-            results.push(result?);
+        for items in items.chunks(MAX_CONCURRENT_READS) {
+            for result in join_all(items.iter().map(|item| self.assess(item))).await {
+                results.push(result?);
+            }
         }
         for (item, result) in items.iter().zip(&mut results) {
             if let ConfigItem::Version(version) = item
