@@ -15,10 +15,10 @@ mod sql;
 pub use self::http::{Digest, Server, ServerOptions};
 pub use error::Error;
 pub use normalize::is_dubbo_metadata;
-pub use notice::{Notice, NoticeKind};
+pub use notice::{Effect, Notice, NoticeKind};
 pub use record::{
     Config, Gray, History, Instance, Namespace, Operation, Password, Permission, Record, RoleBinding,
-    Service, ServiceName, User, Version,
+    Service, ServiceName, User, Version, is_encrypted,
 };
 pub use selection::Selection;
 pub use source::{Records, Source};

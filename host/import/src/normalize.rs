@@ -71,7 +71,7 @@ pub(crate) fn user(name: &str, hash: &str, enabled: bool, notices: &mut Notices)
     } else if is_bcrypt(hash.trim()) {
         Password::Bcrypt(Secret::new(hash.trim()))
     } else {
-        notices.add(NoticeKind::UnusablePassword, format_args!("user {name}"));
+        notices.add(NoticeKind::UnusablePassword, format_args!("of {name}"));
         Password::Unusable
     };
     User { name: name.to_owned(), password, enabled }

@@ -1,9 +1,11 @@
-//! Warnings and notes about a source, with counts.
+//! What a source reports besides its data: notes, its own limits, and the items that are left out.
 
+use crate::selection::Selection;
+use muster_core::config::ConfigKey;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A finding that applies to `count` items of a source.
+/// A finding that applies to `count` items of a source. A [loss](NoticeKind::is_loss) is about one item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
     /// The finding.
@@ -14,8 +16,28 @@ pub struct Notice {
     pub example: String,
 }
 
+/// What a notice means for the import.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Nothing is lost.
+    Note,
+    /// The source does not reveal a kind of data, so it is unknown whether it has any.
+    Unknown,
+    /// An item exists, and is left out.
+    Loss {
+        /// The kind of item.
+        item: &'static str,
+        /// How to get it into Muster.
+        remedy: &'static str,
+    },
+}
+
+const fn loss(item: &'static str, remedy: &'static str) -> Effect {
+    Effect::Loss { item, remedy }
+}
+
 macro_rules! notice_kinds {
-    ($($name:ident, $code:literal, $is_loss:literal, $text:literal;)*) => {
+    ($($name:ident, $effect:expr, $text:literal;)*) => {
         /// The kinds of [`Notice`].
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         pub enum NoticeKind {
@@ -23,17 +45,14 @@ macro_rules! notice_kinds {
         }
 
         impl NoticeKind {
-            /// Returns a stable name for machine-readable output.
-            pub const fn code(self) -> &'static str {
-                match self { $(Self::$name => $code,)* }
+            /// Returns what it means for the import.
+            pub const fn effect(self) -> Effect {
+                use Effect::{Note, Unknown};
+                match self { $(Self::$name => $effect,)* }
             }
 
-            /// Returns whether the notice is about data that cannot be imported.
-            pub const fn is_loss(self) -> bool {
-                match self { $(Self::$name => $is_loss,)* }
-            }
-
-            const fn text(self) -> &'static str {
+            /// Describes the finding.
+            pub const fn text(self) -> &'static str {
                 match self { $(Self::$name => $text,)* }
             }
         }
@@ -41,41 +60,61 @@ macro_rules! notice_kinds {
 }
 
 notice_kinds! {
-    TimeZone, "time-zone", false, "times in the dump have no time zone; if this is wrong, pass --time-zone";
-    LineEndsRestored, "line-ends-restored", false,
+    TimeZone, Note, "times in the dump have no time zone; if this is wrong, pass --time-zone";
+    LineEndsRestored, Note,
         "contents whose line ends were converted along with the file, and are restored to match their MD5";
-    LineEndsUnverified, "line-ends-unverified", false,
-        "contents whose CRLF line ends are kept, although no MD5 confirms them";
-    DefaultNamespaceCopy, "default-namespace-copy", false,
-        "identical copies under the namespaces '' and 'public', which are imported once";
-    Ambiguous, "ambiguous", true, "versions that differ between the namespaces '' and 'public', and are not copied";
-    Superseded, "superseded", true, "versions that are left out because the dump has a later one with the same key";
-    NullText, "null-text", false, "configurations with the text 'null' in a metadata field, which is read as empty";
-    UndeclaredNamespace, "undeclared-namespace", false, "namespaces that are used but were never created";
-    UpdateWithoutRow, "update-without-row", true, "UPDATE statements whose row is not in the dump";
-    DubboMetadata, "dubbo-metadata", false,
+    LineEndsUnverified, Note, "contents whose CRLF line ends are kept, although no MD5 confirms them";
+    DefaultNamespaceCopy, Note, "identical copies under the namespaces '' and 'public', which are imported once";
+    NullText, Note, "configurations with the text 'null' in a metadata field, which is read as empty";
+    UndeclaredNamespace, Note, "namespaces that are used but were never created";
+    DubboMetadata, Note,
         "configurations that Dubbo providers write when they start; --skip-dubbo-metadata leaves them out";
-    DubboMetadataSkipped, "dubbo-metadata-skipped", false, "configurations of Dubbo metadata that are left out";
-    UnsupportedGrayRule, "unsupported-gray-rule", true, "gray releases whose rule is empty or of an unknown type";
-    HistorySkipped, "history-skipped", false, "history entries that are left out; see --history";
-    AllUsersDisabled, "all-users-disabled", false,
+    DubboMetadataSkipped, Note, "configurations of Dubbo metadata that are left out";
+    HistorySkipped, Note, "history entries that are left out; see --history";
+    AllUsersDisabled, Note,
         "users that are imported as enabled, because the dump disables every user and Nacos ignores the flag";
-    LdapUser, "ldap-user", false, "users created by an LDAP login, which are imported without a password";
-    UnusablePassword, "unusable-password", true, "passwords for which the source has no bcrypt hash";
-    Quota, "quota", true, "capacity limits of groups and namespaces, which have to be set again";
-    UnsupportedTable, "unsupported-table", true, "rows of aggregated configurations or AI resources";
-    UnsupportedSelector, "unsupported-selector", true, "selectors of an unknown type; their services get none";
-    RedactedSecret, "redacted-secret", true, "secrets of health checks that the source hides; set them again";
-    Decrypted, "decrypted", true, "encrypted configurations that the source only returns decrypted; a dump has them";
-    Vanished, "vanished", false, "configurations that were deleted while the source was being read";
-    NoServicesInDump, "no-services-in-dump", true,
+    LdapUser, Note, "users created by an LDAP login, which are imported without a password";
+    Vanished, Note, "configurations that were deleted while the source was being read";
+    NamingOnly, Note, "the source runs with functionMode=naming, so it serves no configurations";
+    ConfigOnly, Note, "the source runs with functionMode=config, so it has no services";
+
+    Ambiguous, loss("configuration", "Make them equal in the source, or delete one"),
+        "it differs between the namespaces '' and 'public'";
+    Superseded, loss("version", "If clients need the earlier one, publish it on Muster"),
+        "the dump has a later one with the same key, which is imported";
+    UpdateWithoutRow, loss("statement", "Load the file into the database that it is meant for, and dump that"),
+        "the row of this UPDATE is not in the dump";
+    UnsupportedGrayRule, loss("beta", "Finish or stop the release in the source, or publish it on Muster"),
+        "its rule is empty or of an unknown type";
+    UnusablePassword, loss("password", "Set one with `muster access user password NAME`"),
+        "the source has no bcrypt hash of it";
+    Quota, loss("quota", "Set it with `muster config quota`"), "quotas are not copied";
+    UnsupportedTable, loss("row", "Publish what clients need of it as an ordinary configuration"),
+        "Muster has neither aggregated configurations nor AI resources";
+    UnsupportedSelector, loss("selector", "Set a label selector on Muster, or none in the source"),
+        "it is of an unknown type, so the service gets none";
+    RedactedSecret, loss("secret", "Set the service's check again on Muster"),
+        "the source hides the secrets of health checks";
+    Decrypted, loss("encrypted version", "Import a dump, or publish it on Muster from a client with the plugin"),
+        "the source only returns it decrypted";
+
+    NoServicesInDump, Unknown,
         "services and persistent instances are not in Nacos's database; import them from the running server";
-    NotListedOverHttp, "not-listed-over-http", true,
-        "Nacos's API does not list tag releases (a dump has them) or namespaces that were never created (name them with --namespace)";
-    FieldsNotInApi, "fields-not-in-api", true,
+    NotListedOverHttp, Unknown,
+        "Nacos's API lists neither tag releases nor beta releases of configurations without a formal version; \
+         a dump has them, or publish the formal version first";
+    NamespacesNotListed, Unknown,
+        "the source does not list namespaces that were never created; name them with --namespace";
+    FieldsNotInApi, Unknown,
         "the API of Nacos 3 omits the rarely used fields use, effect and schema of configurations; a dump has them";
-    HistoryOfDeleted, "history-of-deleted", true,
-        "Nacos's API does not list the history of deleted configurations; a dump has it";
+    HistoryOfDeleted, Unknown, "Nacos's API does not list the history of deleted configurations; a dump has it";
+}
+
+impl NoticeKind {
+    /// Returns whether the notice names an item that is left out.
+    pub const fn is_loss(self) -> bool {
+        matches!(self.effect(), Effect::Loss { .. })
+    }
 }
 
 impl Notice {
@@ -87,34 +126,52 @@ impl Notice {
 
 impl fmt::Display for Notice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.kind.text())?;
+        let text = self.kind.text();
+        if let Effect::Loss { item, remedy } = self.kind.effect() {
+            return write!(f, "{item} {} is left out: {text}. {remedy}", self.example);
+        }
         match (self.count, self.example.as_str()) {
-            (0, "") => Ok(()),
-            (0, example) => write!(f, " ({example})"),
-            (count, "") => write!(f, ": {count}"),
-            (1, example) => write!(f, ": 1 ({example})"),
-            (count, example) => write!(f, ": {count} (such as {example})"),
+            (0, "") => f.write_str(text),
+            (0, example) => write!(f, "{text} ({example})"),
+            (count, "") => write!(f, "{text}: {count}"),
+            (1, example) => write!(f, "{text}: 1 ({example})"),
+            (count, example) => write!(f, "{text}: {count} (such as {example})"),
         }
     }
 }
 
-/// Collects one notice per kind.
+/// Collects a notice for each loss, and one for each other kind.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Notices(BTreeMap<NoticeKind, Notice>);
+pub(crate) struct Notices {
+    counted: BTreeMap<NoticeKind, Notice>,
+    /// With the configuration that the loss belongs to, if any.
+    losses: Vec<(Notice, Option<ConfigKey>)>,
+}
 
 impl Notices {
-    /// Counts one item.
-    pub(crate) fn add(&mut self, kind: NoticeKind, example: impl fmt::Display) {
-        self.add_many(kind, 1, example);
+    /// Adds one item.
+    pub(crate) fn add(&mut self, kind: NoticeKind, item: impl fmt::Display) {
+        if kind.is_loss() {
+            self.losses.push((Notice::one(kind, item), None));
+        } else {
+            self.add_many(kind, 1, item);
+        }
     }
 
-    /// Counts `count` items.
+    /// Adds a loss that counts only if the configuration `key` is selected.
+    pub(crate) fn add_loss(&mut self, kind: NoticeKind, key: &ConfigKey, item: impl fmt::Display) {
+        self.losses.push((Notice::one(kind, item), Some(key.clone())));
+    }
+
+    /// Counts `count` items that are not lost.
     pub(crate) fn add_many(&mut self, kind: NoticeKind, count: u64, example: impl fmt::Display) {
         let new = || Notice { kind, count: 0, example: example.to_string() };
-        self.0.entry(kind).or_insert_with(new).count += count;
+        self.counted.entry(kind).or_insert_with(new).count += count;
     }
 
-    pub(crate) fn into_notices(self) -> impl Iterator<Item = Notice> {
-        self.0.into_values()
+    pub(crate) fn into_notices(self, selection: &Selection) -> impl Iterator<Item = Notice> {
+        let losses = self.losses.into_iter();
+        let selected = losses.filter(|(_, key)| key.as_ref().is_none_or(|key| selection.has_config(key)));
+        self.counted.into_values().chain(selected.map(|(notice, _)| notice))
     }
 }

@@ -34,7 +34,7 @@ pub enum Record {
     Service(Service),
     /// An instance of a service.
     Instance(Instance),
-    /// Something that the operator should know. Each kind is yielded at most once, at the end.
+    /// Something that the operator should know. Notices come at the end.
     Notice(Notice),
 }
 
@@ -87,6 +87,18 @@ pub struct Version {
     pub created: Option<Millis>,
     /// Time of the last change, since the Unix epoch.
     pub modified: Option<Millis>,
+}
+
+/// Returns whether a content with this data key is cipher text. Nacos encrypts only under this prefix.
+pub fn is_encrypted(key: &ConfigKey, data_key: &str) -> bool {
+    key.data_id().starts_with("cipher-") && !data_key.is_empty()
+}
+
+impl Version {
+    /// Returns whether an encryption plugin wrote it.
+    pub fn is_encrypted(&self) -> bool {
+        is_encrypted(&self.key, &self.encrypted_data_key)
+    }
 }
 
 /// The formal version of a configuration.

@@ -45,7 +45,7 @@ pub(crate) struct ImportArgs {
     /// Action for items that differ from data written on Muster
     #[arg(long, value_enum, value_name = "POLICY", default_value = "abort")]
     pub(super) on_conflict: ConflictPolicy,
-    /// Exit with 0 even if the plan lists items that the node refuses
+    /// Accept that the items which the plan lists as left out are not imported
     #[arg(long)]
     pub(super) allow_partial: bool,
     /// Import only the namespace with this ID or name in the source; may be repeated [default: all]
@@ -69,6 +69,9 @@ pub(crate) struct ImportArgs {
     /// Import a dump although its text was evidently decoded with the wrong code page
     #[arg(long)]
     allow_garbled: bool,
+    /// Database or schema with Nacos's tables, if a dump has several
+    #[arg(long, value_name = "NAME")]
+    database: Option<String>,
     /// Administrator of the source. The password comes from --source-password-file, MUSTER_SOURCE_PASSWORD or
     /// a prompt
     #[arg(long, value_name = "NAME", env = "MUSTER_SOURCE_USER")]
@@ -122,8 +125,11 @@ impl ImportArgs {
                 "the source's URL must have no password and no query: use --source-user",
             ));
         }
-        if self.time_zone.is_some() || self.dialect.is_some() || self.allow_garbled {
-            return Err(Failure::usage("--allow-garbled, --time-zone and --dialect apply only to a dump"));
+        if self.time_zone.is_some() || self.dialect.is_some() || self.allow_garbled || self.database.is_some()
+        {
+            return Err(Failure::usage(
+                "--allow-garbled, --database, --time-zone and --dialect apply only to a dump",
+            ));
         }
         let url =
             self.source.parse::<Uri>().ok().filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
@@ -151,6 +157,7 @@ impl ImportArgs {
             time_zone: self.time_zone.clone(),
             dialect: self.dialect,
             allow_garbled: self.allow_garbled,
+            database: self.database.clone(),
         };
         let mut progress = Progress::start();
         let mut report = |read: u64, size: u64| {

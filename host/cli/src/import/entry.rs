@@ -200,6 +200,12 @@ impl Entry {
         }
     }
 
+    /// Returns whether it is a current version that only a client with the encryption plugin can read.
+    pub(super) fn is_encrypted(&self) -> bool {
+        matches!(&self.item, Item::Config(ConfigItem::Version(version))
+            if muster_import::is_encrypted(&version.key, &version.metadata.encrypted_key))
+    }
+
     /// Returns the item without its content, unless the node must see that to refuse it.
     pub(super) fn summary(&self) -> Item {
         let mut item = self.item.clone();

@@ -3,6 +3,7 @@
 mod arguments;
 mod entry;
 mod follow;
+mod left_out;
 mod namespaces;
 mod plan;
 mod progress;
@@ -19,10 +20,12 @@ use crate::signals::Signals;
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use arguments::ConflictPolicy;
 use follow::Follower;
+use left_out::{Cause, LeftOut};
 use muster_base::escape;
 use muster_core::import::ImportStatus;
 use muster_import::{Selection, Server, Source};
 use plan::{Baseline, Plan};
+use report::Report;
 use serde_json::json;
 use target::{LoopGuard, Mode};
 
@@ -60,6 +63,9 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
         arguments.selection(namespaces::resolve(&source, &arguments.namespace).await.map_err(unwritten)?);
     let records = source.read(selection.clone());
     let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;
+    if let Source::Server(server) = &source {
+        compare_switches(server, &arguments.server, &mut plan.report).await.map_err(unwritten)?;
+    }
     ensure_distinct().await?;
     if arguments.output.is_table() {
         arguments.server.print(&format!(
@@ -69,10 +75,11 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
         ));
     }
     let outcome = if will_apply { apply(arguments, &mut plan).await } else { Ok(()) };
-    let refused = if will_apply { plan.report.refused.len() + plan.failed.len() } else { 0 };
-    let partial = (!plan.failed.is_empty() || (refused > 0 && !arguments.allow_partial)).then(|| {
-        let hint = if plan.failed.is_empty() { "; --allow-partial accepts that" } else { "" };
-        Failure::Failed(format!("the import is incomplete; items that were not imported: {refused}{hint}"))
+    let (left_out, failed) = (plan.report.left_out.len(), plan.report.left_out_by(Cause::Failed).count());
+    plan.baseline.left_out = if arguments.allow_partial { failed } else { left_out };
+    let partial = (will_apply && plan.baseline.left_out > 0).then(|| {
+        let hint = if failed == 0 { "; --allow-partial accepts that" } else { "" };
+        Failure::Failed(format!("the import is incomplete; items that were not imported: {left_out}{hint}"))
     });
     print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref()))?;
     outcome?;
@@ -80,6 +87,21 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
         follow(arguments, server, guard, selection, plan.baseline).await?;
     }
     partial.map_or(Ok(()), Err)
+}
+
+/// Switches are not copied, because they apply to all of Muster. This one decides which instances clients get.
+async fn compare_switches(source: &Server, target: &NodeClient, report: &mut Report) -> Result<(), Failure> {
+    if !source.has_naming() {
+        return Ok(());
+    }
+    match source.has_health_checks().await.map_err(Failure::failed)? {
+        Some(false) if target::has_health_checks(target).await? => {
+            report.left_out.push(LeftOut::health_check_switch());
+        }
+        Some(_) => {}
+        None => report.unknown.push("whether the switch healthCheckEnabled is off in the source".into()),
+    }
+    Ok(())
 }
 
 async fn apply(arguments: &ImportArgs, plan: &mut Plan<'_>) -> Result<(), Failure> {
@@ -91,7 +113,7 @@ async fn apply(arguments: &ImportArgs, plan: &mut Plan<'_>) -> Result<(), Failur
         )));
     }
     let applied = plan.apply().await;
-    for line in report::listed(&plan.failed) {
+    for line in report::listed(plan.report.left_out_by(Cause::Failed)) {
         eprint_line(&escape::line(&format!("muster: failed: {line}")));
     }
     applied.map_err(|reason| {
@@ -106,14 +128,22 @@ fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&Failure
     if arguments.output.is_table() {
         let writes = plan.report.total(ImportStatus::New) + plan.report.total(ImportStatus::Changed);
         let conflicts = plan.report.conflicts.len();
-        print_line(&if arguments.will_apply() {
+        let left_out = match plan.report.left_out.len() {
+            0 => String::new(),
+            count => format!("; left out: {count}"),
+        };
+        print_line(&if error.is_some() {
+            format!("written: {}{left_out}", plan.written)
+        } else if arguments.will_apply() {
             let mismatches = match plan.report.md5_mismatches.len() {
                 0 => String::new(),
                 count => format!("; not matching the source's MD5: {count}"),
             };
-            format!("written: {}; MD5s verified: {}{mismatches}", plan.written, plan.verified)
+            format!("written: {}; MD5s verified: {}{mismatches}{left_out}", plan.written, plan.verified)
         } else {
-            format!("to write: {writes}; conflicts: {conflicts}. This is only the plan: --apply writes it")
+            format!(
+                "to write: {writes}; conflicts: {conflicts}{left_out}. This is only the plan: --apply writes it"
+            )
         });
         return Ok(());
     }
@@ -123,7 +153,6 @@ fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&Failure
     value["applied"] = json!(arguments.will_apply() && error.is_none());
     value["written"] = json!(plan.written);
     value["verified"] = json!(plan.verified);
-    value["failed"] = report::list_json(&plan.failed);
     value["error"] = json!(error.map(Failure::to_string));
     if arguments.follow {
         value["event"] = json!("imported");

@@ -1,6 +1,7 @@
 //! Reads the whole source, compares it with the target, and writes the differences.
 
 use super::entry::{Entry, EntryId, Item, Label};
+use super::left_out::LeftOut;
 use super::progress::Progress;
 use super::report::{Report, reason};
 use super::services::{self, DurableService, SourceServices};
@@ -41,6 +42,8 @@ impl Seen {
 pub(super) struct Baseline {
     pub entries: BTreeMap<EntryId, Seen>,
     pub services: BTreeMap<ServiceName, DurableService>,
+    /// Items of the first copy that were left out, and not accepted by a flag.
+    pub left_out: usize,
 }
 
 /// Returns why a role or a permission is left out, given the users and roles that are copied.
@@ -81,8 +84,6 @@ pub(super) struct Plan<'a> {
     /// Counts of the writes and verifications so far.
     pub written: u64,
     pub verified: u64,
-    /// Planned writes that failed, with their errors.
-    pub failed: Vec<(Label, String)>,
 }
 
 impl<'a> Plan<'a> {
@@ -103,7 +104,6 @@ impl<'a> Plan<'a> {
             unverifiable: BTreeSet::new(),
             written: 0,
             verified: 0,
-            failed: Vec::new(),
         };
         let (mut batcher, mut progress) = (Batcher::new(server, Mode::Compare), Progress::start());
         let (mut services, mut access, mut count) = (SourceServices::default(), Vec::new(), 0_u64);
@@ -111,9 +111,7 @@ impl<'a> Plan<'a> {
             count += 1;
             progress.update(|| format!("comparing: {count} items"));
             if let Record::Notice(notice) = &record {
-                let report = &mut plan.report;
-                if notice.kind.is_loss() { &mut report.losses } else { &mut report.notes }
-                    .push(notice.to_string());
+                plan.report.add_notice(notice);
             }
             let (is_ambiguous, has_wrong_md5) = record
                 .version()
@@ -252,15 +250,17 @@ impl<'a> Plan<'a> {
         if result.status.is_written(self.mode.overwrites()) {
             self.written += 1;
         } else if matches!(result.status, ImportStatus::Conflicting | ImportStatus::Refused) {
-            self.failed.push((label, reason(result).to_owned()));
+            self.report.left_out.push(LeftOut::failed(label, reason(result)));
             return false;
         }
         true
     }
 
     async fn write_services(&mut self, progress: &mut Progress) -> Result<(), Failure> {
-        let problems = self.report.conflicts.iter().chain(&self.report.refused);
-        let reported: BTreeSet<String> = problems.map(|(label, _)| label.to_string()).collect();
+        let conflicts =
+            self.report.conflicts.iter().map(|(label, _)| (label.kind.as_str(), label.name.clone()));
+        let left_out = self.report.left_out.iter().map(|item| (item.kind, item.name.clone()));
+        let reported: BTreeSet<_> = conflicts.chain(left_out).collect();
         let services = std::mem::take(&mut self.baseline.services);
         for (done, (name, service)) in services.iter().enumerate() {
             progress.update(|| format!("writing: {done} of {} services", services.len()));
@@ -268,7 +268,8 @@ impl<'a> Plan<'a> {
                 services::copy(self.server, name, service, &DurableService::default(), self.mode).await?
             {
                 let label = services::label(name, &id);
-                if result.status.is_written(self.mode.overwrites()) || !reported.contains(&label.to_string())
+                if result.status.is_written(self.mode.overwrites())
+                    || !reported.contains(&(label.kind.as_str(), label.name.clone()))
                 {
                     self.count_one(label, &result);
                 }
@@ -296,7 +297,7 @@ impl<'a> Plan<'a> {
                     ImportStatus::Unchanged => {
                         self.verified += u64::from(!self.unverifiable.contains(&entry.id))
                     }
-                    _ => self.failed.push((entry.id.label(), reason(&result).to_owned())),
+                    _ => self.report.left_out.push(LeftOut::failed(entry.id.label(), reason(&result))),
                 }
             }
             if is_last {

@@ -1,15 +1,17 @@
 //! The plan of an import, as text and as JSON.
 
 use super::entry::{Kind, Label};
+use super::left_out::{Cause, LeftOut};
 use crate::explain::table;
 use muster_base::escape;
 use muster_core::import::{ImportResult, ImportStatus};
+use muster_import::{Effect, Notice};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// Conflicts and refusals beyond this number appear only in JSON.
+/// Items of a list beyond this number appear only in JSON.
 const MAX_LISTED: usize = 50;
-/// Names that a note lists in text.
+/// Names that a note lists in text. JSON has all.
 const MAX_EXAMPLES: usize = 10;
 
 const COLUMNS: [(ImportStatus, &str); 6] = [
@@ -25,14 +27,14 @@ const COLUMNS: [(ImportStatus, &str); 6] = [
 pub(super) struct Report {
     counts: BTreeMap<(Kind, String), BTreeMap<ImportStatus, u64>>,
     pub conflicts: Vec<(Label, String)>,
-    pub refused: Vec<(Label, String)>,
+    pub left_out: Vec<LeftOut>,
     /// Versions whose content does not match the MD5 that the source has stored.
     pub md5_mismatches: Vec<(Label, String)>,
-    /// Notices about data that cannot be read from the source.
-    pub losses: Vec<String>,
+    /// Kinds of data that the source does not reveal.
+    pub unknown: Vec<String>,
     pub notes: Vec<String>,
-    /// The number of items and the first names, by reason code.
-    reasons: BTreeMap<String, (usize, Vec<String>)>,
+    /// The names of items, by reason code.
+    reasons: BTreeMap<String, Vec<String>>,
 }
 
 /// Explains a result.
@@ -66,8 +68,17 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "own-password" => {
             "users that would be locked keep their password on Muster, which their clients must use"
         }
-        "other-user" => "roles of users that are not imported are not assigned",
-        "unused-role" => "permissions of roles without an imported user are left out",
+        "encrypted" => {
+            "encrypted configurations are copied as cipher text with their keys. Muster does not decrypt them, so \
+             HTTP readers and 1.x clients get the cipher text; only 2.x clients with the plugin can use them"
+        }
+        "other-user" => {
+            "roles of users that are not imported are not assigned; resolve the user and import again"
+        }
+        "unused-role" => {
+            "permissions of roles without an imported user have no effect, and are skipped; assign the role in the \
+             source and import again"
+        }
         "unusual-pattern" => {
             "these permissions are not of the form NAMESPACE:GROUP:KIND/NAME, and may match other resources than \
              in Nacos, because * stays within one part. Test them with `muster access check`"
@@ -101,7 +112,9 @@ impl Report {
         *counts.entry(result.status).or_default() += 1;
         match result.status {
             ImportStatus::Conflicting => self.conflicts.push((label, reason(result).to_owned())),
-            ImportStatus::Refused => self.refused.push((label, reason(result).to_owned())),
+            ImportStatus::Refused => {
+                self.left_out.push(LeftOut::refused(label, &result.code, reason(result)))
+            }
             _ if !result.code.is_empty() => self.note(&result.code, label.name),
             _ => {}
         }
@@ -109,25 +122,35 @@ impl Report {
 
     /// Adds `name` to the note with this reason code.
     pub(super) fn note(&mut self, code: &str, name: String) {
-        let (count, names) = self.reasons.entry(code.to_owned()).or_default();
-        *count += 1;
-        if names.len() < MAX_EXAMPLES {
-            names.push(name);
+        self.reasons.entry(code.to_owned()).or_default().push(name);
+    }
+
+    pub(super) fn add_notice(&mut self, notice: &Notice) {
+        match notice.kind.effect() {
+            Effect::Note => self.notes.push(notice.to_string()),
+            Effect::Unknown => self.unknown.push(notice.to_string()),
+            Effect::Loss { .. } => self.left_out.extend(LeftOut::from_notice(notice)),
         }
+    }
+
+    /// Returns the items that are left out for this cause.
+    pub(super) fn left_out_by(&self, cause: Cause) -> impl Iterator<Item = &LeftOut> {
+        self.left_out.iter().filter(move |item| item.cause == cause)
     }
 
     pub(super) fn total(&self, status: ImportStatus) -> u64 {
         self.counts.values().filter_map(|counts| counts.get(&status)).sum()
     }
 
-    fn all_notes(&self) -> Vec<String> {
-        let notes = self.reasons.iter().map(|(code, (count, names))| {
+    fn all_notes(&self, max_names: usize) -> Vec<String> {
+        let notes = self.reasons.iter().map(|(code, names)| {
+            let (count, names) = (names.len(), &names[..names.len().min(max_names)]);
             let reason = reason(&ImportStatus::Skipped.because(code)).to_owned();
             // History records have only numbers for names.
             if matches!(code.as_str(), "expired" | "own-history") {
-                return format!("{reason}: {count} record{}", if *count == 1 { "" } else { "s" });
+                return format!("{reason}: {count} record{}", if count == 1 { "" } else { "s" });
             }
-            let more = if *count > names.len() {
+            let more = if count > names.len() {
                 format!(" and {} more", count - names.len())
             } else {
                 String::new()
@@ -146,13 +169,17 @@ impl Report {
             }
             row
         });
+        let list = |cause| self.left_out_by(cause).map(LeftOut::to_json).collect::<Value>();
+        let unavailable = self.left_out_by(Cause::Unavailable).map(LeftOut::to_string);
         json!({
             "counts": counts.collect::<Value>(),
             "conflicts": list_json(&self.conflicts),
-            "refused": list_json(&self.refused),
+            "leftOut": self.left_out.iter().map(LeftOut::to_json).collect::<Value>(),
+            "refused": list(Cause::Refused),
+            "failed": list(Cause::Failed),
             "md5Mismatches": list_json(&self.md5_mismatches),
-            "unavailable": self.losses,
-            "notes": self.all_notes(),
+            "unavailable": unavailable.chain(self.unknown.clone()).collect::<Value>(),
+            "notes": self.all_notes(usize::MAX),
         })
     }
 
@@ -167,11 +194,14 @@ impl Report {
             rows.push(names.into_iter().chain(numbers).collect());
         }
         let mut text = table(&rows);
+        let labelled =
+            |items: &[(Label, String)]| listed(items.iter().map(|(label, why)| format!("{label}: {why}")));
         let sections = [
-            ("Conflicts", listed(&self.conflicts)),
-            ("Cannot be imported", [listed(&self.refused), self.losses.clone()].concat()),
-            ("Imported as they are, but not verified", listed(&self.md5_mismatches)),
-            ("Notes", self.all_notes()),
+            ("Conflicts", labelled(&self.conflicts)),
+            ("Left out", listed(self.left_out.iter())),
+            ("Not known, because the source does not reveal it", self.unknown.clone()),
+            ("Imported as they are, but not verified", labelled(&self.md5_mismatches)),
+            ("Notes", self.all_notes(MAX_EXAMPLES)),
         ];
         for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
             text.extend(["\n\n", title, ":"]);
@@ -181,13 +211,14 @@ impl Report {
     }
 }
 
-pub(super) fn list_json(items: &[(Label, String)]) -> Value {
+fn list_json(items: &[(Label, String)]) -> Value {
     let item = |(label, reason): &(Label, String)| json!({ "kind": label.kind.as_str(), "name": label.name, "reason": reason });
     items.iter().map(item).collect()
 }
 
-pub(super) fn listed(items: &[(Label, String)]) -> Vec<String> {
-    let lines = items.iter().take(MAX_LISTED).map(|(label, reason)| format!("{label}: {reason}"));
-    let more = items.len().saturating_sub(MAX_LISTED);
-    lines.chain((more > 0).then(|| format!("and {more} more; -o json lists all"))).collect()
+pub(super) fn listed(mut items: impl Iterator<Item: ToString>) -> Vec<String> {
+    let mut lines: Vec<_> = items.by_ref().take(MAX_LISTED).map(|item| item.to_string()).collect();
+    let more = items.count();
+    lines.extend((more > 0).then(|| format!("and {more} more; -o json lists all")));
+    lines
 }

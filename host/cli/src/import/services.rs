@@ -131,15 +131,18 @@ impl SourceServices {
                 metadata: service.metadata.clone(),
                 selector: service.selector.clone(),
             });
-            if durable.parts.is_empty() && settings == Settings::default() {
-                continue;
+            // Stored settings turn the protection threshold on, even one of 0. Nacos lists the defaults for a
+            // service that has none, and stores them along with a check.
+            if settings != Settings::default() || durable.parts.keys().any(|(kind, _)| *kind == Kind::Check) {
+                let id = (Kind::Service, String::new());
+                if durable.ephemeral {
+                    report.note("ephemeral-settings", label(name, &id).name);
+                }
+                durable.parts.insert(id, Part::Settings(settings));
             }
-            let id = (Kind::Service, String::new());
-            if durable.ephemeral {
-                report.note("ephemeral-settings", label(name, &id).name);
+            if !durable.parts.is_empty() {
+                services.insert(name.clone(), durable);
             }
-            durable.parts.insert(id, Part::Settings(settings));
-            services.insert(name.clone(), durable);
         }
         services
     }

@@ -4,6 +4,7 @@ use super::entry::{Entry, Item};
 use crate::Failure;
 use crate::node_api::NodeClient;
 use muster_api::import::{BatchResults, GetClusterId, ImportBatch};
+use muster_api::naming::GetSwitches;
 use muster_config::migration::PlannedCounts;
 use muster_core::import::ImportResult;
 use serde_json::json;
@@ -84,7 +85,7 @@ impl<'a> Batcher<'a> {
         let batch: ImportBatch =
             ImportBatch { dry_run, overwrite, planned: self.planned.clone(), configs, access };
         let response = self.server.send(&batch, |request| request.with_timeout(BATCH_TIMEOUT)).await?;
-        let BatchResults { results, planned } = response.data;
+        let BatchResults { mut results, planned } = response.data;
         if results.len() != entries.len() {
             return Err(Failure::Failed(format!(
                 "{}: unexpected response to an import batch",
@@ -93,6 +94,11 @@ impl<'a> Batcher<'a> {
         }
         if dry_run {
             self.planned = planned;
+        }
+        for (entry, result) in entries.iter().zip(&mut results) {
+            if entry.is_encrypted() && result.code.is_empty() {
+                result.code = "encrypted".into();
+            }
         }
         Ok(entries.into_iter().zip(results).collect())
     }
@@ -115,6 +121,11 @@ impl<'a> Batcher<'a> {
 pub(super) async fn cluster_id(node: &NodeClient) -> Result<String, Failure> {
     let id = node.call(&GetClusterId {}).await?.data.id;
     id.ok_or_else(|| Failure::Failed(format!("{}: the node has not joined a cluster yet", node.url)))
+}
+
+/// Returns the target's switch `healthCheckEnabled`.
+pub(super) async fn has_health_checks(node: &NodeClient) -> Result<bool, Failure> {
+    Ok(json!(node.call(&GetSwitches {}).await?.data)["healthCheckEnabled"] != false)
 }
 
 /// Detects that the source's address leads to the target.

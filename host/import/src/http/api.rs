@@ -3,12 +3,10 @@
 use super::paging::{self, Page};
 use super::session::{Query, Session};
 use crate::error::Error;
-use crate::record::Namespace;
-use muster_core::config::canonical_namespace;
-use muster_core::ids::PUBLIC;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicBool;
+use tokio::sync::Mutex;
 
 /// The largest page that every listing allows.
 pub(super) const PAGE_SIZE: usize = 500;
@@ -20,6 +18,19 @@ pub(super) struct Api {
     pub(super) version: String,
     /// Whether a listing has shown configurations under the tenant `public` of a Nacos 1 or 2.
     pub(super) has_public_tenant: AtomicBool,
+    /// Whether the server has the routes for configurations, and those for services.
+    pub(super) has_configs: bool,
+    pub(super) has_naming: bool,
+    /// The result of the last search for namespaces that were never created.
+    pub(super) tenants: Mutex<UsedTenants>,
+}
+
+/// The tenants that have configurations.
+#[derive(Default)]
+pub(super) struct UsedTenants {
+    /// The number of configurations that the created namespaces did not account for.
+    pub(super) surplus: i128,
+    pub(super) ids: BTreeSet<String>,
 }
 
 /// Returns a string member, or empty text.
@@ -38,12 +49,15 @@ impl Api {
             for (is_v3, path) in [(true, "/v3/admin/core/state"), (false, "/v1/console/server/state")] {
                 let reply = session.get_with(path, &[], None).await?;
                 let state = reply.read(|state| {
-                    Some((state["version"].as_str()?.to_owned(), state["auth_enabled"] == "false"))
+                    let version = state["version"].as_str()?.to_owned();
+                    Some((version, state["auth_enabled"] == "false", text(state, "function_mode")))
                 });
-                let (is_v3, version, is_open) = match state {
-                    Ok((version, is_open)) => (is_v3, version, is_open),
+                let (is_v3, version, is_open, mode) = match state {
+                    Ok((version, is_open, mode)) => (is_v3, version, is_open, mode),
                     // Only Nacos 3 retires this path.
-                    Err(_) if !is_v3 && reply.status.as_u16() == 410 => (true, "3".to_owned(), false),
+                    Err(_) if !is_v3 && reply.status.as_u16() == 410 => {
+                        (true, "3".to_owned(), false, String::new())
+                    }
                     Err(_) => {
                         statuses.push(format!(
                             "HTTP {} for {}{path}",
@@ -59,7 +73,31 @@ impl Api {
                 {
                     return Err(error);
                 }
-                return Ok(Self { session, is_v3, version, has_public_tenant: false.into() });
+                // Some versions serve both halves in either mode.
+                let serves = async |other_mode: &str, v1: &str, v3: &str| {
+                    let path = if is_v3 { v3 } else { v1 };
+                    let query = [
+                        ("search", "accurate"),
+                        ("dataId", ""),
+                        ("group", ""),
+                        ("pageNo", "1"),
+                        ("pageSize", "1"),
+                    ];
+                    Ok::<_, Error>(mode != other_mode || !session.get(path, &query).await?.is_unsupported())
+                };
+                let has_configs = serves("naming", "/v1/cs/configs", "/v3/admin/cs/config/list").await?;
+                let has_naming =
+                    serves("config", "/v1/ns/catalog/services", "/v3/admin/ns/service/list").await?;
+                let (has_public_tenant, tenants) = Default::default();
+                return Ok(Self {
+                    session,
+                    is_v3,
+                    version,
+                    has_public_tenant,
+                    has_configs,
+                    has_naming,
+                    tenants,
+                });
             }
         }
         Err(Error::Options(format!(
@@ -94,20 +132,10 @@ impl Api {
         paging::collect(path, page_size, fetch).await
     }
 
-    pub(super) async fn namespaces(&self) -> Result<Vec<Namespace>, Error> {
-        let read = |item: &Value| {
-            let id = canonical_namespace(item["namespace"].as_str()?).to_owned();
-            let name =
-                item["namespaceShowName"].as_str().filter(|name| !name.is_empty()).unwrap_or(&id).to_owned();
-            Some(Namespace { id, name, description: text(item, "namespaceDesc"), declared: true })
-        };
-        let reply = self
-            .session
-            .get(self.pick("/v1/console/namespaces", "/v3/admin/core/namespace/list"), &[])
-            .await?;
-        let mut namespaces: Vec<Namespace> =
-            reply.read(|list| list.as_array()?.iter().map(read).collect())?;
-        namespaces.retain(|namespace| namespace.id != PUBLIC);
-        Ok(namespaces)
+    /// Returns the switch `healthCheckEnabled`, or `None` if the server does not reveal it.
+    pub(super) async fn has_health_checks(&self) -> Result<Option<bool>, Error> {
+        let reply =
+            self.session.get(self.pick("/v1/ns/operator/switches", "/v3/admin/ns/ops/switches"), &[]).await?;
+        Ok(reply.read(|switches| switches["healthCheckEnabled"].as_bool()).ok())
     }
 }

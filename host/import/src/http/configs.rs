@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 /// The listing of Nacos 1 and 2 includes the contents.
-const CONTENT_PAGE_SIZE: usize = 200;
+pub(super) const CONTENT_PAGE_SIZE: usize = 200;
 /// Nacos 3's code for a missing resource.
 const NOT_FOUND: i64 = 20004;
 
@@ -66,8 +66,8 @@ fn version(key: &ConfigKey, item: &Value) -> Option<Version> {
 }
 
 /// Returns whether the server has decrypted the content, so that the data key no longer belongs to it.
-const fn is_decrypted(version: &Version) -> bool {
-    !version.encrypted_data_key.is_empty() && version.has_wrong_md5
+fn is_decrypted(version: &Version) -> bool {
+    version.is_encrypted() && version.has_wrong_md5
 }
 
 /// The result of fetching one version.
@@ -143,6 +143,9 @@ impl Api {
     }
 
     pub(super) async fn digests(&self, namespace: &str) -> Result<Vec<Digest>, Error> {
+        if !self.has_configs {
+            return Ok(Vec::new());
+        }
         let group = self.pick("group", "groupName");
         let read = |item: &Value| {
             let key = config_key(namespace, &text(item, group), item["dataId"].as_str()?);
@@ -178,11 +181,14 @@ impl Api {
         let Some(reply) = self.get_item(key, tenant, ("show", "all"), "/v3/admin/cs/config").await? else {
             return Ok(Fetched::Missing);
         };
+        let (mut version, stored) = reply.read(|item| Some((version(key, item)?, stored_md5(item))))?;
+        if let Some(md5) = stored.filter(|_| is_decrypted(&version)) {
+            let Some(content) = self.listed_content(key, tenant, md5).await? else {
+                return Ok(Fetched::Unusable(NoticeKind::Decrypted));
+            };
+            version = Version { content, md5, has_wrong_md5: false, ..version };
+        }
         reply.read(|item| {
-            let version = version(key, item)?;
-            if is_decrypted(&version) {
-                return Some(Fetched::Unusable(NoticeKind::Decrypted));
-            }
             let mut config = Config {
                 version,
                 kind: normalize::config_type(&text(item, "type"), key.data_id()),
@@ -195,6 +201,23 @@ impl Api {
             let notice = normalize::clear_null_text(&mut config).then_some(NoticeKind::NullText);
             Some(Fetched::Found(config, notice.into_iter().collect()))
         })
+    }
+
+    /// Returns the content with this MD5 from the listing. Depending on its database, Nacos does not decrypt there.
+    async fn listed_content(
+        &self,
+        key: &ConfigKey,
+        tenant: &str,
+        stored: Md5,
+    ) -> Result<Option<String>, Error> {
+        if self.is_v3 {
+            return Ok(None);
+        }
+        let mut query = self.key_query(key, tenant);
+        query.push(("search", "accurate"));
+        let read = |item: &Value| Some((text(item, "content"), ()));
+        let contents = self.list("/v1/cs/configs", &query, CONTENT_PAGE_SIZE, &read).await?;
+        Ok(contents.into_keys().find(|content| md5(content) == stored))
     }
 
     pub(super) async fn beta(&self, key: &ConfigKey) -> Result<Fetched<Gray>, Error> {

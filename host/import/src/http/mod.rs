@@ -3,6 +3,7 @@
 mod access;
 mod api;
 mod configs;
+mod namespaces;
 mod naming;
 mod paging;
 mod pass;
@@ -11,6 +12,7 @@ mod session;
 pub use configs::Digest;
 
 use crate::error::Error;
+use crate::normalize::undeclared_namespace;
 use crate::notice::{Notice, Notices};
 use crate::record::{Config, Gray, Namespace};
 use crate::selection::Selection;
@@ -18,6 +20,7 @@ use api::Api;
 use configs::Fetched;
 use muster_base::secret::Secret;
 use muster_core::config::{ConfigKey, canonical_namespace};
+use muster_core::ids::PUBLIC;
 use pass::{Pass, RecordSender};
 use session::Session;
 use std::fmt;
@@ -71,12 +74,34 @@ impl Server {
         &self.0.version
     }
 
-    /// Returns the namespaces that were created, which excludes the default one.
+    /// Returns whether the server has configurations, which `functionMode=naming` turns off.
+    pub fn has_configs(&self) -> bool {
+        self.0.has_configs
+    }
+
+    /// Returns whether the server has services, which `functionMode=config` turns off.
+    pub fn has_naming(&self) -> bool {
+        self.0.has_naming
+    }
+
+    /// Returns the switch `healthCheckEnabled`, or `None` if the server does not reveal it.
+    ///
+    /// # Errors
+    /// Returns an error if the server does not respond.
+    pub async fn has_health_checks(&self) -> Result<Option<bool>, Error> {
+        self.0.has_health_checks().await
+    }
+
+    /// Returns the namespaces other than the default one. In Nacos 1 and 2, that includes those that have
+    /// configurations but were never created.
     ///
     /// # Errors
     /// Returns an error if the listing fails.
     pub async fn namespaces(&self) -> Result<Vec<Namespace>, Error> {
-        self.0.namespaces().await
+        let created = self.0.namespaces().await?;
+        let mut used = self.0.config_namespaces(&created, false).await?.unwrap_or_default();
+        used.retain(|id| id != PUBLIC && created.namespaces.iter().all(|namespace| namespace.id != *id));
+        Ok(created.namespaces.into_iter().chain(used.iter().map(|id| undeclared_namespace(id))).collect())
     }
 
     /// Lists the configurations of a namespace. Confirm a deletion with [`Server::config`].

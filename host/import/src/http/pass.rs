@@ -5,11 +5,12 @@ use super::configs::Fetched;
 use crate::error::Error;
 use crate::normalize::undeclared_namespace;
 use crate::notice::{NoticeKind, Notices};
-use crate::record::Record;
+use crate::record::{Record, ServiceName};
 use crate::selection::Selection;
-use muster_core::config::{ConfigKey, canonical_namespace};
+use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
 use std::collections::{BTreeSet, VecDeque};
+use std::fmt::Display;
 use std::sync::Arc;
 use tokio::sync::mpsc::Sender;
 use tokio::task::JoinHandle;
@@ -68,11 +69,16 @@ impl Pass<'_> {
             if selection.configs {
                 self.configs(namespace).await?;
             }
-            if selection.naming {
+            if selection.naming && self.api.has_naming {
                 self.services(namespace).await?;
             }
         }
-        if selection.configs {
+        if selection.naming && !self.api.has_naming {
+            self.notices.add_many(NoticeKind::ConfigOnly, 0, "");
+        }
+        if selection.configs && !self.api.has_configs {
+            self.notices.add_many(NoticeKind::NamingOnly, 0, "");
+        } else if selection.configs {
             self.notices.add_many(NoticeKind::NotListedOverHttp, 0, "");
             if self.api.is_v3 {
                 self.notices.add_many(NoticeKind::FieldsNotInApi, 0, "");
@@ -81,7 +87,7 @@ impl Pass<'_> {
                 self.notices.add_many(NoticeKind::HistoryOfDeleted, 0, "");
             }
         }
-        for notice in std::mem::take(&mut self.notices).into_notices() {
+        for notice in std::mem::take(&mut self.notices).into_notices(selection) {
             self.send(Record::Notice(notice)).await?;
         }
         Ok(())
@@ -90,18 +96,29 @@ impl Pass<'_> {
     /// Sends the selected namespaces, and returns their ids.
     async fn namespaces(&mut self) -> Result<BTreeSet<String>, Error> {
         let mut ids = BTreeSet::from([PUBLIC.to_owned()]);
-        for namespace in self.api.namespaces().await? {
+        let (api, selection) = (self.api, self.selection);
+        let created = api.namespaces().await?;
+        let has_services = selection.naming && api.has_naming;
+        let mut used = if has_services { api.service_namespaces().await? } else { Vec::new() };
+        if selection.configs && selection.namespaces.is_empty() {
+            match api.config_namespaces(&created, true).await? {
+                Some(ids) => used.extend(ids),
+                None => self.notices.add_many(NoticeKind::NamespacesNotListed, 0, ""),
+            }
+        }
+        for namespace in created.namespaces {
             if self.selection.has_namespace(&namespace.id) && ids.insert(namespace.id.clone()) {
                 self.send(Record::Namespace(namespace)).await?;
             }
         }
-        let mut used = if self.selection.naming { self.api.service_namespaces().await? } else { Vec::new() };
         for id in &self.selection.namespaces {
             let id = canonical_namespace(id).to_owned();
             if ids.contains(&id) {
                 continue;
             }
-            if self.api.digests(&id).await?.is_empty() && self.api.service_names(&id).await?.is_empty() {
+            if api.digests(&id).await?.is_empty()
+                && (!api.has_naming || api.service_names(&id).await?.is_empty())
+            {
                 return Err(Error::Options(format!("the source has no namespace with the id {id}")));
             }
             used.push(id);
@@ -117,14 +134,14 @@ impl Pass<'_> {
     }
 
     /// Counts the notices of a fetched version, and returns the version.
-    fn accept<T>(&mut self, key: &ConfigKey, fetched: Fetched<T>) -> Option<T> {
+    fn accept<T>(&mut self, item: impl Display, fetched: Fetched<T>) -> Option<T> {
         let (version, kinds) = match fetched {
             Fetched::Found(version, kinds) => (Some(version), kinds),
             Fetched::Unusable(kind) => (None, vec![kind]),
             Fetched::Missing => (None, Vec::new()),
         };
         for kind in kinds {
-            self.notices.add(kind, key);
+            self.notices.add(kind, &item);
         }
         version
     }
@@ -152,8 +169,10 @@ impl Pass<'_> {
             if matches!(config, Fetched::Missing) {
                 self.notices.add(NoticeKind::Vanished, &key);
             }
-            let records =
-                [self.accept(&key, config).map(Record::Config), self.accept(&key, beta).map(Record::Gray)];
+            let records = [
+                self.accept(&key, config).map(Record::Config),
+                self.accept(format_args!("{key} (beta)"), beta).map(Record::Gray),
+            ];
             for record in records.into_iter().flatten() {
                 self.send(record).await?;
             }
@@ -164,7 +183,8 @@ impl Pass<'_> {
             async move { Ok((api.history(&key, id).await?, key)) }
         }));
         while let Some((entry, key)) = history.next().await? {
-            if let Some(entry) = self.accept(&key, entry) {
+            let entry = self.accept(format_args!("{key} (history)"), entry);
+            if let Some(entry) = entry {
                 self.send(Record::History(entry)).await?;
             }
         }
@@ -180,7 +200,8 @@ impl Pass<'_> {
         while let Some(detail) = services.next().await? {
             let Some(detail) = detail else { continue };
             for kind in detail.notices {
-                self.notices.add(kind, &detail.service.name.name);
+                let ServiceName { namespace, group, name } = &detail.service.name;
+                self.notices.add(kind, format_args!("of {namespace}/{group}/{name}"));
             }
             self.send(Record::Service(detail.service)).await?;
             for instance in detail.instances {

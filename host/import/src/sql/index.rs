@@ -71,9 +71,14 @@ impl Index {
         index.add_access(&mut tables)?;
         for row in CAPACITIES.iter().flat_map(|schema| tables.rows(schema)) {
             if ["quota", "max_size"].iter().any(|column| !matches!(row.text(column), "" | "0")) {
-                index
-                    .config_notices
-                    .add(NoticeKind::Quota, format_args!("{} at line {}", row.table.name, row.line));
+                let (scope, id) = match row.cell("tenant_id") {
+                    Some(id) => ("namespace", canonical_namespace(id)),
+                    None if row.text("group_id").is_empty() => ("the", "cluster"),
+                    None => ("group", row.text("group_id")),
+                };
+                let namespace = if scope == "namespace" { id } else { PUBLIC };
+                let item = format_args!("of {scope} {id} at line {}", row.line);
+                index.config_notices.add_loss(NoticeKind::Quota, &ConfigKey::new(namespace, "", ""), item);
             }
         }
         Ok(index)
@@ -122,7 +127,7 @@ impl Index {
             } else if let Some(rule) = gray_rule(&row) {
                 (rule.name(), Pending::Gray(Gray { version, name: rule.name(), rule }))
             } else {
-                notices.add(NoticeKind::UnsupportedGrayRule, place);
+                notices.add_loss(NoticeKind::UnsupportedGrayRule, &key, place);
                 continue;
             };
             match positions.entry((key.clone(), name)) {
@@ -139,7 +144,7 @@ impl Index {
                         [&earlier.1, &pending].iter().any(|one| one.version().user == MIGRATION_USER);
                     let is_ambiguous = earlier.1.version().is_ambiguous || (differs && is_formal && !is_copy);
                     if differs && !is_ambiguous {
-                        notices.add(NoticeKind::Superseded, &key);
+                        notices.add_loss(NoticeKind::Superseded, &key, format_args!("of {key}"));
                     } else if !differs && is_formal {
                         notices.add(NoticeKind::DefaultNamespaceCopy, &key);
                     }

@@ -12,6 +12,7 @@ mod parser;
 mod row;
 mod scan;
 mod schema;
+mod script;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -44,6 +45,8 @@ pub struct DumpOptions {
     pub dialect: Option<Dialect>,
     /// Accepts text that was evidently decoded with the wrong code page.
     pub allow_garbled: bool,
+    /// The database or schema with Nacos's tables. Without it, all of them must be in one.
+    pub database: Option<String>,
 }
 
 /// A validated SQL dump.
@@ -52,6 +55,7 @@ pub struct Dump {
     path: PathBuf,
     stamp: Stamp,
     zone: Zone,
+    database: Option<String>,
     index: Arc<Index>,
 }
 
@@ -78,16 +82,19 @@ impl Dump {
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Self, Error> {
         let (zone, stamp) = (Zone::new(options.time_zone.as_deref())?, stamp(path)?);
+        let database = options.database.as_deref().map(str::to_ascii_lowercase);
         let mut is_utf16 = false;
         let scan = scan::detect(options.dialect, |dialect| {
             let mut progress = |done| progress(done, stamp.0);
             let input = input::open(path, &mut progress)?;
             is_utf16 = input.is_utf16;
-            Ok(Scan::run(input.text, dialect, &zone))
+            Ok(Scan::run(input.text, dialect, database.as_deref(), &zone))
         })?;
         if scan.tables.is_empty() {
+            let place =
+                database.map(|name| format!(", in a database or schema named {name}")).unwrap_or_default();
             return Err(Error::File(format!(
-                "{} has none of Nacos's tables, such as config_info",
+                "{} has none of Nacos's tables, such as config_info{place}",
                 path.display()
             )));
         }
@@ -95,7 +102,7 @@ impl Dump {
             scan.encoding.check(is_utf16)?;
         }
         let index = Arc::new(Index::build(scan, &zone)?);
-        Ok(Self { path: path.to_owned(), stamp, zone, index })
+        Ok(Self { path: path.to_owned(), stamp, zone, database, index })
     }
 
     /// Returns the number of configurations.
@@ -139,8 +146,8 @@ impl Dump {
             other_notices.add_many(NoticeKind::NoServicesInDump, 0, "");
         }
         config_notices
-            .into_notices()
-            .chain(other_notices.into_notices())
+            .into_notices(selection)
+            .chain(other_notices.into_notices(selection))
             .map(Record::Notice)
             .try_for_each(sink)
     }
@@ -156,7 +163,7 @@ impl Dump {
         let mut skipped_history = index.history.rows;
         let mut progress = |_| {};
         let mut lexer = Lexer::new(input::open(&self.path, &mut progress)?.text, index.dialect);
-        parser::parse(&mut lexer, &mut |Event { number, line, table, change }| {
+        parser::parse(&mut lexer, self.database.as_deref(), &mut |Event { number, line, table, change }| {
             let value = match (&change, table.position("content")) {
                 (Change::Insert(values, _), _) if table.name == schema::HISTORY.name => {
                     if let Some(since) = selection.history_since.filter(|_| number > index.history.cleared_at)

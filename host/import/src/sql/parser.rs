@@ -14,6 +14,11 @@ const HARMLESS: [&str; 13] = [
     "set", "select", "lock", "unlock", "comment", "grant", "revoke", "flush", "analyze", "optimize",
     "vacuum", "show", "change",
 ];
+/// First words of the statements that are interpreted.
+const STATEMENTS: [&str; 14] = [
+    "insert", "replace", "copy", "update", "delete", "create", "alter", "truncate", "drop", "use", "begin",
+    "start", "commit", "end",
+];
 /// Words that start a definition other than a column's.
 const NOT_COLUMNS: [&str; 10] =
     ["primary", "unique", "key", "index", "constraint", "foreign", "check", "fulltext", "generated", "not"];
@@ -54,15 +59,18 @@ pub(super) struct Parser<'a, 'b> {
     /// The targets of the latest `\connect` and `USE`.
     connection: String,
     database: Option<String>,
+    /// The only database to read, in lower case.
+    selected: Option<&'b str>,
     /// The database that Nacos's tables are in.
     owner: Option<String>,
     /// The line of a `BEGIN` without `COMMIT`.
     transaction: Option<u64>,
 }
 
-/// Passes every change in the dump to `sink`.
+/// Passes every change in the dump to `sink`. With `selected`, the tables of other databases are skipped.
 pub(super) fn parse(
     lexer: &mut Lexer<'_>,
+    selected: Option<&str>,
     sink: &mut dyn FnMut(Event) -> Result<(), Error>,
 ) -> Result<(), Error> {
     let mut parser = Parser {
@@ -72,6 +80,7 @@ pub(super) fn parse(
         layouts: HashMap::new(),
         connection: String::new(),
         database: None,
+        selected,
         owner: None,
         transaction: None,
     };
@@ -112,26 +121,29 @@ impl Parser<'_, '_> {
         if self.lexer.is_any(&HARMLESS) {
             return self.skip_statement();
         }
-        let word = if self.lexer.token == Token::Word { self.lexer.name()? } else { String::new() };
+        if self.lexer.is_word("declare") {
+            return self.lexer.skip_block();
+        }
+        if !self.lexer.is_any(&STATEMENTS) {
+            return self.lexer.skip_noise();
+        }
+        let word = self.lexer.name()?;
         match word.as_str() {
             "insert" => self.insert(OnConflict::Fail)?,
             "replace" => self.insert(OnConflict::Replace)?,
             "copy" => return self.copy(),
             "update" => self.update(line)?,
             "delete" => self.delete(line)?,
+            "create" if self.lexer.skip_to_block()? => return self.lexer.skip_block(),
             "create" => self.create(line)?,
             "alter" => self.alter()?,
             "truncate" => self.clear(line)?,
             "drop" if self.lexer.is_word("table") => self.clear(line)?,
-            "drop" => {}
             "use" => self.database = Some(self.lexer.name()?),
+            "begin" if !self.lexer.begins_transaction() => return self.lexer.skip_block(),
             "begin" | "start" => self.transaction = Some(line),
             "commit" | "end" => self.transaction = None,
-            _ => {
-                let reason = "not a supported SQL statement; if it is valid, load the file into a database \
-                              and dump that";
-                return Err(Error::at(line, reason));
-            }
+            _ => {}
         }
         self.skip_statement()
     }
@@ -140,6 +152,9 @@ impl Parser<'_, '_> {
     fn skip_statement(&mut self) -> Result<(), Error> {
         let lexer = &mut *self.lexer;
         let (line, is_set) = (lexer.line, lexer.is_word("set"));
+        if is_set && lexer.skip_sqlplus_setting()? {
+            return Ok(());
+        }
         while lexer.token != Token::Symbol(b';') {
             if lexer.token == Token::End {
                 return Err(Error::at(line, "the statement has no final `;`; the file may be truncated"));
@@ -155,6 +170,10 @@ impl Parser<'_, '_> {
                 continue;
             }
             let may_insert = lexer.is_any(&["insert", "replace"]);
+            if lexer.eat(b'[')? {
+                lexer.reject_sql_server()?;
+                continue;
+            }
             lexer.advance()?;
             if may_insert && lexer.is_word("into") {
                 return Err(Error::at(lexer.line, "the statement before this one has no final `;`"));
@@ -190,7 +209,10 @@ impl Parser<'_, '_> {
         let text = String::from_utf8_lossy(&self.lexer.text);
         let (command, argument) = text.split_once(' ').unwrap_or((&text, ""));
         match command {
-            "connect" | "c" => self.connection = format!("{}.", argument.trim()),
+            "connect" | "c" => {
+                let name = argument.rsplit("dbname=").next().unwrap_or_default();
+                self.connection = format!("{}.", name.trim().trim_matches(['"', '\'']).to_ascii_lowercase());
+            }
             "restrict" | "unrestrict" | "set" | "encoding" | "echo" => {}
             _ => return Err(Error::at(self.lexer.line, "not a supported psql command")),
         }
@@ -202,13 +224,27 @@ impl Parser<'_, '_> {
         let line = self.lexer.line;
         let (qualifier, name) = self.lexer.qualified_name()?;
         let Some(table) = schema::find(&name) else { return Ok(None) };
-        if let Some(database) = qualifier.as_ref().or(self.database.as_ref()) {
+        let database = qualifier.as_ref().or(self.database.as_ref());
+        if let Some(selected) = self.selected {
+            let (connection, database) = (&self.connection, database.map_or("", String::as_str));
+            if connection.is_empty() && database.is_empty() {
+                return Err(Error::at(
+                    line,
+                    format!("the dump names no database for table {name}; omit --database"),
+                ));
+            }
+            let qualified = format!("{connection}{database}");
+            if ![database, connection.trim_end_matches('.'), &qualified].contains(&selected) {
+                return Ok(None);
+            }
+        }
+        if let Some(database) = database {
             let database = format!("{}{database}", self.connection);
             let owner = self.owner.get_or_insert_with(|| database.clone());
             if *owner != database {
                 let reason = format!(
-                    "table {name} is in {database}, but earlier tables are in {owner}; dump only the database \
-                     of one Nacos"
+                    "table {name} is in {database}, but earlier tables are in {owner}; select the database \
+                     of one Nacos with --database"
                 );
                 return Err(Error::at(line, reason));
             }
@@ -217,7 +253,6 @@ impl Parser<'_, '_> {
     }
 
     fn create(&mut self, line: u64) -> Result<(), Error> {
-        self.lexer.skip_words(&["or", "replace", "unlogged"])?;
         if !self.lexer.eat_word("table")? {
             return Ok(());
         }

@@ -80,7 +80,8 @@ impl Row {
         }
         match self.table.required.iter().find(|column| self.cell(column).is_none()) {
             Some(column) => {
-                Err(Error::at(self.line, format!("a row of {} has no {column}", self.table.name)))
+                let hint = "if the table belongs to another application, pass --database";
+                Err(Error::at(self.line, format!("a row of {} has no {column}; {hint}", self.table.name)))
             }
             None => Ok(()),
         }

@@ -75,10 +75,11 @@ impl Scan {
     pub(super) fn run(
         input: Box<dyn Read + '_>,
         dialect: Option<Dialect>,
+        database: Option<&str>,
         zone: &Zone,
     ) -> (Self, Result<(), Error>) {
         let (mut scan, mut lexer) = (Self::default(), Lexer::new(input, dialect));
-        let result = parser::parse(&mut lexer, &mut |event| scan.apply(event, zone));
+        let result = parser::parse(&mut lexer, database, &mut |event| scan.apply(event, zone));
         scan.dialect = lexer.dialect;
         scan.is_hinted = lexer.hints.dialect() == lexer.dialect;
         (scan, result)
@@ -96,7 +97,8 @@ impl Scan {
         match change {
             Change::Create => {}
             Change::Insert(..) if table.columns.is_empty() => {
-                self.notices.add(NoticeKind::UnsupportedTable, format_args!("{} at line {line}", table.name));
+                self.notices
+                    .add(NoticeKind::UnsupportedTable, format_args!("of {} at line {line}", table.name));
             }
             Change::Insert(values, _) if is_history => {
                 self.note_backslashes(values.iter());
@@ -119,7 +121,7 @@ impl Scan {
                 self.note_backslashes(values.iter().flatten());
                 let rows = self.table(table).take(&conditions, id_column);
                 if rows.is_empty() && !conditions.is_empty() {
-                    self.notices.add(NoticeKind::UpdateWithoutRow, format_args!("line {line}"));
+                    self.notices.add(NoticeKind::UpdateWithoutRow, format_args!("at line {line}"));
                 }
                 let content = table.position("content").and_then(|column| values[column].as_ref());
                 for mut row in rows {

@@ -14,7 +14,7 @@ const HASH: &str = "$2a$10$abcdefghijklmnopqrstuvABCDEFGHIJKLMNOPQRSTUVWXYZ01234
 const INSERT: &str = "INSERT INTO config_info (id, data_id, content) VALUES";
 
 fn read_with(bytes: &[u8], dialect: Option<Dialect>, selection: &Selection) -> Result<Vec<Record>, Error> {
-    let options = DumpOptions { time_zone: Some("+08:00".into()), dialect, allow_garbled: false };
+    let options = DumpOptions { time_zone: Some("+08:00".into()), dialect, ..DumpOptions::default() };
     read_with_options(bytes, &options, selection)
 }
 
@@ -53,13 +53,16 @@ macro_rules! select {
     };
 }
 
+mod script;
+
 fn contents(records: &[Record]) -> BTreeMap<String, String> {
     let entry = |config: &Config| (config.version.key.data_id().to_owned(), config.version.content.clone());
     select!(records, Config).into_iter().map(entry).collect()
 }
 
 fn count(records: &[Record], kind: NoticeKind) -> Option<u64> {
-    select!(records, Notice).iter().find(|notice| notice.kind == kind).map(|notice| notice.count)
+    let notices = select!(records, Notice).into_iter().filter(|notice| notice.kind == kind);
+    notices.map(|notice| notice.count).reduce(|sum, count| sum + count)
 }
 
 fn sample(name: &str) -> String {

@@ -81,6 +81,41 @@ impl Zone {
     }
 }
 
+/// Rewrites a time in one of Oracle's formats, such as `DD-MON-RR HH.MI.SSXFF AM`, so that the year comes first.
+pub(super) fn reorder(text: &[u8], format: &[u8]) -> Option<String> {
+    const MONTHS: [&str; 12] =
+        ["JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC"];
+    let fields = |bytes: &[u8]| -> Vec<String> {
+        let text = String::from_utf8_lossy(bytes).to_uppercase().replace("SSXFF", "SS.FF");
+        text.split(|c: char| !c.is_alphanumeric()).filter(|field| !field.is_empty()).map(Into::into).collect()
+    };
+    let (mut time, mut fraction, mut is_afternoon) = ([0_u32; 6], String::new(), None);
+    let (names, values) = (fields(format), fields(text));
+    if values.len() > names.len() {
+        return None;
+    }
+    for (name, value) in names.iter().zip(values) {
+        let number = value.trim_end_matches('月').parse().ok();
+        match name.as_str() {
+            "YYYY" | "SYYYY" | "RRRR" => time[0] = number?,
+            "YY" | "RR" => time[0] = number.map(|year| if year < 100 { year + 2000 } else { year })?,
+            "MM" | "MON" => {
+                time[1] = number.or_else(|| Some((1..).zip(MONTHS).find(|(_, name)| *name == value)?.0))?
+            }
+            "DD" => time[2] = number?,
+            "HH" | "HH12" | "HH24" => time[3] = number?,
+            "MI" => time[4] = number?,
+            "SS" => time[5] = number?,
+            "AM" | "PM" => is_afternoon = Some(matches!(value.as_str(), "PM" | "下午")),
+            _ if name.starts_with("FF") => fraction = format!(".{value}"),
+            _ => return None,
+        }
+    }
+    let [year, month, day, hour, minute, second] = time;
+    let hour = is_afternoon.map_or(hour, |is_afternoon| hour % 12 + 12 * u32::from(is_afternoon));
+    Some(format!("{year}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}{fraction}"))
+}
+
 /// Parses `Z`, `UTC`, `+08`, `+0800` or `+08:00`.
 fn offset(text: &str) -> Option<Offset> {
     let (sign, digits) = match text.split_at_checked(1)? {

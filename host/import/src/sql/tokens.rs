@@ -2,6 +2,8 @@
 
 use super::lexer::{Lexer, Token};
 use super::schema::Schema;
+use super::script::SQL_SERVER;
+use super::time;
 use super::value::{Dialect, Syntax, Value};
 use crate::error::Error;
 
@@ -58,6 +60,9 @@ impl Lexer<'_> {
         match self.token {
             Token::Text(Syntax::Quoted(b'"', _)) => self.hints.standard = true,
             Token::Word | Token::Text(Syntax::Quoted(b'`', _)) => {}
+            Token::Symbol(b'[') => {
+                return Err(Error::at(self.line, "names in brackets: ".to_owned() + SQL_SERVER));
+            }
             _ => return Err(self.unexpected("a name")),
         }
         let name = String::from_utf8_lossy(&self.text).to_ascii_lowercase();
@@ -103,8 +108,26 @@ impl Lexer<'_> {
         }
     }
 
-    /// Reads a literal, or a call of a function.
+    /// Reads a value. Strings are concatenated; the result of any other operator is an expression.
     pub(super) fn value(&mut self) -> Result<Value, Error> {
+        let mut value = self.operand()?;
+        while let Token::Symbol(operator @ (b'|' | b'+' | b'-' | b'*' | b'/' | b'.')) = self.token {
+            self.advance()?;
+            // In MySQL, `||` means OR.
+            let is_concatenation = operator == b'|' && self.eat(b'|')? && !self.hints.mysql;
+            let mut next = self.operand()?;
+            value.syntax = match (value.syntax, next.syntax) {
+                // The dialect is chosen at the first backslash, so the later one also suits the earlier string.
+                (Syntax::Quoted(b'\'', _), Syntax::Quoted(b'\'', _)) if is_concatenation => next.syntax,
+                _ => Syntax::Expression,
+            };
+            value.raw.append(&mut next.raw);
+        }
+        Ok(value)
+    }
+
+    /// Reads a literal, or a call of a function.
+    fn operand(&mut self) -> Result<Value, Error> {
         let line = self.line;
         let verbatim = |raw: &[u8]| Value { syntax: Syntax::Verbatim, raw: raw.to_vec(), line };
         let is_negative = self.eat(b'-')?;
@@ -146,6 +169,7 @@ impl Lexer<'_> {
         let is_prefix =
             self.is_any(&["n", "b", "date", "timestamp", "_binary", "_utf8", "_utf8mb3", "_utf8mb4"]);
         let is_conversion = self.is_any(&["to_date", "to_timestamp", "to_clob"]);
+        self.hints.standard |= self.is_word("to_clob");
         self.advance()?;
         let mut value = Value { syntax: Syntax::Expression, raw: Vec::new(), line };
         if is_prefix {
@@ -155,6 +179,10 @@ impl Lexer<'_> {
                 value = self.string()?;
                 if !matches!(self.token, Token::Symbol(b',' | b')')) {
                     value.syntax = Syntax::Expression;
+                } else if self.eat(b',')?
+                    && let Some(time) = time::reorder(&value.raw, &self.text)
+                {
+                    value.raw = time.into();
                 }
             }
             self.list(Self::skip_item)?;

@@ -66,7 +66,7 @@ pub(super) struct Follower<'a> {
 
 impl Follower<'_> {
     /// Runs until the source's address leads to the target.
-    pub(super) async fn run(&self, Baseline { entries, services }: Baseline) {
+    pub(super) async fn run(&self, Baseline { entries, services, .. }: Baseline) {
         tokio::select! {
             () = self.follow_configs(entries) => {}
             () = self.follow_services(services) => {}
