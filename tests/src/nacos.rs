@@ -14,9 +14,11 @@ pub const PASSWORD: &str = "orchard-lantern-41";
 /// Replaces the placeholder in the recordings.
 const PASSWORD_HASH: &str = "$2a$04$MusterMockNacosSalt01udVfMCDVkAJmzqHWIpx84W.DbHzdrkK.";
 
-/// The id and body of a listing without items, which the recordings lack.
-const EMPTY_PAGE: (&str, &str) =
-    ("empty-page", r#"{"totalCount":0,"pageNumber":1,"pagesAvailable":0,"pageItems":[]}"#);
+/// The ids and bodies of responses that the recordings lack.
+const UNRECORDED: [(&str, &str); 2] = [
+    ("empty-page", r#"{"totalCount":0,"pageNumber":1,"pagesAvailable":0,"pageItems":[]}"#),
+    ("switches", r#"{"healthCheckEnabled":true}"#),
+];
 
 /// A path, the query parameters that it requires, and the id of its response. The first match counts.
 type Route = (&'static str, &'static str, &'static str);
@@ -30,7 +32,9 @@ const ROUTES_2: &[Route] = &[
     ("/v1/auth/permissions", "search=accurate&pageNo=1", "permission.list"),
     ("/v1/cs/configs", "search=accurate&dataId=&group=&tenant=&pageNo=1", "v1.config.search.accurate"),
     ("/v1/cs/configs", "search=accurate&dataId=&group=&tenant=dev&pageNo=1", "v1.config.search.tenant"),
-    ("/v1/cs/configs", "search=accurate&dataId=&group=&tenant=public&pageNo=1", EMPTY_PAGE.0),
+    ("/v1/cs/configs", "search=accurate&dataId=&group=&tenant=public&pageNo=1", "empty-page"),
+    ("/v1/cs/configs", "search=blur&dataId=&group=&tenant=*&pageNo=1", "v1.config.search.accurate"),
+    ("/v1/ns/operator/switches", "", "switches"),
     ("/v1/cs/configs", "show=all&dataId=shop.yaml&group=DEFAULT_GROUP&tenant=", "v1.config.show-all"),
     ("/v1/cs/configs", "show=all", "v1.config.show-all.missing"),
     ("/v1/cs/configs", "beta=true&dataId=shop.yaml&group=DEFAULT_GROUP&tenant=", "v1.config.beta.query"),
@@ -52,6 +56,7 @@ const ROUTES_2: &[Route] = &[
 /// `shop.yaml` with a beta release, the empty persistent service `stock`, and the ephemeral service `orders`.
 const ROUTES_3: &[Route] = &[
     ("/v3/admin/core/namespace/list", "", "v3.admin.namespace.list"),
+    ("/v3/admin/ns/ops/switches", "", "switches"),
     ("/v3/auth/user/list", "pageNo=1", "user.list"),
     ("/v3/auth/role/list", "pageNo=1", "role.list"),
     ("/v3/auth/permission/list", "pageNo=1", "permission.list"),
@@ -112,6 +117,7 @@ struct State {
     /// The path whose next request finds the token expired.
     expires_at: Option<String>,
     is_expired: bool,
+    requests: Vec<String>,
     violations: Vec<String>,
 }
 
@@ -135,14 +141,15 @@ impl MockNacos {
             let status = line["status"].as_u64().and_then(|status| status.try_into().ok()).expect("a status");
             (text("id"), (status, text("body")))
         };
-        let empty_page = (EMPTY_PAGE.0.to_owned(), (200, EMPTY_PAGE.1.to_owned()));
+        let unrecorded = UNRECORDED.map(|(id, body)| (id.to_owned(), (200, body.to_owned())));
         let state = Arc::new(Mutex::new(State {
-            responses: recording.lines.lines().map(response).chain([empty_page]).collect(),
+            responses: recording.lines.lines().map(response).chain(unrecorded).collect(),
             recording,
             overrides: HashMap::new(),
             logins: 0,
             expires_at: None,
             is_expired: false,
+            requests: Vec::new(),
             violations: Vec::new(),
         }));
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -167,7 +174,7 @@ impl MockNacos {
     }
 
     /// Replaces the responses for `target`: a path without `/nacos`, and optionally the query parameters that a
-    /// request must have.
+    /// request must have. The target with the longest query counts.
     pub fn respond(&self, target: &str, status: u16, body: &str) {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         self.state().overrides.insert((path.to_owned(), query.to_owned()), (status, body.to_owned()));
@@ -176,6 +183,11 @@ impl MockNacos {
     /// Lets the token expire just before the next request for `path`.
     pub fn expire_token_at(&self, path: &str) {
         self.state().expires_at = Some(path.to_owned());
+    }
+
+    /// Returns the number of requests whose path and query contain `text`.
+    pub fn requests(&self, text: &str) -> usize {
+        self.state().requests.iter().filter(|target| target.contains(text)).count()
     }
 
     /// Returns the number of successful logins.
@@ -212,6 +224,16 @@ impl State {
             !self.is_expired && authorization.strip_prefix("Bearer ") == login["accessToken"].as_str();
         let has = |pair: &str| pair.is_empty() || query.split('&').any(|given| given == pair);
         let route = recording.routes.iter().find(|route| route.0 == path && route.1.split('&').all(has));
+        let replaced =
+            self.overrides.iter().filter(|(target, _)| target.0 == path && target.1.split('&').all(has));
+        let replaced =
+            replaced.max_by_key(|(target, _)| target.1.len()).map(|(_, response)| response.clone());
+        self.requests.push(target.to_owned());
+        if let Some(response) =
+            replaced.filter(|_| method == "GET" && (is_valid || path == recording.state.0))
+        {
+            return response;
+        }
         let id = match (method, route) {
             ("GET", _) if path == recording.state.0 => recording.state.1,
             // Probes for another version of Nacos, and for Muster.
@@ -225,9 +247,7 @@ impl State {
                 return (501, String::new());
             }
         };
-        let replaced =
-            self.overrides.iter().find(|(target, _)| target.0 == path && target.1.split('&').all(has));
-        replaced.map_or(&self.responses[id], |(_, response)| response).clone()
+        self.responses[id].clone()
     }
 }
 

@@ -274,8 +274,9 @@ fn follow_copies_changes_until_they_are_made_here() {
     [1, 2].iter().for_each(|port| change(&source, "POST", &instance(*port)));
 
     assert!(import(&node, 2, &url(&node)).contains("the source is the cluster that --server names"));
-    let mut follower =
-        start(&node, &format!("{} --source-user nacos --follow --interval 100ms", url(&source)));
+    // Muster does not reveal its users' password hashes.
+    let line = format!("{} --source-user nacos --follow --allow-partial --interval 100ms", url(&source));
+    let mut follower = start(&node, &line);
     wait_for_line(&follower.log, "caught up", DEADLINE);
     let state = service();
     assert_eq!(

@@ -27,11 +27,11 @@ fn sample(name: &str) -> String {
     std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("dumps").join(name)).expect("a sample")
 }
 
-fn write(node: &Node, name: &str, bytes: impl AsRef<[u8]>) {
+pub(super) fn write(node: &Node, name: &str, bytes: impl AsRef<[u8]>) {
     std::fs::write(node.directory().join(name), bytes).expect("written");
 }
 
-fn content(node: &Node, query: &str) -> Option<String> {
+pub(super) fn content(node: &Node, query: &str) -> Option<String> {
     let reply = node.get(format!("/nacos/v1/cs/configs?{query}"));
     (reply.status == 200).then_some(reply.body)
 }
@@ -58,7 +58,7 @@ fn every_sample_dump_gives_the_expected_contents() {
             write(&node, "dump.sql", bytes);
             // This sample has a stale MD5, which in UTF-16 looks like garbled text.
             let flag = if (name, variant) == ("by-hand", "UTF-16") { " --allow-garbled" } else { "" };
-            import(&node, 0, &format!("dump.sql --apply --on-conflict overwrite{flag}"));
+            import(&node, 0, &format!("dump.sql --apply --allow-partial --on-conflict overwrite{flag}"));
             for (data_id, namespace) in [("shop.yml", ""), ("routes", namespace)] {
                 let query = format!("dataId={data_id}&group=DEFAULT_GROUP&tenant={namespace}");
                 assert_eq!(
@@ -118,7 +118,7 @@ fn garbled_text_stops_the_import_and_never_counts_as_verified() {
 }
 
 /// Returns the arguments that name the mock and log in to it.
-fn source(node: &Node, nacos: &MockNacos, password: &str) -> String {
+pub(super) fn source(node: &Node, nacos: &MockNacos, password: &str) -> String {
     write(node, "password", password);
     format!("{} --source-user nacos --source-password-file password", nacos.url())
 }
@@ -235,7 +235,7 @@ fn follow_copies_the_tenant_public_but_not_a_differing_pair() {
     set_public_tenant(&nacos, &[("only.yaml", "only: 1"), ("shop.yaml", "other: 1")]);
     eventually(super::DEADLINE, || {
         let (log, only) = (follower.log.text(), content(&node, "dataId=only.yaml&group=DEFAULT_GROUP"));
-        ensure(only.is_some() && log.contains("are not copied: 1 (public/DEFAULT_GROUP/shop.yaml)"), || log)
+        ensure(only.is_some() && log.contains("public/DEFAULT_GROUP/shop.yaml is left out"), || log)
     });
     assert_eq!(shop(), before);
 }

@@ -6,6 +6,7 @@ mod distribution;
 mod escaping;
 mod host_limits;
 mod import;
+mod import_losses;
 mod import_sources;
 mod namespaces;
 mod naming;

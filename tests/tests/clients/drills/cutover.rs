@@ -52,7 +52,8 @@ fn follow(source: &Node, target: &UserSession<'_>) -> Process {
     let url = |node: &Node| format!("http://{}/nacos", node.addr);
     let mut command = Command::new(binary());
     command.args(["import", &url(source), "--server", &url(target.node), "--source-user", "nacos"]);
-    command.args(["--apply", "--follow", "--on-conflict", "skip"]);
+    // The stand-in for Nacos does not reveal its password hashes.
+    command.args(["--apply", "--follow", "--on-conflict", "skip", "--allow-partial"]);
     command.env("MUSTER_TOKEN", &target.token).env("MUSTER_SOURCE_PASSWORD", admin_password());
     let process = Process::start(&mut command, None);
     wait_for_line(&process.log, "caught up", TIMEOUT);
