@@ -16,6 +16,7 @@ routes! {
     GetClusterId: Get "/v3/admin/muster/import/cluster", Public => ClusterIdentity;
     // Seeds reach every namespace and are exempt from quotas.
     PutSeeds: Put "/v3/admin/muster/seeds", Write Backups => SeedReport, input = Input::Json;
+    ListRegistrations: Get "/v3/admin/muster/registrations", Read Backups => RegistrationList;
 }
 
 // The request bodies reject unknown keys, so that a misspelled `dryRun` cannot cause a write.
@@ -72,6 +73,10 @@ types! {
         pub ttl_millis: Option<u64>,
         /// How long an earlier seed that is now omitted stays: at most 60,000. Default: 10,000.
         pub grace_millis: Option<u64>,
+        /// Whether providers also move to the other registry. An instance of these services then stays listed for
+        /// the grace period after its connection has ended. Default: false.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub two_way: Option<bool>,
     }
 
     #[serde(deny_unknown_fields)]
@@ -108,6 +113,47 @@ types! {
         /// The instances whose providers have registered here.
         pub moved: usize,
         pub skipped: Vec<SkippedSeed>,
+    }
+
+    /// List the instances that are registered here, without seeds and last-known instances.
+    ///
+    /// Only for administrators. Status 503 means that the member is starting or cut off from the others.
+    pub struct ListRegistrations {
+        /// With `revision`, the values of an earlier response, to get only the services that have changed since.
+        pub run: Option<String>,
+        pub revision: Option<u64>,
+    }
+
+    pub struct RegistrationList {
+        /// Identifies the member, until it restarts.
+        pub run: String,
+        pub revision: u64,
+        /// Whether only changed services are listed.
+        pub delta: bool,
+        /// False while providers may still have to register again after a restart.
+        pub complete: bool,
+        pub services: Vec<RegisteredService>,
+    }
+
+    pub struct RegisteredService {
+        pub namespace_id: String,
+        pub group_name: String,
+        pub service_name: String,
+        pub instances: Vec<RegisteredInstance>,
+    }
+
+    /// An instance with its overrides applied.
+    pub struct RegisteredInstance {
+        pub ip: String,
+        pub port: u16,
+        pub cluster_name: String,
+        pub weight: f64,
+        pub healthy: bool,
+        pub enabled: bool,
+        pub ephemeral: bool,
+        pub metadata: BTreeMap<String, String>,
+        /// Whether its connection has just ended, so that it may be moving to the other registry.
+        pub departed: bool,
     }
 
     /// A service or an instance that was not seeded.

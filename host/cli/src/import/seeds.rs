@@ -71,8 +71,12 @@ impl Seeder {
                 instances: instances.iter().copied().map(seed).collect(),
             });
             if size >= BATCH_SIZE || position + 1 == lists.len() {
-                let request =
-                    PutSeeds { services: std::mem::take(&mut batch), ttl_millis: None, grace_millis: None };
+                let request = PutSeeds {
+                    services: std::mem::take(&mut batch),
+                    ttl_millis: None,
+                    grace_millis: None,
+                    two_way: None,
+                };
                 size = 0;
                 warnings.extend(server.call(&request).await?.data.skipped.into_iter().map(warning));
             }

@@ -6,8 +6,11 @@ use super::ledger::Digest;
 use super::owner::NodeId;
 use super::record::{PublicationKey, PublicationRecord};
 use super::version::Version;
+use crate::ids::ServiceKey;
+use crate::instance::Instance;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
+use std::sync::Arc;
 
 /// Maximum number of records in a message.
 pub const MAX_RECORDS: usize = 512;
@@ -24,6 +27,51 @@ pub struct LivenessInquiry {
     pub originator: NodeId,
     /// Each publication with the time since its last heartbeat known to the originator.
     pub silent: Vec<(PublicationKey, Millis)>,
+}
+
+/// Where the provider of a seed, an instance of another registry, is registered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SeedStanding {
+    /// With the other registry.
+    Remote,
+    /// Here. The seed is a leftover, and is hidden.
+    Moved,
+    /// With both. The seed shows when the registration here ends.
+    Shared,
+    /// With neither: its connection has ended, and it may be on its way to the other registry.
+    Departed,
+}
+
+/// A seed, as one member passes it to another.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SeedRecord {
+    /// The instance.
+    pub instance: Arc<Instance>,
+    /// Time until it expires.
+    pub remaining: Millis,
+    /// Where its provider is registered.
+    pub standing: SeedStanding,
+}
+
+/// The seeds of a service.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SeededRecords {
+    /// The service.
+    pub service: ServiceKey,
+    /// All its seeds.
+    pub seeds: Vec<SeedRecord>,
+    /// The remaining time and the grace period of a two-way link.
+    pub link: Option<(Millis, Millis)>,
+}
+
+/// A page of all seeds, in the order of their services.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct SeedPage {
+    /// At least one service.
+    pub services: Vec<SeededRecords>,
+    /// Whether further services follow.
+    pub has_more: bool,
 }
 
 /// A message between two members.
@@ -85,6 +133,9 @@ pub enum DistroMessage {
     Load {
         /// The last key received.
         after: Option<PublicationKey>,
+        /// The last service whose seeds were received. All records have been received then.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        seeds_after: Option<ServiceKey>,
     },
     /// A page of all data, in key order.
     Page {
@@ -96,6 +147,9 @@ pub enum DistroMessage {
         next: Option<PublicationKey>,
         /// Whether the sender itself has all data.
         complete: bool,
+        /// The seeds, which follow the last record.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        seeds: Option<SeedPage>,
     },
 }
 

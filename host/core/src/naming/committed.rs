@@ -84,6 +84,7 @@ impl Naming {
 
     fn put_overlay(&mut self, now: Millis, service: &ServiceKey, id: String, row: Option<Row>) {
         self.orphans.remove(&RowKey::Overlay(service.clone(), id.clone()));
+        self.inherited.remove(&(service.clone(), id.clone()));
         let old = self.registry.overlays.get(service).and_then(|all| all.get(&id));
         if !matches!((old, &row), (Some(old), Some(Row::Overlay(new))) if old.facts == new.facts) {
             self.facts_replaced(now, service, &id);

@@ -147,7 +147,7 @@ impl Naming {
                 tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: heartbeat timed out");
                 if let Some(previous) = self.registry.unpublish(now, client, service) {
                     self.remove_target(now, &previous);
-                    self.report_lost(client, service, &previous);
+                    self.report_lost(now, client, service, &previous);
                 }
                 self.mark_changed(now, service);
                 self.record_write(now, client, service, WriteOrigin::Node);
@@ -165,12 +165,21 @@ impl Naming {
     }
 
     /// Reports a publication that ended without a deregistration.
-    pub(super) fn report_lost(&mut self, client: &ClientId, service: &ServiceKey, publication: &Publication) {
+    pub(super) fn report_lost(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        publication: &Publication,
+    ) {
         let cause = match client {
             ClientId::Connection(_) => Cause::Connection,
             ClientId::Address { .. } => Cause::Heartbeat,
         };
         self.effects.push(Effect::Lost(service.clone(), publication.instances.to_vec(), cause));
+        if cause == Cause::Connection {
+            self.keep_departed(now, service, &publication.instances);
+        }
     }
 
     fn wait_for_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
@@ -228,6 +237,7 @@ impl Naming {
         if now >= *self.sweep_at.get_or_insert(now + sweep) {
             self.sweep_at = Some(now + sweep);
             self.sweep_orphans(now);
+            self.propose_inherited();
         }
     }
 

@@ -13,6 +13,7 @@
 
 use super::seeds::{SeedError, SeedLifetime, Seeded, Seeds};
 use super::{Effect, Naming};
+use crate::cluster::message::SeededRecords;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::time::Millis;
@@ -174,12 +175,45 @@ impl Naming {
         let published = publications.flat_map(|publication| publication.instances.iter());
         let registered: HashSet<_> =
             published.map(|instance| (instance.ip.as_str(), instance.port)).collect();
-        let seeded =
-            self.registry.last_known.seeds.refresh(now, service, instances, lifetime, &registered)?;
+        let last_known = &mut self.registry.last_known;
+        let addresses: Vec<_> =
+            instances.iter().map(|instance| (instance.ip.clone(), instance.port)).collect();
+        let seeded = last_known.seeds.refresh(now, service, instances, lifetime, &registered)?;
+        // What was stored before the restart must not outlast its seed.
+        for (ip, port) in addresses {
+            last_known.take(service, &ip, port);
+        }
         if seeded.changed {
             self.seeds_changed(now, service);
         }
         Ok(seeded)
+    }
+
+    /// Lists the seeds that another member has for a service.
+    pub(super) fn restore_seeds(&mut self, now: Millis, records: SeededRecords) {
+        let service = records.service.clone();
+        if self.is_ephemeral(&service) != Some(false) {
+            self.registry.last_known.seeds.restore(now, records);
+        }
+        if self.registry.last_known.seeds.contains_service(&service) {
+            self.seeds_changed(now, &service);
+        }
+    }
+
+    /// In a two-way link, keeps the instances of a connection that has ended listed for the grace period: their
+    /// provider may be moving to the other registry.
+    pub(super) fn keep_departed(&mut self, now: Millis, service: &ServiceKey, instances: &[Arc<Instance>]) {
+        if !self.registry.last_known.seeds.is_linked(service) {
+            return;
+        }
+        let entry = self.registry.services.get(service);
+        let publications = entry.into_iter().flat_map(|entry| entry.publications.values());
+        let published = publications.flat_map(|publication| publication.instances.iter());
+        let registered: HashSet<_> = published.map(|instance| (&instance.ip, instance.port)).collect();
+        for instance in instances.iter().filter(|one| !registered.contains(&(&one.ip, one.port))) {
+            self.registry.last_known.seeds.mark_departed(now, service, instance.clone());
+        }
+        self.seeds_changed(now, service);
     }
 
     /// Hides the seed of an HTTP client that deregistered on another member.

@@ -20,6 +20,7 @@ mod heartbeat;
 mod history;
 mod hold;
 mod host_queue;
+mod inheritance;
 mod instances;
 mod last_known;
 mod options;
@@ -31,6 +32,7 @@ mod published;
 mod push;
 mod quota;
 mod registration;
+mod registrations;
 mod registry;
 mod roles;
 mod seeds;
@@ -59,6 +61,7 @@ pub use probe::{ProbeLimits, ProbeReport, ProbeState};
 pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use quota::{QuotaExceeded, Quotas};
 pub use registration::RegisterError;
+pub use registrations::{RegisteredService, Registrations};
 pub use seeds::{SeedError, SeedLifetime, Seeded};
 pub use services::DeleteServiceError;
 pub use snapshot::{
@@ -130,6 +133,8 @@ pub struct Naming {
     effects: Vec<Effect>,
     /// Overlays and service metadata without an instance or service, and since when.
     orphans: BTreeMap<RowKey, Millis>,
+    /// Overlays that were inherited from seeds and are not committed yet, by `ip:port:cluster`.
+    inherited: BTreeSet<(ServiceKey, String)>,
     clean_at: Option<Millis>,
     sweep_at: Option<Millis>,
     revision: u64,
@@ -169,6 +174,7 @@ impl Naming {
             cut_off_since: None,
             effects: Vec::new(),
             orphans: BTreeMap::new(),
+            inherited: BTreeSet::new(),
             clean_at: None,
             sweep_at: None,
             revision: 0,

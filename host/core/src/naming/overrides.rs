@@ -50,7 +50,7 @@ fn is_check_result((key, _): &(&str, &str)) -> bool {
 }
 
 /// Returns the operators' part of `overlay`, if there is one.
-fn operator_part(overlay: &Overlay) -> Option<Overlay> {
+pub(super) fn operator_part(overlay: &Overlay) -> Option<Overlay> {
     let metadata = overlay.metadata.iter().filter(|pair| !is_check_result(pair)).collect();
     Some(Overlay { metadata, facts: Metadata::new(), ..*overlay }).filter(|part| *part != Overlay::default())
 }

@@ -105,6 +105,7 @@ impl Naming {
                 unchanged.heartbeat_state()
             })
         } else {
+            self.inherit_overrides(service, &with_ids, true);
             let (beat_due, target) =
                 previous.map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();
             let publication = Publication { beat_due, target, usage, ..Publication::new(now, with_ids) };
@@ -172,7 +173,7 @@ impl Naming {
         for service in services {
             if let Some(previous) = self.registry.unpublish(now, id, &service) {
                 self.remove_target(now, &previous);
-                self.report_lost(id, &service, &previous);
+                self.report_lost(now, id, &service, &previous);
                 self.mark_changed(now, &service);
                 self.record_write(now, id, &service, origin);
             }

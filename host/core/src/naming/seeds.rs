@@ -3,13 +3,18 @@
 //! They are [last-known instances](super::last_known) with a lifetime of their own, which every refresh
 //! extends. A seed whose provider has registered here is kept but hidden, so that it does not come back when
 //! the provider deregisters while the source still lists it.
+//!
+//! In a two-way link, providers also move to the source. A seed is then hidden only while it may be a leftover,
+//! and a provider whose connection ends becomes a seed until the source has had time to list it.
 
+use crate::cluster::message::{MAX_INSTANCES, SeedPage, SeedRecord, SeedStanding, SeededRecords};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::time::Millis;
 use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// Maximum estimated size of all seeds.
@@ -18,6 +23,12 @@ const MAX_BYTES: usize = 256 << 20;
 const ENTRY_BYTES: usize = 256;
 /// If the source still lists a provider this long after it was last registered here, it has moved back.
 const MOVED_FOR: Millis = Millis::from_secs(300);
+/// How long a running Nacos shows a provider as healthy after it has left: the heartbeat timeout of 15 s, the check
+/// interval of 5 s, and a margin.
+const LEFTOVER_FOR: Millis = Millis::from_secs(25);
+/// A value that changed this shortly before its provider left the source is taken for a part of its shutdown.
+/// Source: the default grace period of a Kubernetes pod.
+const SHUTDOWN_WINDOW: Millis = Millis::from_secs(30);
 
 /// Expiry times of seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +37,9 @@ pub struct SeedLifetime {
     pub ttl: Millis,
     /// After a refresh that omits them. A provider leaves the source before it registers here.
     pub grace: Millis,
+    /// Whether providers also move to the source.
+    #[serde(default)]
+    pub two_way: bool,
 }
 
 /// The seeds of a service after a refresh.
@@ -55,16 +69,69 @@ pub enum SeedError {
 struct Seed {
     instance: Arc<Instance>,
     expires: Millis,
-    /// When its provider was last known to be registered here.
-    moved: Option<Millis>,
+    standing: SeedStanding,
+    /// When it last became [`SeedStanding::Moved`] or, in a one-way link, was last known to be registered here.
+    moved: Millis,
+    /// Since when the source no longer lists it.
+    omitted: Option<Millis>,
+    /// When the source last changed its weight or flag.
+    changed: Option<Millis>,
+}
+
+impl Seed {
+    fn new(instance: Arc<Instance>, expires: Millis, standing: SeedStanding, now: Millis) -> Self {
+        Self { instance, expires, standing, moved: now, omitted: None, changed: None }
+    }
+
+    /// Returns the seed for an instance that the source lists.
+    fn refreshed(
+        known: Option<&Self>,
+        instance: Instance,
+        is_registered: bool,
+        lifetime: SeedLifetime,
+        now: Millis,
+    ) -> Self {
+        let moved = known.filter(|known| known.standing == SeedStanding::Moved);
+        let leftover = moved.filter(|known| {
+            if lifetime.two_way {
+                known.omitted.is_none() && now.since(known.moved) < LEFTOVER_FOR
+            } else {
+                !is_registered && now.since(known.moved) < MOVED_FOR
+            }
+        });
+        let standing = match (is_registered, lifetime.two_way) {
+            _ if leftover.is_some() => SeedStanding::Moved,
+            (true, true) => SeedStanding::Shared,
+            (true, false) => SeedStanding::Moved,
+            (false, _) => SeedStanding::Remote,
+        };
+        let changed = known.and_then(|known| {
+            let is_same =
+                (known.instance.enabled, known.instance.weight) == (instance.enabled, instance.weight);
+            if is_same { known.changed } else { Some(now) }
+        });
+        // An unchanged instance keeps its allocation, which the published list shares.
+        let known = known.map(|known| &known.instance).filter(|known| ***known == instance);
+        let instance = known.cloned().unwrap_or_else(|| Arc::new(instance));
+        let moved = leftover.map_or(now, |known| known.moved);
+        Self { changed, ..Self::new(instance, now + lifetime.ttl, standing, moved) }
+    }
 }
 
 /// Seeds by IP address, port and service cluster.
 type SeedMap = BTreeMap<(ArcStr, u16, ArcStr), Seed>;
 
+/// A two-way link that covers a service.
+#[derive(Clone, Copy, Debug)]
+struct Link {
+    expires: Millis,
+    grace: Millis,
+}
+
 #[derive(Debug)]
 struct SeededService {
     seeds: SeedMap,
+    link: Option<Link>,
     listed: usize,
     bytes: usize,
     next_expiry: Millis,
@@ -73,23 +140,28 @@ struct SeededService {
 /// The seeds of all services.
 #[derive(Debug, Default)]
 pub(super) struct Seeds {
-    services: HashMap<ServiceKey, SeededService>,
+    services: BTreeMap<ServiceKey, SeededService>,
     expiries: BTreeSet<(Millis, ServiceKey)>,
     bytes: usize,
 }
 
-fn listed(seeds: &SeedMap) -> impl Iterator<Item = &Arc<Instance>> {
-    seeds.values().filter(|seed| seed.moved.is_none()).map(|seed| &seed.instance)
+fn key_of(instance: &Instance) -> (ArcStr, u16, ArcStr) {
+    (instance.ip.clone(), instance.port, instance.cluster.clone())
+}
+
+fn listed(seeds: &SeedMap) -> impl Iterator<Item = &Seed> {
+    seeds.values().filter(|seed| seed.standing != SeedStanding::Moved)
+}
+
+fn seed_size(Seed { instance, .. }: &Seed) -> usize {
+    let metadata: usize = instance.metadata.iter().map(|(key, value)| key.len() + value.len() + 8).sum();
+    let id = instance.id.as_ref().map_or(0, |id| id.len());
+    ENTRY_BYTES + instance.ip.len() + instance.cluster.len() + id + metadata
 }
 
 fn size(service: &ServiceKey, seeds: &SeedMap) -> usize {
-    let of = |Seed { instance, .. }: &Seed| {
-        let metadata: usize = instance.metadata.iter().map(|(key, value)| key.len() + value.len() + 8).sum();
-        let id = instance.id.as_ref().map_or(0, |id| id.len());
-        ENTRY_BYTES + instance.ip.len() + instance.cluster.len() + id + metadata
-    };
     let name = service.namespace().len() + service.as_grouped().len();
-    ENTRY_BYTES + name + seeds.values().map(of).sum::<usize>()
+    ENTRY_BYTES + name + seeds.values().map(seed_size).sum::<usize>()
 }
 
 impl Seeds {
@@ -102,8 +174,27 @@ impl Seeds {
         self.services.get(service).is_some_and(|service| service.listed > 0)
     }
 
-    pub(super) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+    fn listed(&self, service: &ServiceKey) -> impl Iterator<Item = &Seed> {
         self.services.get(service).into_iter().flat_map(|service| listed(&service.seeds))
+    }
+
+    pub(super) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+        self.listed(service).map(|seed| &seed.instance)
+    }
+
+    /// Returns the instances whose providers may be on their way to the source.
+    pub(super) fn departed(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
+        self.listed(service).filter(|seed| seed.standing == SeedStanding::Departed).map(|seed| &seed.instance)
+    }
+
+    /// Returns what the source has for `registered`, if its provider comes from there and did not shut down.
+    pub(super) fn predecessor(&self, service: &ServiceKey, registered: &Instance) -> Option<&Instance> {
+        let seed = self.services.get(service)?.seeds.get(&key_of(registered))?;
+        let has_shut_down = seed
+            .omitted
+            .zip(seed.changed)
+            .is_some_and(|(left, changed)| left.since(changed) < SHUTDOWN_WINDOW);
+        (seed.standing == SeedStanding::Remote && !has_shut_down).then_some(&seed.instance)
     }
 
     pub(super) fn next_expiry(&self) -> Option<Millis> {
@@ -123,32 +214,31 @@ impl Seeds {
         let mut seeds = previous.map(|previous| previous.seeds.clone()).unwrap_or_default();
         for seed in seeds.values_mut() {
             seed.expires = seed.expires.min(now + lifetime.grace);
+            seed.omitted.get_or_insert(now);
+            if seed.standing == SeedStanding::Shared {
+                (seed.standing, seed.moved) = (SeedStanding::Moved, now);
+            }
         }
         for instance in instances {
-            let key = (instance.ip.clone(), instance.port, instance.cluster.clone());
-            let moved = if registered.contains(&(instance.ip.as_str(), instance.port)) {
-                Some(now)
-            } else {
-                seeds.get(&key).and_then(|known| known.moved).filter(|at| now.since(*at) < MOVED_FOR)
-            };
-            let instance = Instance { ephemeral: true, ..instance };
-            // An unchanged instance keeps its allocation, which the published list shares.
-            let known = seeds.get(&key).map(|known| &known.instance).filter(|known| ***known == instance);
-            let instance = known.cloned().unwrap_or_else(|| Arc::new(instance));
-            seeds.insert(key, Seed { instance, expires: now + lifetime.ttl, moved });
+            let (key, instance) = (key_of(&instance), Instance { ephemeral: true, ..instance });
+            let is_registered = registered.contains(&(instance.ip.as_str(), instance.port));
+            let known = previous.and_then(|previous| previous.seeds.get(&key));
+            seeds.insert(key, Seed::refreshed(known, instance, is_registered, lifetime, now));
         }
         if self.bytes - previous.map_or(0, |previous| previous.bytes) + size(service, &seeds) > MAX_BYTES {
             return Err(SeedError::Full);
         }
         let count = listed(&seeds).count();
-        let changed = !listed(&seeds).eq(self.instances(service));
+        let shown = |seed: &Seed| (seed.instance.clone(), seed.standing);
+        let changed = !listed(&seeds).map(shown).eq(self.listed(service).map(shown));
         let seeded = Seeded { listed: count, moved: seeds.len() - count, changed };
         self.remove(service);
-        self.insert(service, seeds);
+        let link = lifetime.two_way.then_some(Link { expires: now + lifetime.ttl, grace: lifetime.grace });
+        self.insert(service, seeds, link);
         Ok(seeded)
     }
 
-    /// Hides the seeds at `ip:port`, and returns those that were listed.
+    /// Hides the seeds at `ip:port`, and returns those that were listed. A shared seed stays.
     pub(super) fn mark_moved(
         &mut self,
         now: Millis,
@@ -159,11 +249,83 @@ impl Seeds {
         let Some(service) = self.services.get_mut(service) else { return Vec::new() };
         let from: (ArcStr, u16, ArcStr) = (ip.into(), port, ArcStr::new());
         let at_address = service.seeds.range_mut(from..).take_while(|(key, _)| key.0 == ip && key.1 == port);
-        let hidden: Vec<_> = at_address
-            .filter_map(|(_, seed)| seed.moved.replace(now).is_none().then(|| seed.instance.clone()))
-            .collect();
+        let mut hidden = Vec::new();
+        for (_, seed) in at_address {
+            match seed.standing {
+                SeedStanding::Remote | SeedStanding::Departed => {
+                    (seed.standing, seed.moved) = (SeedStanding::Moved, now);
+                    hidden.push(seed.instance.clone());
+                }
+                SeedStanding::Moved if service.link.is_none() => seed.moved = now,
+                SeedStanding::Moved | SeedStanding::Shared => {}
+            }
+        }
         service.listed -= hidden.len();
         hidden
+    }
+
+    /// Returns whether a two-way link covers `service`.
+    pub(super) fn is_linked(&self, service: &ServiceKey) -> bool {
+        self.services.get(service).is_some_and(|service| service.link.is_some())
+    }
+
+    /// Keeps an instance of a linked service listed for the grace period, after its connection has ended.
+    pub(super) fn mark_departed(&mut self, now: Millis, key: &ServiceKey, instance: Arc<Instance>) {
+        let Some(service) = self.services.get_mut(key) else { return };
+        let Some(link) = service.link else { return };
+        let (id, expires) = (key_of(&instance), now + link.grace);
+        let seed = Seed { omitted: Some(now), ..Seed::new(instance, expires, SeedStanding::Departed, now) };
+        let hidden = service.seeds.get(&id);
+        let added = seed_size(&seed);
+        if hidden.is_some_and(|known| known.standing != SeedStanding::Moved) || self.bytes + added > MAX_BYTES
+        {
+            return;
+        }
+        let removed = service.seeds.insert(id, seed).as_ref().map_or(0, seed_size);
+        service.listed += 1;
+        service.bytes = service.bytes + added - removed;
+        self.bytes = self.bytes + added - removed;
+        self.expiries.remove(&(service.next_expiry, key.clone()));
+        service.next_expiry = service.next_expiry.min(expires);
+        self.expiries.insert((service.next_expiry, key.clone()));
+    }
+
+    /// Returns the seeds of the services that follow `after`, for a member that starts.
+    pub(super) fn page(&self, now: Millis, after: Option<&ServiceKey>) -> Option<SeedPage> {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut rest = self.services.range::<ServiceKey, _>((start, Bound::Unbounded)).peekable();
+        let (mut services, mut weight) = (Vec::new(), 0);
+        while let Some((key, SeededService { seeds, link, .. })) = rest.next_if(|_| weight < MAX_INSTANCES) {
+            weight += 1 + seeds.len();
+            let record = |seed: &Seed| SeedRecord {
+                instance: seed.instance.clone(),
+                remaining: seed.expires.since(now),
+                standing: seed.standing,
+            };
+            let link = link.map(|link| (link.expires.since(now), link.grace));
+            services.push(SeededRecords {
+                service: key.clone(),
+                seeds: seeds.values().map(record).collect(),
+                link,
+            });
+        }
+        (!services.is_empty()).then(|| SeedPage { services, has_more: rest.peek().is_some() })
+    }
+
+    /// Takes another member's seeds of a service, except those that a refresh has already brought.
+    pub(super) fn restore(&mut self, now: Millis, SeededRecords { service, seeds, link }: SeededRecords) {
+        let seed = |SeedRecord { instance, remaining, standing }| {
+            (key_of(&instance), Seed::new(instance, now + remaining, standing, now))
+        };
+        let mut seeds: SeedMap = seeds.into_iter().map(seed).collect();
+        if self.bytes + size(&service, &seeds) <= MAX_BYTES {
+            seeds.extend(self.remove(&service).into_iter().flat_map(|known| known.seeds));
+            self.insert(
+                &service,
+                seeds,
+                link.map(|(remaining, grace)| Link { expires: now + remaining, grace }),
+            );
+        }
     }
 
     /// Removes the expired seeds, and returns the services whose lists changed.
@@ -173,7 +335,7 @@ impl Seeds {
             let Some(mut service) = self.remove(&key) else { break };
             service.seeds.retain(|_, seed| seed.expires > now);
             let has_changed = listed(&service.seeds).count() != service.listed;
-            self.insert(&key, service.seeds);
+            self.insert(&key, service.seeds, service.link.filter(|link| link.expires > now));
             changed.extend(has_changed.then_some(key));
         }
         changed
@@ -190,11 +352,12 @@ impl Seeds {
         Some(service)
     }
 
-    fn insert(&mut self, key: &ServiceKey, seeds: SeedMap) {
-        let Some(next_expiry) = seeds.values().map(|seed| seed.expires).min() else { return };
+    fn insert(&mut self, key: &ServiceKey, seeds: SeedMap, link: Option<Link>) {
+        let expiries = seeds.values().map(|seed| seed.expires).chain(link.map(|link| link.expires));
+        let Some(next_expiry) = expiries.min() else { return };
         let (listed, bytes) = (listed(&seeds).count(), size(key, &seeds));
         self.bytes += bytes;
         self.expiries.insert((next_expiry, key.clone()));
-        self.services.insert(key.clone(), SeededService { seeds, listed, bytes, next_expiry });
+        self.services.insert(key.clone(), SeededService { seeds, link, listed, bytes, next_expiry });
     }
 }

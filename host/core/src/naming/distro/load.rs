@@ -2,8 +2,9 @@
 //! them.
 
 use super::record;
-use crate::cluster::message::{MAX_INSTANCES, MAX_RECORDS};
+use crate::cluster::message::{MAX_INSTANCES, MAX_RECORDS, SeedPage};
 use crate::cluster::{DistroMessage, NodeId, PublicationKey, PublicationRecord};
+use crate::ids::ServiceKey;
 use crate::naming::{Effect, Naming};
 use crate::time::Millis;
 use std::collections::BTreeSet;
@@ -25,6 +26,15 @@ pub(super) enum InitialLoad {
         until: Millis,
     },
     Done,
+}
+
+/// The content of [`DistroMessage::Page`].
+pub(super) struct LoadedPage {
+    pub after: Option<PublicationKey>,
+    pub records: Vec<PublicationRecord>,
+    pub next: Option<PublicationKey>,
+    pub complete: bool,
+    pub seeds: Option<SeedPage>,
 }
 
 impl InitialLoad {
@@ -52,6 +62,11 @@ impl Naming {
         self.distro.as_ref().is_none_or(|distro| distro.load.is_done())
     }
 
+    /// Returns whether the initial load came from a member that had all data.
+    pub(in crate::naming) fn has_loaded_complete_data(&self) -> bool {
+        self.distro.as_ref().is_some_and(|distro| distro.is_complete)
+    }
+
     fn load_from_next(&mut self, now: Millis, tried: BTreeSet<NodeId>) {
         let Some(distro) = &mut self.distro else { return };
         let others = || distro.view.others.iter().filter(|(id, _)| !tried.contains(id));
@@ -63,7 +78,7 @@ impl Naming {
             return;
         };
         distro.load = InitialLoad::Loading { from, tried, after: None, until: now + LOAD_TIMEOUT };
-        self.send(from, DistroMessage::Load { after: None });
+        self.send(from, DistroMessage::Load { after: None, seeds_after: None });
     }
 
     pub(super) fn load_due(&mut self, now: Millis) {
@@ -79,11 +94,18 @@ impl Naming {
 
     /// Sends a page of all data. A node that found no member to load from counts as complete once the restart
     /// hold has passed.
-    pub(super) fn send_page(&mut self, now: Millis, to: NodeId, after: Option<PublicationKey>) {
+    pub(super) fn send_page(
+        &mut self,
+        now: Millis,
+        to: NodeId,
+        after: Option<PublicationKey>,
+        seeds_after: Option<&ServiceKey>,
+    ) {
         let held = now < self.hold_until();
         let Some(distro) = &self.distro else { return };
         let (mut records, mut weight, mut last) = (Vec::new(), 0, None);
-        let mut keys = distro.ledger.keys_after(after.as_ref()).peekable();
+        let mut keys =
+            distro.ledger.keys_after(after.as_ref()).take_while(|_| seeds_after.is_none()).peekable();
         while records.len() < MAX_RECORDS
             && weight < MAX_INSTANCES
             && let Some(key) = keys.next()
@@ -97,31 +119,31 @@ impl Naming {
         let next = keys.peek().is_some().then_some(last).flatten();
         drop(keys);
         let complete = distro.load.is_done() && (distro.is_complete || !held);
-        self.send(to, DistroMessage::Page { after, records, next, complete });
+        let seeds = next.is_none().then(|| self.registry.last_known.seeds.page(now, seeds_after)).flatten();
+        self.send(to, DistroMessage::Page { after, records, next, complete, seeds });
     }
 
-    pub(super) fn receive_page(
-        &mut self,
-        now: Millis,
-        sender: NodeId,
-        requested: &Option<PublicationKey>,
-        records: Vec<PublicationRecord>,
-        next: Option<PublicationKey>,
-        complete: bool,
-    ) {
+    pub(super) fn receive_page(&mut self, now: Millis, sender: NodeId, page: LoadedPage) {
+        let LoadedPage { after: requested, records, next, complete, seeds } = page;
         // Late pages are valid too.
         for record in records {
             self.merge(now, sender, record);
         }
+        let unfinished = seeds.as_ref().filter(|seeds| seeds.has_more);
+        let seeds_after = unfinished.and_then(|seeds| seeds.services.last()).map(|last| last.service.clone());
+        if !self.is_loaded() {
+            seeds.into_iter().flat_map(|seeds| seeds.services).for_each(|one| self.restore_seeds(now, one));
+        }
         let Some(distro) = &mut self.distro else { return };
         let InitialLoad::Loading { from, tried, after, until } = &mut distro.load else { return };
-        if *from != sender || after != requested {
+        if *from != sender || *after != requested {
             return;
         }
-        if let Some(next) = next {
-            *after = Some(next.clone());
+        if next.is_some() || seeds_after.is_some() {
+            *after = next.or(requested);
             *until = now + LOAD_TIMEOUT;
-            return self.send(sender, DistroMessage::Load { after: Some(next) });
+            let request = DistroMessage::Load { after: after.clone(), seeds_after };
+            return self.send(sender, request);
         }
         tried.insert(sender);
         let mut tried = std::mem::take(tried);

@@ -56,7 +56,7 @@ impl Naming {
         let Some(previous) = self.registry.unpublish(now, &key.client, &key.service) else { return };
         tracing::debug!(client = %key.client, service = %key.service, ?reason, "removed by another node");
         if reason != RemovalReason::Withdrawn {
-            self.report_lost(&key.client, &key.service, &previous);
+            self.report_lost(now, &key.client, &key.service, &previous);
         }
         self.remove_target(now, &previous);
         self.mark_changed(now, &key.service);
@@ -129,6 +129,7 @@ impl Naming {
     ) {
         let (client, service) = (&key.client, &self.registry.intern(&key.service));
         self.arm_idle(now, client);
+        self.inherit_overrides(service, &instances, false);
         let is_alive_locally = self.is_alive_locally(now, key);
         let known = self.registry.publication(client, service);
         let is_unchanged = known.as_ref().is_some_and(|known| *known.instances == instances[..]);
@@ -169,7 +170,7 @@ impl Naming {
     pub(super) fn write_removal(&mut self, now: Millis, key: &PublicationKey) {
         if let Some(previous) = self.registry.unpublish(now, &key.client, &key.service) {
             self.remove_target(now, &previous);
-            self.report_lost(&key.client, &key.service, &previous);
+            self.report_lost(now, &key.client, &key.service, &previous);
             self.mark_changed(now, &key.service);
         }
         if !self.is_local(&key.client) {

@@ -225,9 +225,11 @@ impl Naming {
                 self.send(originator, DistroMessage::renew(heartbeats))
             }
             DistroMessage::Renew { heartbeats, .. } => self.apply_renewals(now, heartbeats),
-            DistroMessage::Load { after } => self.send_page(now, from, after),
-            DistroMessage::Page { after, records, next, complete } => {
-                self.receive_page(now, from, &after, records, next, complete);
+            DistroMessage::Load { after, seeds_after } => {
+                self.send_page(now, from, after, seeds_after.as_ref())
+            }
+            DistroMessage::Page { after, records, next, complete, seeds } => {
+                self.receive_page(now, from, load::LoadedPage { after, records, next, complete, seeds });
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const LIFETIME: SeedLifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(10_000) };
+const LIFETIME: SeedLifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(10_000), two_way: false };
 
 fn try_seed(node: &mut TestNode, instances: Vec<Instance>) -> Result<Seeded, SeedError> {
     node.step(|naming, now| naming.seed(now, &web(), instances, LIFETIME))
@@ -111,4 +111,112 @@ fn memory_is_bounded() {
     seed(&mut node, &[8080]);
     assert_eq!(try_seed(&mut node, many(256)), Err(SeedError::Full));
     assert_eq!(ports(&node), [8080]);
+}
+
+fn seed_two_way(node: &mut TestNode, ports: &[u16]) {
+    let (instances, lifetime) =
+        (ports.iter().copied().map(at).collect(), SeedLifetime { two_way: true, ..LIFETIME });
+    node.step(|naming, now| naming.seed(now, &web(), instances, lifetime)).unwrap();
+}
+
+/// Returns the ports of the registered and of the departed instances.
+fn registrations(node: &mut TestNode) -> [Vec<u16>; 2] {
+    let service = node.step(|naming, now| naming.registrations(now, None)).unwrap().services.remove(0);
+    [service.instances, service.departed].map(|all| all.iter().map(|instance| instance.port).collect())
+}
+
+#[test]
+fn two_way_keeps_a_lost_provider_until_the_source_lists_it_and_drops_a_deregistered_one() {
+    let mut node = node();
+    seed_two_way(&mut node, &[80, 81, 82, 83]);
+    let [moving, crashing, stopping] = [80, 81, 82].map(|port| connect(&mut node, port));
+    seed_two_way(&mut node, &[83]);
+    assert_eq!(registrations(&mut node).map(|all| all.len()), [3, 0]);
+    node.step(|naming, now| naming.disconnect(now, &moving));
+    node.step(|naming, now| naming.disconnect(now, &crashing));
+    node.step(|naming, now| naming.deregister(now, &stopping, &web()));
+    assert_eq!(ports(&node), [80, 81, 83]);
+    assert_eq!(registrations(&mut node), [vec![], vec![80, 81]]);
+    node.run_to(4_000);
+    seed_two_way(&mut node, &[80, 83]);
+    assert_eq!(registrations(&mut node), [vec![], vec![81]]);
+    node.run_to(10_000);
+    assert_eq!(ports(&node), [80, 83]);
+}
+
+#[test]
+fn two_way_hides_a_leftover_but_not_a_provider_that_has_returned() {
+    let mut node = node();
+    seed_two_way(&mut node, &[80, 81]);
+    let clients = [80, 81].map(|port| connect(&mut node, port));
+    seed_two_way(&mut node, &[81]);
+    seed_two_way(&mut node, &[80, 81]);
+    assert_eq!(ports(&node), [80, 81], "each is listed once");
+    for client in clients {
+        node.step(|naming, now| naming.deregister_at(now, &client, &web(), Some((IP, 80))));
+    }
+    assert_eq!(ports(&node), [80]);
+    node.run_to(25_000);
+    seed_two_way(&mut node, &[80, 81]);
+    assert_eq!(ports(&node), [80, 81], "the source would have dropped a leftover by now");
+}
+
+#[test]
+fn registrations_since_a_revision_have_only_changed_services() {
+    let mut node = node();
+    connect(&mut node, 80);
+    let first = node.step(|naming, now| naming.registrations(now, None)).unwrap();
+    let since = |node: &mut TestNode, run| {
+        let changes =
+            node.step(|naming, now| naming.registrations(now, Some((run, first.revision)))).unwrap();
+        (changes.is_delta, changes.services.len())
+    };
+    assert_eq!((since(&mut node, first.run), since(&mut node, first.run + 1)), ((true, 0), (false, 1)));
+    connect(&mut node, 81);
+    assert_eq!(since(&mut node, first.run), (true, 1));
+}
+
+fn register(node: &mut TestNode, instance: Instance) -> Instance {
+    let client: ClientId = "1_127.0.0.1_1".parse().unwrap();
+    node.step(|naming, now| naming.register(now, &client, &web(), instance)).unwrap();
+    Instance::clone(&node.published[&web()].instances[0])
+}
+
+fn drained() -> Instance {
+    Instance { weight: 0.0, enabled: false, ..with(80, &[("lane", "gray"), ("version", "1")]) }
+}
+
+#[test]
+fn values_that_only_the_seed_has_become_overrides_even_if_the_first_proposal_fails() {
+    let mut node = node();
+    try_seed(&mut node, vec![drained()]).unwrap();
+    node.drops_proposals = true;
+    assert_eq!(register(&mut node, with(80, &[("version", "1")])), drained());
+    node.drops_proposals = false;
+    node.run_to(20_000);
+    assert!(node.naming.inherited.is_empty(), "they are committed");
+    let redeployed = register(&mut node, with(80, &[("version", "2")]));
+    assert_eq!(
+        redeployed,
+        Instance { metadata: with(80, &[("lane", "gray"), ("version", "2")]).metadata, ..drained() }
+    );
+}
+
+#[test]
+fn own_values_of_a_client_do_not_become_overrides() {
+    let (same, redeployed) = (with(80, &[("version", "1")]), with(80, &[("version", "2")]));
+    let cases: [(&[&[Instance]], Instance); 3] = [
+        (&[&[drained()]], drained()),
+        (&[&[drained()]], redeployed),
+        // It drains itself, shuts down, and starts here.
+        (&[std::slice::from_ref(&same), &[drained()], &[]], same.clone()),
+    ];
+    for (refreshes, registered) in cases {
+        let mut node = node();
+        for instances in refreshes {
+            try_seed(&mut node, instances.to_vec()).unwrap();
+        }
+        assert_eq!(register(&mut node, registered.clone()), registered);
+        assert_eq!(register(&mut node, at(80)), at(80));
+    }
 }

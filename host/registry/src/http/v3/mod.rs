@@ -9,6 +9,7 @@ mod grants;
 mod labels;
 mod overrides;
 mod plugins;
+mod registrations;
 pub(super) mod seeds;
 mod service_state;
 mod services;
@@ -27,6 +28,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     admin::routes(table);
     explain::routes(table);
     overrides::routes(table);
+    registrations::routes(table);
     seeds::routes(table);
     service_state::routes(table);
     services::routes(table);

@@ -135,6 +135,7 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedS
             "ttlMillis must be 1 to {MAX_TTL}, and graceMillis at most {MAX_GRACE}"
         )));
     }
+    let two_way = json.two_way.unwrap_or_default();
     let (mut services, mut skipped, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
     for SeededService { namespace_id, group_name, service_name, instances } in json.services {
         let (namespace, group) = (namespace_id.unwrap_or_default(), group_name.unwrap_or_default());
@@ -157,7 +158,8 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedS
         }
         services.push((service, valid));
     }
-    Ok((SeedRequest { services, lifetime: SeedLifetime { ttl: Millis(ttl), grace: Millis(grace) } }, skipped))
+    let lifetime = SeedLifetime { ttl: Millis(ttl), grace: Millis(grace), two_way };
+    Ok((SeedRequest { services, lifetime }, skipped))
 }
 
 fn to_instance(seed: SeededInstance) -> Instance {

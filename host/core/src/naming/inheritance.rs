@@ -1,0 +1,100 @@
+//! Carries operators' values over from another registry, when a provider replaces its [seed](super::seeds).
+//!
+//! Nacos shows an instance only with its overrides applied. What differs between the seed and the registration is
+//! therefore an operator's, provided that both come from the same deployment.
+
+use super::overrides::operator_part;
+use super::{Effect, Naming};
+use crate::ids::ServiceKey;
+use crate::instance::{Instance, Metadata, Overlay};
+use crate::persist::Command;
+use std::sync::Arc;
+
+/// Prefix of the metadata keys that a node sets.
+const OWN_PREFIX: &str = "muster.";
+
+/// Returns the pairs that a client or an operator has set. An empty value may stand for a null that Nacos omits.
+fn pairs(metadata: &Metadata) -> impl Iterator<Item = (&str, &str)> {
+    metadata.iter().filter(|(key, value)| !key.starts_with(OWN_PREFIX) && !value.is_empty())
+}
+
+/// Returns the values of `seed` that `registered` lacks.
+///
+/// # Errors
+/// Returns a registered key that the seed lacks or has another value for. The provider may have been redeployed, so
+/// any difference may be its own.
+fn difference<'a>(seed: &Instance, registered: &'a Instance) -> Result<Overlay, &'a str> {
+    if let Some((key, _)) =
+        pairs(&registered.metadata).find(|(key, value)| seed.metadata.get(key) != Some(value))
+    {
+        return Err(key);
+    }
+    Ok(Overlay {
+        enabled: (seed.enabled != registered.enabled).then_some(seed.enabled),
+        weight: (seed.weight != registered.weight).then_some(seed.weight),
+        metadata: pairs(&seed.metadata).filter(|(key, _)| registered.metadata.get(key).is_none()).collect(),
+        facts: Metadata::new(),
+    })
+}
+
+impl Naming {
+    /// Keeps what the seeds of `instances` have in addition as overrides, unless an operator has set some here. Call
+    /// this before the instances are published.
+    ///
+    /// Every member applies them at once, so that a drained instance is never listed without them. The member that
+    /// received the registration, for which `is_direct` holds, commits them.
+    pub(super) fn inherit_overrides(
+        &mut self,
+        service: &ServiceKey,
+        instances: &[Arc<Instance>],
+        is_direct: bool,
+    ) {
+        for instance in instances {
+            let Some(seed) = self.registry.last_known.seeds.predecessor(service, instance) else { continue };
+            let id = instance.metadata_id();
+            let stored = self.registry.overlays.get(service).and_then(|all| all.get(&id));
+            let stored = stored.cloned().unwrap_or_default();
+            let inherited = match difference(seed, instance) {
+                Ok(inherited) if inherited != Overlay::default() && operator_part(&stored).is_none() => {
+                    inherited
+                }
+                Err(key) if is_direct => {
+                    tracing::info!(
+                        %service, instance = id, key, seed_weight = seed.weight, seed_enabled = seed.enabled,
+                        "a provider registered other metadata than its seed has; keeping none of the seed's values"
+                    );
+                    continue;
+                }
+                Ok(_) | Err(_) => continue,
+            };
+            let metadata = stored.metadata.iter().chain(inherited.metadata.iter()).collect();
+            let overlay = Overlay { metadata, facts: stored.facts, ..inherited };
+            if is_direct {
+                tracing::info!(%service, instance = id, "keeping the values of a seed as overrides");
+                self.effects.push(proposal(service, &id, &overlay));
+            }
+            self.registry.overlays.entry(service.clone()).or_default().insert(id.clone(), overlay);
+            self.registry.invalidate_draft(service);
+            self.inherited.insert((service.clone(), id));
+        }
+    }
+
+    /// Proposes the inherited overrides that are still not committed: a proposal may fail, or its member.
+    pub(super) fn propose_inherited(&mut self) {
+        for (service, id) in &self.inherited {
+            let overlay = self.registry.overlays.get(service).and_then(|all| all.get(id));
+            self.effects.extend(overlay.map(|overlay| proposal(service, id, overlay)));
+        }
+    }
+}
+
+fn proposal(service: &ServiceKey, id: &str, overlay: &Overlay) -> Effect {
+    let command = Command::PatchOverlay {
+        service: service.clone(),
+        metadata_id: id.to_owned(),
+        enabled: overlay.enabled,
+        weight: overlay.weight,
+        metadata: Some(overlay.metadata.clone()),
+    };
+    Effect::Propose { command, transitions: Vec::new() }
+}

@@ -1,0 +1,69 @@
+//! The instances that are registered here, as another registry should list them. Seeds and last-known instances are
+//! not among them.
+
+use super::Naming;
+use super::registry::ServiceEntry;
+use crate::ids::ServiceKey;
+use crate::instance::Instance;
+use crate::time::Millis;
+use std::collections::HashSet;
+use std::sync::Arc;
+
+/// The registrations of a service.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RegisteredService {
+    /// The service.
+    pub service: ServiceKey,
+    /// Its instances, with their overrides applied.
+    pub instances: Vec<Arc<Instance>>,
+    /// Instances whose connection has just ended, and whose providers may be moving to the other registry.
+    pub departed: Vec<Arc<Instance>>,
+}
+
+/// The services that have changed since a revision.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Registrations {
+    /// Identifies this run of the node. Revisions of different runs are unrelated.
+    pub run: u64,
+    /// The current revision.
+    pub revision: u64,
+    /// Whether `services` has only those that changed.
+    pub is_delta: bool,
+    /// False while providers may still have to register again after a start.
+    pub is_complete: bool,
+    /// The services, unordered.
+    pub services: Vec<RegisteredService>,
+}
+
+impl Naming {
+    /// Returns the registrations of the services that have changed since `after`, a run and a revision, or else of all.
+    /// Returns `None` while this member is loading or cut off from the others.
+    pub fn registrations(&self, now: Millis, after: Option<(u64, u64)>) -> Option<Registrations> {
+        if !self.is_loaded() || self.cut_off_since.is_some() {
+            return None;
+        }
+        let run = self.options.seed;
+        let after = after.filter(|(known, _)| *known == run).map(|(_, revision)| revision);
+        let has_changed = |(key, entry): &(&ServiceKey, &ServiceEntry)| {
+            let revisions = entry.snapshot.as_ref().map(|snapshot| snapshot.revision).zip(after);
+            revisions.is_none_or(|(revision, after)| revision > after) || self.dirty.contains(*key)
+        };
+        let view = |(key, entry): (&ServiceKey, &ServiceEntry)| {
+            let mut seen = HashSet::new();
+            let published = entry.newest_first().flat_map(|(_, publication)| publication.instances.iter());
+            let shown = published.filter(|instance| seen.insert(instance.sort_key()));
+            RegisteredService {
+                service: key.clone(),
+                instances: shown.map(|instance| self.registry.with_overlay(key, instance)).collect(),
+                departed: self.registry.last_known.seeds.departed(key).cloned().collect(),
+            }
+        };
+        Some(Registrations {
+            run,
+            revision: self.revision,
+            is_delta: after.is_some(),
+            is_complete: !self.is_in_restart_hold(now) || self.has_loaded_complete_data(),
+            services: self.registry.services.iter().filter(has_changed).map(view).collect(),
+        })
+    }
+}
