@@ -13,6 +13,7 @@ mod source;
 mod sql;
 
 pub use self::http::{Digest, Server, ServerOptions};
+pub use self::http::{Publishers, ServiceCache};
 pub use error::Error;
 pub use normalize::is_dubbo_metadata;
 pub use notice::{Effect, Notice, NoticeKind};

@@ -1,6 +1,7 @@
 //! `muster import`: copies the data of a Nacos, from a dump or over HTTP.
 
 mod arguments;
+mod copies;
 mod entry;
 mod follow;
 mod left_out;
@@ -65,6 +66,9 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
     let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;
     if let Source::Server(server) = &source {
         compare_switches(server, &arguments.server, &mut plan.report).await.map_err(unwritten)?;
+    }
+    if arguments.two_way {
+        copies::plan(&arguments.server, &selection, &mut plan.report).await.map_err(unwritten)?;
     }
     ensure_distinct().await?;
     if arguments.output.is_table() {

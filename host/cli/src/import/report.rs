@@ -90,12 +90,13 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "other-name" => "namespaces that exist keep their name on Muster",
         "expired" => "history older than config.history is left out",
         "own-history" => "history of configurations that have later changes on Muster is left out",
-        "ephemeral-disabled" => {
-            "disabled ephemeral instances stay disabled only if --follow runs during the cut-over"
+        "ephemeral-disabled" | "ephemeral-weight" => {
+            "weights, flags and metadata that operators set on ephemeral instances are kept only if --follow runs \
+             until the cut-over, and the providers move without a restart. Nacos does not say who set these"
         }
-        "ephemeral-weight" => {
-            "ephemeral instances register again with their own weight and metadata. If an operator set these \
-             weights, set them again after the cut-over"
+        "copied-to-source" => "these instances of Muster will be registered in Nacos",
+        "persistent-here" => {
+            "persistent instances are not copied to Nacos: register those there that it lacks"
         }
         "ephemeral-settings" => {
             "settings of ephemeral services expire while they have no instances: keep --follow running until the \

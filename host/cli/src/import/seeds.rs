@@ -1,23 +1,25 @@
-//! Seeds the source's ephemeral instances as last-known ones, and carries over which of them are disabled.
+//! Seeds the source's ephemeral instances as last-known ones.
 
-use super::services::{SourceServices, client, instance_state};
+use super::services::SourceServices;
 use crate::Failure;
-use crate::naming::client::Request;
 use crate::node_api::NodeClient;
 use muster_api::import::{PutSeeds, SeededInstance, SeededService, SkippedSeed};
-use muster_api::naming::{Pairs, format_address};
 use muster_import::{Instance, ServiceName};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Instances and services per request, far below the node's limit.
 const BATCH_SIZE: usize = 2_000;
 
-#[derive(Default)]
+/// Time in which a provider that has left one side of a two-way link shows on the other, without the pause between
+/// rounds: SDKs register again within 3 s, and Nacos's lists lag.
+const MOVE_TIME: Duration = Duration::from_secs(5);
+
 pub(super) struct Seeder {
-    /// The seeded services, and whether the last listing lacked their instances.
+    /// The seeded services, and whether the last listing lacked them.
     seeded: BTreeMap<ServiceName, bool>,
-    /// The instances that were disabled on the target, by address.
-    disabled: BTreeSet<(ServiceName, String)>,
+    /// The grace period, if the link is two-way.
+    two_way_grace: Option<u64>,
 }
 
 fn seed(instance: &Instance) -> SeededInstance {
@@ -40,6 +42,11 @@ fn warning(skipped: SkippedSeed) -> String {
 }
 
 impl Seeder {
+    pub(super) fn new(is_two_way: bool, interval: Duration) -> Self {
+        let grace = (MOVE_TIME + interval).as_millis().try_into().ok();
+        Self { seeded: BTreeMap::new(), two_way_grace: grace.filter(|_| is_two_way) }
+    }
+
     /// Sends a complete listing. Returns a warning for each seed that the node skipped.
     pub(super) async fn send(
         &mut self,
@@ -47,21 +54,24 @@ impl Seeder {
         source: &SourceServices,
     ) -> Result<Vec<String>, Failure> {
         let mut lists: BTreeMap<&ServiceName, Vec<&Instance>> = BTreeMap::new();
-        for instance in source.0.values().flat_map(|(_, instances)| instances).filter(|one| one.ephemeral) {
-            lists.entry(&instance.service).or_default().push(instance);
+        let mut seeded = BTreeMap::new();
+        for (name, (_, instances)) in &source.0 {
+            let ephemeral: Vec<_> = instances.iter().filter(|one| one.ephemeral).collect();
+            seeded.extend((!ephemeral.is_empty()).then(|| (name.clone(), false)));
+            // In a two-way link, the node must also know the services of which the source has only copies.
+            if !ephemeral.is_empty() || self.seeded.contains_key(name) || self.two_way_grace.is_some() {
+                lists.insert(name, ephemeral);
+            }
         }
-        let mut seeded: BTreeMap<_, _> = lists.keys().map(|name| ((*name).clone(), false)).collect();
         // Paging can miss a service, so it counts as empty only when two listings agree.
-        for (name, was_missing) in
-            self.seeded.iter().filter(|(name, _)| !lists.contains_key(name)).collect::<Vec<_>>()
-        {
+        for (name, was_missing) in self.seeded.iter().filter(|(name, _)| !source.0.contains_key(*name)) {
             if *was_missing {
                 lists.insert(name, Vec::new());
             } else {
                 seeded.insert(name.clone(), true);
             }
         }
-        let (mut warnings, mut batch, mut size) = (Vec::new(), Vec::new(), 0);
+        let (mut skipped, mut failure, mut batch, mut size) = (Vec::new(), None, Vec::new(), 0);
         for (position, (name, instances)) in lists.iter().enumerate() {
             size += 1 + instances.len();
             batch.push(SeededService {
@@ -74,29 +84,27 @@ impl Seeder {
                 let request = PutSeeds {
                     services: std::mem::take(&mut batch),
                     ttl_millis: None,
-                    grace_millis: None,
-                    two_way: None,
+                    grace_millis: self.two_way_grace,
+                    two_way: self.two_way_grace.map(|_| true),
                 };
                 size = 0;
-                warnings.extend(server.call(&request).await?.data.skipped.into_iter().map(warning));
-            }
-        }
-        for instance in lists.values().flatten() {
-            let id = (instance.service.clone(), format_address(&instance.ip, instance.port));
-            if instance.enabled != self.disabled.contains(&id) {
-                continue;
-            }
-            let mut state = instance_state(instance);
-            state.values.metadata = Pairs::new();
-            match client(server, &instance.service).send(&Request::update(&state, true)).await {
-                Ok(()) if instance.enabled => drop(self.disabled.remove(&id)),
-                Ok(()) => drop(self.disabled.insert(id)),
-                Err(reason) => {
-                    warnings.push(format!("cannot enable or disable {} of {}: {reason}", id.1, id.0.name))
+                // While one member is down every request fails, but the others need all batches.
+                match server.call(&request).await {
+                    Ok(report) => skipped.extend(report.data.skipped),
+                    Err(error) => failure = Some(error),
                 }
             }
         }
+        skipped.retain(|one| {
+            let (namespace, group) = (one.namespace_id.clone(), one.group_name.clone());
+            !lists
+                .get(&ServiceName { namespace, group, name: one.service_name.clone() })
+                .is_some_and(Vec::is_empty)
+        });
         self.seeded = seeded;
-        Ok(warnings)
+        if let Some(failure) = failure {
+            return Err(failure.into());
+        }
+        Ok(skipped.into_iter().map(warning).collect())
     }
 }

@@ -7,9 +7,13 @@ mod namespaces;
 mod naming;
 mod paging;
 mod pass;
+mod registrations;
+mod service_cache;
 mod session;
 
 pub use configs::Digest;
+pub use registrations::Publishers;
+pub use service_cache::ServiceCache;
 
 use crate::error::Error;
 use crate::normalize::undeclared_namespace;

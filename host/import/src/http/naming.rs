@@ -8,6 +8,7 @@ use crate::notice::NoticeKind;
 use crate::record::{Instance, Service, ServiceName};
 use muster_core::config::canonical_namespace;
 use muster_core::ids::GROUP_SEPARATOR;
+use muster_core::instance::KEY_COPY;
 use muster_core::service::{CheckerSettings, ClusterSettings, Selector};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -20,7 +21,18 @@ const REDACTED: &str = "******";
 pub(super) struct ServiceDetail {
     pub(super) service: Service,
     pub(super) instances: Vec<Instance>,
+    /// The instances that a two-way link has copied to the server. They are never imported.
+    pub(super) copies: Vec<Instance>,
     pub(super) notices: Vec<NoticeKind>,
+}
+
+impl ServiceDetail {
+    /// Sets whether the service is ephemeral, if its instances tell.
+    pub(super) fn derive_kind(&mut self) {
+        if !self.instances.is_empty() || !self.copies.is_empty() {
+            self.service.ephemeral = Some(self.instances.iter().all(|instance| instance.ephemeral));
+        }
+    }
 }
 
 /// Returns whether a reply says that the service or cluster does not exist. The status varies by version.
@@ -76,7 +88,22 @@ fn service(name: &ServiceName, detail: &Value) -> Option<ServiceDetail> {
         selector: selector.unwrap_or_default(),
         clusters,
     };
-    Some(ServiceDetail { service, instances: Vec::new(), notices })
+    Some(ServiceDetail { service, instances: Vec::new(), copies: Vec::new(), notices })
+}
+
+/// Reads a service of an overview, which does not say whether its instances are ephemeral.
+fn overview_item(namespace: &str, item: &mut Value) -> Option<(ServiceName, Vec<Instance>)> {
+    let (group, name) = (item["groupName"].as_str()?.to_owned(), item["serviceName"].as_str()?.to_owned());
+    let (name, mut instances) = (ServiceName { namespace: namespace.to_owned(), group, name }, Vec::new());
+    for (cluster, details) in item.get_mut("clusterMap")?.as_object_mut()? {
+        for host in details.get_mut("hosts")?.as_array_mut()? {
+            let fields = host.as_object_mut()?;
+            let healthy = fields.remove("valid")?;
+            fields.extend([("healthy".to_owned(), healthy), ("ephemeral".to_owned(), true.into())]);
+            instances.push(instance(&name, cluster, host)?);
+        }
+    }
+    Some((name, instances))
 }
 
 fn instance(service: &ServiceName, cluster: &str, item: &Value) -> Option<Instance> {
@@ -123,21 +150,49 @@ impl Api {
         Ok(self.list(path, &query, PAGE_SIZE, &read).await?.into_keys().collect())
     }
 
-    /// Returns a service with its instances, or `None` if it no longer exists.
-    pub(super) async fn service(&self, name: &ServiceName) -> Result<Option<ServiceDetail>, Error> {
+    /// Returns the instances of all services of a namespace from one request, or `None` if the server cannot.
+    pub(super) async fn overview(
+        &self,
+        namespace: &str,
+    ) -> Result<Option<Vec<(ServiceName, Vec<Instance>)>>, Error> {
+        let query = [
+            ("namespaceId", namespace),
+            ("withInstances", "true"),
+            ("pageNo", "1"),
+            ("pageSize", ALL_INSTANCES),
+        ];
+        let reply = self.session.get("/v1/ns/catalog/services", &query).await?;
+        let read = |item: &Value| overview_item(namespace, &mut item.clone());
+        Ok(reply.read(|list| list.as_array()?.iter().map(read).collect()).ok())
+    }
+
+    fn service_query(&self, name: &ServiceName) -> [(&'static str, String); 3] {
         // Nacos 1 reads the group only from the name.
         let grouped = format!("{}{GROUP_SEPARATOR}{}", name.group, name.name);
-        let query = [
-            ("namespaceId", name.namespace.as_str()),
-            ("groupName", name.group.as_str()),
-            ("serviceName", self.pick(&grouped, &name.name).as_str()),
-        ];
+        [
+            ("namespaceId", name.namespace.clone()),
+            ("groupName", name.group.clone()),
+            ("serviceName", self.pick(grouped, name.name.clone())),
+        ]
+    }
+
+    /// Returns a service without its instances, or `None` if it no longer exists.
+    pub(super) async fn settings(&self, name: &ServiceName) -> Result<Option<ServiceDetail>, Error> {
+        let query = self.service_query(name);
+        let query = query.each_ref().map(|(key, value)| (*key, value.as_str()));
         let reply =
             self.session.get(self.pick("/v1/ns/catalog/service", "/v3/admin/ns/service"), &query).await?;
         if is_gone(&reply) {
             return Ok(None);
         }
-        let mut detail = reply.read(|detail| service(name, detail))?;
+        reply.read(|detail| service(name, detail)).map(Some)
+    }
+
+    /// Returns a service with its instances, or `None` if it no longer exists.
+    pub(super) async fn service(&self, name: &ServiceName) -> Result<Option<ServiceDetail>, Error> {
+        let Some(mut detail) = self.settings(name).await? else { return Ok(None) };
+        let query = self.service_query(name);
+        let query = query.each_ref().map(|(key, value)| (*key, value.as_str()));
         for cluster in detail.service.clusters.keys() {
             let mut query = query.to_vec();
             query.push(("clusterName", cluster));
@@ -154,11 +209,12 @@ impl Api {
                 let list = data.as_array().or_else(|| data["list"].as_array().filter(is_whole))?;
                 list.iter().map(|item| instance(name, cluster, item)).collect()
             })?;
-            detail.instances.extend(instances);
+            for instance in instances {
+                let is_copy = instance.ephemeral && instance.metadata.contains_key(KEY_COPY);
+                if is_copy { &mut detail.copies } else { &mut detail.instances }.push(instance);
+            }
         }
-        if !detail.instances.is_empty() {
-            detail.service.ephemeral = Some(detail.instances.iter().all(|instance| instance.ephemeral));
-        }
+        detail.derive_kind();
         Ok(Some(detail))
     }
 }

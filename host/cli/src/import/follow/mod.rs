@@ -4,6 +4,7 @@
 //! that clients have left cannot undo what they do on Muster.
 
 mod configs;
+mod instances;
 mod services;
 
 use super::entry::Label;

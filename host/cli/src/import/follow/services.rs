@@ -1,12 +1,13 @@
 //! Copies changed services from the source, and seeds their ephemeral instances.
 
+use super::instances::InstanceLink;
 use super::{Follower, Lane, Stop};
 use crate::import::report::Report;
 use crate::import::seeds::Seeder;
 use crate::import::services::{self, DurableService, SourceServices};
 use crate::import::target::Mode;
 use muster_core::import::ImportStatus;
-use muster_import::{Selection, ServiceName, Source};
+use muster_import::{Record, ServiceCache, ServiceName};
 use std::collections::BTreeMap;
 
 /// The state of [`Lane::Services`].
@@ -14,28 +15,59 @@ struct ServiceLane {
     copied: BTreeMap<ServiceName, DurableService>,
     previous: BTreeMap<ServiceName, DurableService>,
     seeder: Seeder,
+    cache: ServiceCache,
+    /// Whether a round has succeeded.
+    has_succeeded: bool,
 }
 
 impl Follower<'_> {
     pub(super) async fn follow_services(&self, services: BTreeMap<ServiceName, DurableService>) {
-        let mut lane =
-            ServiceLane { previous: services.clone(), copied: services, seeder: Seeder::default() };
-        while self.finish_round(Lane::Services, self.copy_services(&mut lane).await).await {}
+        let mut lane = ServiceLane {
+            previous: services.clone(),
+            copied: services,
+            seeder: Seeder::new(self.is_two_way, self.interval),
+            cache: ServiceCache::default(),
+            has_succeeded: false,
+        };
+        let link = (self.is_two_way && self.source.has_naming())
+            .then(|| InstanceLink::new(self.guard.target_id.clone()));
+        let rounds = async {
+            while self.finish_round(Lane::Services, self.copy_services(&mut lane, link.as_ref()).await).await
+            {
+            }
+        };
+        match &link {
+            Some(link) => tokio::select! {
+                () = rounds => {}
+                () = self.copy_instances(link) => {}
+            },
+            None => rounds.await,
+        }
     }
 
-    async fn read_services(&self) -> Result<SourceServices, muster_import::Error> {
-        let selection =
-            Selection { configs: false, access: false, history_since: None, ..self.selection.clone() };
-        let mut records = Source::Server(self.source.clone()).read(selection);
+    async fn read_services(
+        &self,
+        cache: &mut ServiceCache,
+        link: Option<&InstanceLink>,
+    ) -> Result<SourceServices, Stop> {
+        let started = link.map(InstanceLink::now);
+        self.accept(cache.refresh(self.source, &self.selection).await).await?;
+        if let Some((link, started)) = link.zip(started) {
+            link.take_listing(cache, started);
+        }
         let mut services = SourceServices::default();
-        while let Some(record) = records.next().await? {
-            services.take(record);
+        for record in cache.records() {
+            if let Some(Record::Notice(notice)) = services.take(record)
+                && notice.kind.is_loss()
+            {
+                self.leave_out(Lane::Services, notice.to_string());
+            }
         }
         Ok(services)
     }
 
-    async fn copy_services(&self, lane: &mut ServiceLane) -> Result<(), Stop> {
-        let source = self.accept(self.read_services().await).await?;
+    async fn copy_services(&self, lane: &mut ServiceLane, link: Option<&InstanceLink>) -> Result<(), Stop> {
+        let source = self.read_services(&mut lane.cache, link).await?;
         // A member that cannot take seeds must not hold up the durable data.
         let seeded = lane.seeder.send(self.server, &source).await;
         let mut wanted = source.durable(&mut Report::default());
@@ -65,7 +97,11 @@ impl Follower<'_> {
             }
         }
         lane.copied.retain(|_, service| !service.parts.is_empty());
-        seeded?.into_iter().for_each(|warning| self.warn(warning));
+        seeded?.into_iter().for_each(|skipped| self.leave_out(Lane::Services, skipped));
+        if let Some(link) = link {
+            self.report_copies(link, !lane.has_succeeded).await?;
+        }
+        lane.has_succeeded = true;
         Ok(())
     }
 }

@@ -18,10 +18,10 @@ async fn list(call: &Call<'_>, request: ListRegistrations) -> Result<Registratio
     if !call.principal.is_administrator() {
         return Err(AccessDenied::Forbidden.into());
     }
-    let after = request.run.and_then(|run| run.parse().ok()).zip(request.revision);
+    let after = request.run.and_then(|run| run.parse::<u64>().ok()).zip(request.revision);
     let found = call.app.naming.step(move |naming, now| naming.registrations(now, after)).await?;
     let found =
-        found.ok_or_else(|| ApiError::unavailable("this member is starting, or cut off from the others"))?;
+        found.ok_or_else(|| ApiError::unavailable(&"this member is starting, or cut off from the others"))?;
     Ok(RegistrationList {
         run: found.run.to_string(),
         revision: found.revision,

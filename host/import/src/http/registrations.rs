@@ -1,0 +1,131 @@
+//! Registers ephemeral instances at a server, as an HTTP client does.
+
+use super::Server;
+use super::session::Reply;
+use crate::error::Error;
+use crate::record::{Instance, ServiceName};
+use http::Method;
+use muster_core::ids::GROUP_SEPARATOR;
+use serde_json::json;
+
+const INSTANCE_PATH: &str = "/v1/ns/instance";
+/// Result codes of a heartbeat. Source: Nacos `NamingResponseCode`.
+const BEAT_OK: i64 = 10200;
+const BEAT_NOT_FOUND: i64 = 20404;
+
+/// The clients that have registered an address in a service. Unlike the list of instances, this is not cached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Publishers {
+    /// Whether a gRPC connection has.
+    pub has_connection: bool,
+    /// Whether the HTTP client has. All who register an address over HTTP are one client.
+    pub has_http: bool,
+    /// The time of the HTTP client's last registration or heartbeat in any service, by the server's clock.
+    pub http_updated: Option<u64>,
+}
+
+impl Server {
+    /// Returns the instances of a service, including the marked copies.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails.
+    pub async fn instances(&self, service: &ServiceName) -> Result<Vec<Instance>, Error> {
+        let detail = self.0.service(service).await?;
+        Ok(detail.map(|detail| [detail.instances, detail.copies].concat()).unwrap_or_default())
+    }
+
+    /// Returns who has registered an address, or `None` if the server does not say.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails.
+    pub async fn publishers(
+        &self,
+        service: &ServiceName,
+        ip: &str,
+        port: u16,
+    ) -> Result<Option<Publishers>, Error> {
+        let (api, port) = (&self.0, port.to_string());
+        let base = api.pick("/v2/ns/client", "/v3/admin/ns/client");
+        let query = [
+            ("namespaceId", service.namespace.as_str()),
+            ("groupName", &service.group),
+            ("serviceName", &service.name),
+            ("ip", ip),
+            ("port", &port),
+        ];
+        let reply = api.session.get(&format!("{base}/service/publisher/list"), &query).await?;
+        if reply.is_unsupported() {
+            return Ok(None);
+        }
+        let ids: Vec<String> = reply.read(|list| {
+            list.as_array()?.iter().map(|item| Some(item["clientId"].as_str()?.to_owned())).collect()
+        })?;
+        let (http, connections): (Vec<_>, Vec<_>) = ids.iter().partition(|id| id.contains('#'));
+        let mut publishers = Publishers {
+            has_connection: !connections.is_empty(),
+            has_http: !http.is_empty(),
+            http_updated: None,
+        };
+        if let Some(id) = http.first() {
+            // The client may have expired since.
+            let reply = api.session.get(base, &[("clientId", id)]).await?;
+            publishers.http_updated = reply.read(|client| client["lastUpdatedTime"].as_u64()).ok();
+        }
+        Ok(Some(publishers))
+    }
+
+    /// Registers an ephemeral instance, in place of what the HTTP client with its address has in the service.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails or is refused.
+    pub async fn register(&self, instance: &Instance) -> Result<(), Error> {
+        let values = [
+            ("weight", instance.weight.to_string()),
+            ("healthy", instance.healthy.to_string()),
+            ("enabled", instance.enabled.to_string()),
+            ("metadata", json!(instance.metadata).to_string()),
+        ];
+        let form = values.each_ref().map(|(name, value)| (*name, value.as_str()));
+        self.send_instance(Method::POST, INSTANCE_PATH, instance, &form).await?.read(|_| Some(()))
+    }
+
+    /// Removes what the HTTP client with the instance's address has in the service.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn deregister(&self, instance: &Instance) -> Result<(), Error> {
+        self.send_instance(Method::DELETE, INSTANCE_PATH, instance, &[]).await?.read(|_| Some(()))
+    }
+
+    /// Sends a heartbeat, which makes the instance healthy but never registers it. Returns whether it exists.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
+    pub async fn beat(&self, instance: &Instance) -> Result<bool, Error> {
+        let reply = self.send_instance(Method::PUT, "/v1/ns/instance/beat", instance, &[]).await?;
+        match reply.code() {
+            Some(BEAT_OK) => Ok(true),
+            Some(BEAT_NOT_FOUND) => Ok(false),
+            _ => reply.read(|_| None),
+        }
+    }
+
+    async fn send_instance(
+        &self,
+        method: Method,
+        path: &str,
+        instance: &Instance,
+        form: &[(&str, &str)],
+    ) -> Result<Reply, Error> {
+        let ServiceName { namespace, group, name } = &instance.service;
+        let query = [
+            ("namespaceId", namespace.as_str()),
+            ("serviceName", &format!("{group}{GROUP_SEPARATOR}{name}")),
+            ("clusterName", &instance.cluster),
+            ("ip", &instance.ip),
+            ("port", &instance.port.to_string()),
+            ("ephemeral", "true"),
+        ];
+        self.0.session.call(method, path, &query, form, &[]).await
+    }
+}
