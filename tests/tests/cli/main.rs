@@ -6,6 +6,7 @@ mod distribution;
 mod escaping;
 mod host_limits;
 mod import;
+mod import_instances;
 mod import_losses;
 mod import_sources;
 mod namespaces;

@@ -40,7 +40,13 @@ fn every_member_serves_seeds_until_their_providers_move() {
     assert_eq!(seed(&[1, 2, 3, 4])["moved"], 2);
     assert!(cluster.all().all(|node| ports(node, "orders") == [3, 4]));
 
-    seed(&[4]);
+    cluster.kill(2);
+    cluster.revive(2);
+    cluster.wait_all_ready();
+    assert_eq!(ports(cluster.node(2), "orders"), [3, 4], "a member loads the seeds before it serves");
+    wait_all_up(&cluster);
+
+    put(cluster.node(0), &json!({"services": [orders(&[4])], "graceMillis": 0})).data();
     consumer.wait_push(SHORT_TIMEOUT, "orders", &["127.0.0.1:4=true"]);
     wait_all_list_ports(&cluster, "orders", &[4], SHORT_TIMEOUT);
     assert!(consumer.received_of("NotifySubscriberRequest").iter().all(|push| !push.hosts().is_empty()));

@@ -107,10 +107,8 @@ impl Copies {
                     service.persistent.insert(address);
                 } else if departed {
                     present.entry(address).or_insert(Presence::Departed);
-                } else if present.contains_key(&address) {
+                } else if present.insert(address.clone(), Presence::Registered(instance)).is_some() {
                     service.ambiguous.insert(address);
-                } else {
-                    present.insert(address, Presence::Registered(instance));
                 }
             }
             for (address, slot) in

@@ -1,0 +1,82 @@
+//! Instances under `muster import --follow`, with a second node in the place of Nacos.
+
+use super::DEADLINE;
+use super::import::start;
+use muster_tests::grpc::SETUP;
+use muster_tests::process::{Process, wait_for_line};
+use muster_tests::wait::ensure;
+use muster_tests::{Grpc, Node, encode, eventually};
+use serde_json::{Value, json};
+
+fn follow(node: &Node, source: &Node, flags: &str) -> Process {
+    let line = format!("http://127.0.0.1:{} --follow --skip-users --interval 100ms{flags}", source.port());
+    let follower = start(node, &line);
+    wait_for_line(&follower.log, "caught up", DEADLINE);
+    follower
+}
+
+fn send(client: &Grpc, kind: &str, port: u16, weight: f64) {
+    let instance = json!({"ip": "127.0.0.1", "port": port, "weight": weight, "healthy": true, "enabled": true,
+        "ephemeral": true, "clusterName": "east", "metadata": {"version": "1"}});
+    let body = json!({"namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": "web", "type": kind,
+        "instance": instance});
+    client.call("InstanceRequest", &body.to_string()).ok("InstanceResponse");
+}
+
+fn provider(node: &Node, port: u16, weight: f64) -> Grpc {
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
+    send(&client, "registerInstance", port, weight);
+    client
+}
+
+/// Returns the port, weight and `lane` of each instance, and whether it is a copy.
+fn listed(node: &Node) -> Value {
+    let list = node.get("/nacos/v1/ns/instance/list?serviceName=web&clusters=east").json();
+    let view = |host: &Value| {
+        json!([
+            host["port"],
+            host["weight"],
+            host["metadata"]["lane"],
+            host["metadata"]["muster.copy"].is_string()
+        ])
+    };
+    list["hosts"].as_array().expect("hosts").iter().map(view).collect()
+}
+
+#[track_caller]
+fn wait_for(node: &Node, expected: &Value) {
+    eventually(DEADLINE, || ensure(listed(node) == *expected, || listed(node).to_string()));
+}
+
+#[test]
+fn providers_show_on_both_sides_move_back_and_leave() {
+    let (source, node) = (Node::start(), Node::start());
+    let (_there, moving, stopping) =
+        (provider(&source, 1, 1.0), provider(&node, 2, 2.0), provider(&node, 3, 3.0));
+    node.post("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port=9&ephemeral=false").ok();
+    let follower = follow(&node, &source, " --two-way");
+    assert_eq!(listed(&source), json!([[1, 1.0, null, false], [2, 2.0, null, true], [3, 3.0, null, true]]));
+    assert_eq!(listed(&node), json!([[1, 1.0, null, false], [2, 2.0, null, false], [3, 3.0, null, false]]));
+    let warning = "the persistent instance 127.0.0.1:9 of public/DEFAULT_GROUP/db is not copied";
+    eventually(DEADLINE, || ensure(follower.log.text().contains(warning), || follower.log.text()));
+
+    let _returned = provider(&source, 2, 5.0);
+    drop(moving);
+    send(&stopping, "deregisterInstance", 3, 3.0);
+    for side in [&source, &node] {
+        wait_for(side, &json!([[1, 1.0, null, false], [2, 5.0, null, false]]));
+    }
+}
+
+#[test]
+fn values_of_operators_survive_the_move_and_those_of_clients_stay_theirs() {
+    let (source, node) = (Node::start(), Node::start());
+    let _providers = [provider(&source, 1, 1.0), provider(&source, 2, 0.5)];
+    let (instance, lane) =
+        ("serviceName=web&ip=127.0.0.1&port=1&clusterName=east", encode(r#"{"lane":"gray"}"#));
+    source.put(format!("/nacos/v1/ns/instance?{instance}&weight=0&metadata={lane}")).ok();
+    let _follower = follow(&node, &source, "");
+    let moved = [provider(&node, 1, 1.0), provider(&node, 2, 0.5)];
+    send(&moved[1], "registerInstance", 2, 7.0);
+    assert_eq!(listed(&node), json!([[1, 0.0, "gray", false], [2, 7.0, null, false]]));
+}
