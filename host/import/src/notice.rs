@@ -1,6 +1,5 @@
 //! What a source reports besides its data: notes, its own limits, and the items that are left out.
 
-use crate::selection::Selection;
 use muster_core::config::ConfigKey;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -169,9 +168,12 @@ impl Notices {
         self.counted.entry(kind).or_insert_with(new).count += count;
     }
 
-    pub(crate) fn into_notices(self, selection: &Selection) -> impl Iterator<Item = Notice> {
+    pub(crate) fn into_notices(
+        self,
+        is_selected: impl Fn(&ConfigKey) -> bool,
+    ) -> impl Iterator<Item = Notice> {
         let losses = self.losses.into_iter();
-        let selected = losses.filter(|(_, key)| key.as_ref().is_none_or(|key| selection.has_config(key)));
+        let selected = losses.filter(move |(_, key)| key.as_ref().is_none_or(&is_selected));
         self.counted.into_values().chain(selected.map(|(notice, _)| notice))
     }
 }

@@ -87,7 +87,7 @@ impl Pass<'_> {
                 self.notices.add_many(NoticeKind::HistoryOfDeleted, 0, "");
             }
         }
-        for notice in std::mem::take(&mut self.notices).into_notices(selection) {
+        for notice in std::mem::take(&mut self.notices).into_notices(|key| selection.has_config(key)) {
             self.send(Record::Notice(notice)).await?;
         }
         Ok(())

@@ -146,8 +146,8 @@ impl Dump {
             other_notices.add_many(NoticeKind::NoServicesInDump, 0, "");
         }
         config_notices
-            .into_notices(selection)
-            .chain(other_notices.into_notices(selection))
+            .into_notices(|key| selection.has_config(key))
+            .chain(other_notices.into_notices(|key| selection.has_config(key)))
             .map(Record::Notice)
             .try_for_each(sink)
     }
