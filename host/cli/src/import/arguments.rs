@@ -36,7 +36,7 @@ pub(crate) struct ImportArgs {
     /// Apply, then keep copying changes and seeding ephemeral instances until stopped
     #[arg(long)]
     pub(super) follow: bool,
-    /// Also write to Nacos: Muster's instances, and its configurations after `muster migration switch muster`
+    /// Also register Muster's ephemeral instances in Nacos. Configurations are not copied back
     #[arg(long, requires = "follow")]
     pub(super) two_way: bool,
     /// Pause between two rounds of --follow

@@ -20,7 +20,7 @@ use crate::node_api::NodeClient;
 use crate::signals::Signals;
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use arguments::ConflictPolicy;
-use follow::Follower;
+use follow::{FollowStatus, Follower};
 use left_out::{Cause, LeftOut};
 use muster_base::escape;
 use muster_core::import::ImportStatus;
@@ -183,7 +183,7 @@ async fn follow(
         interval: arguments.interval,
         is_two_way: arguments.two_way,
         is_text: arguments.output.is_table(),
-        status: Default::default(),
+        status: FollowStatus::new(baseline.left_out, arguments.allow_partial).into(),
     };
     tokio::select! {
         () = signals.stop() => {}
@@ -193,12 +193,5 @@ async fn follow(
             json!({ "event": "repointed" }).to_string()
         }),
     }
-    let status = follower.status.into_inner();
-    if !status.has_caught_up {
-        return Err(Failure::failed("stopped before it had caught up"));
-    }
-    if status.has_refusals && !arguments.allow_partial {
-        return Err(Failure::failed("the node refused some of the source's changes; see the warnings above"));
-    }
-    Ok(())
+    follower.status.into_inner().outcome()
 }

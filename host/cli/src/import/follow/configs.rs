@@ -24,6 +24,10 @@ struct ConfigLane {
     /// Listed MD5s and times that differ from `entries`, but turned out to need no write.
     checked: BTreeMap<ConfigKey, (Option<Md5>, Option<Millis>)>,
     next_full_read: Millis,
+    /// Changes that the target refused. They are sent again when they change again.
+    refused: BTreeMap<EntryId, String>,
+    /// What the source has, but cannot provide. Each full read replaces it.
+    losses: BTreeSet<String>,
 }
 
 impl Follower<'_> {
@@ -34,6 +38,8 @@ impl Follower<'_> {
             missing: BTreeSet::new(),
             checked: BTreeMap::new(),
             next_full_read: Millis(u64::MAX),
+            refused: BTreeMap::new(),
+            losses: BTreeSet::new(),
         };
         // The first copy was a full read, so catching up needs only the lists.
         let mut outcome = self.copy_configs(&mut lane, &clock).await;
@@ -57,18 +63,27 @@ impl Follower<'_> {
         for stage in changed.chunk_by(|left, right| left.id.label().kind == right.id.label().kind) {
             let ready = stage.iter().filter(|entry| lacks_holder(&entry.id, &lane.entries).is_none());
             for (entry, result) in batcher.send_all(ready.cloned().collect::<Vec<_>>()).await? {
-                self.report_change(&entry.id.label(), &result, false);
+                match self.report_change(&entry.id.label(), &result, false) {
+                    Some(item) => lane.refused.insert(entry.id.clone(), item),
+                    None => lane.refused.remove(&entry.id),
+                };
                 let is_copied = result.status.is_written(false) || result.status == ImportStatus::Unchanged;
                 lane.entries.insert(entry.id.clone(), Seen::new(&entry, is_copied));
             }
         }
         let copied =
             deleted.iter().rev().filter(|id| lane.entries.get(id).is_some_and(|seen| seen.is_copied));
-        for (entry, result) in batcher.send_all(copied.filter_map(EntryId::deletion)).await? {
-            self.report_change(&entry.id.label(), &result, true);
-        }
+        let sent = batcher.send_all(copied.filter_map(EntryId::deletion)).await?;
         for id in &deleted {
             lane.entries.remove(id);
+            lane.refused.remove(id);
+        }
+        for (entry, result) in sent {
+            let refusal = self.report_change(&entry.id.label(), &result, true);
+            lane.refused.extend(refusal.map(|item| (entry.id, item)));
+        }
+        for item in lane.refused.values().chain(&lane.losses) {
+            self.leave_out(Lane::Configs, item.clone());
         }
         Ok(())
     }
@@ -90,7 +105,13 @@ impl Follower<'_> {
         let selection = Selection { naming: false, history_since: None, ..self.selection.clone() };
         let mut records = Source::Server(self.source.clone()).read(selection);
         let (mut changed, mut absent) = (Vec::new(), lane.entries.keys().cloned().collect::<BTreeSet<_>>());
+        let mut losses = BTreeSet::new();
         while let Some(record) = records.next().await? {
+            if let Record::Notice(notice) = &record
+                && notice.kind.is_loss()
+            {
+                losses.insert(notice.to_string());
+            }
             if let Some(entry) = self.unambiguous_entry(record) {
                 absent.remove(&entry.id);
                 changed.extend(lane.has_changed(&entry).then_some(entry));
@@ -106,7 +127,7 @@ impl Follower<'_> {
             };
             deleted.extend(is_deleted.then(|| id.clone()));
         }
-        lane.missing = absent;
+        (lane.missing, lane.losses) = (absent, losses);
         Ok((changed, deleted))
     }
 
@@ -153,7 +174,7 @@ impl Follower<'_> {
                 }
                 Ok(Some(config)) => self.unambiguous_entry(Record::Config(config)),
                 Err(muster_import::Error::Unusable(notice)) => {
-                    self.warn(notice.to_string());
+                    lane.losses.insert(notice.to_string());
                     None
                 }
                 Err(error) => return Err(error),

@@ -13,13 +13,18 @@ use super::report::reason;
 use super::target::LoopGuard;
 use crate::node_api::NodeClient;
 use crate::{Failure, eprint_line, print_line};
+use muster_base::clock::Clock;
 use muster_base::escape;
+use muster_core::Millis;
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_import::{Selection, Server};
 use serde_json::json;
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+
+/// A warning that has not recurred for this long is forgotten.
+const WARNING_MEMORY: Millis = Millis::from_secs(3_600);
 
 /// Why a round ended early.
 enum Stop {
@@ -41,16 +46,65 @@ enum Lane {
     Services,
 }
 
-#[derive(Default)]
 pub(super) struct FollowStatus {
+    clock: Clock,
     is_current: [bool; 2],
     last_failure: [String; 2],
-    /// Printed warnings, so that each appears once.
-    warnings: BTreeSet<String>,
-    is_announced: bool,
+    /// When each printed warning last occurred, so that it appears once.
+    warnings: BTreeMap<String, Millis>,
+    /// What the running round of each lane has left out so far.
+    gathered: [BTreeSet<String>; 2],
+    /// What the last complete round of each lane has left out.
+    left_out: [BTreeSet<String>; 2],
+    /// The number of items that the first copy left out, and that no flag accepts.
+    first_left_out: usize,
+    allows_partial: bool,
+    /// Whether the last announcement was "caught up". `None` before the first, and after a failure.
+    announced: Option<bool>,
     changes: u64,
-    pub has_caught_up: bool,
-    pub has_refusals: bool,
+    has_finished_round: bool,
+}
+
+impl FollowStatus {
+    pub(super) fn new(first_left_out: usize, allows_partial: bool) -> Self {
+        Self {
+            clock: Clock::system(),
+            is_current: [false; 2],
+            last_failure: Default::default(),
+            warnings: BTreeMap::new(),
+            gathered: Default::default(),
+            left_out: Default::default(),
+            first_left_out,
+            allows_partial,
+            announced: None,
+            changes: 0,
+            has_finished_round: false,
+        }
+    }
+
+    /// Describes what is left out, unless that is nothing or accepted.
+    fn shortfall(&self) -> Option<String> {
+        const MAX_NAMED: usize = 5;
+        let items: Vec<_> = self.left_out.iter().flatten().filter(|_| !self.allows_partial).collect();
+        let mut parts: Vec<_> =
+            items.iter().take(MAX_NAMED).map(|item| escape::line(item).to_string()).collect();
+        if items.len() > MAX_NAMED {
+            parts.push(format!("{} more in the warnings", items.len() - MAX_NAMED));
+        }
+        if self.first_left_out > 0 {
+            parts.push(format!("items of the first copy: {} (see the plan)", self.first_left_out));
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+
+    /// Returns the result of the command when it stops.
+    pub(super) fn outcome(&self) -> Result<(), Failure> {
+        match self.shortfall() {
+            Some(items) => Err(Failure::Failed(format!("the import is incomplete; left out: {items}"))),
+            None if self.has_finished_round => Ok(()),
+            None => Err(Failure::failed("stopped before it had caught up")),
+        }
+    }
 }
 
 pub(super) struct Follower<'a> {
@@ -91,34 +145,48 @@ impl Follower<'_> {
         if let Some(reason) = failure.as_ref().filter(|reason| **reason != status.last_failure[index]) {
             let what = ["configurations and users", "services"][index];
             eprint_line(&escape::line(&format!("muster: cannot follow {what}: {reason}; retrying")));
-            status.is_announced = false;
+            status.announced = None;
         }
+        let (gathered, now) = (std::mem::take(&mut status.gathered[index]), status.clock.now());
+        if failure.is_none() {
+            status.left_out[index] = gathered;
+        }
+        status.warnings.retain(|_, last| now.since(*last) < WARNING_MEMORY);
         status.last_failure[index] = failure.unwrap_or_default();
-        if status.is_current == [true; 2] && (!status.is_announced || status.changes > 0) {
+        let shortfall = status.shortfall();
+        let verdict = Some(shortfall.is_none());
+        if status.is_current == [true; 2] && (status.announced != verdict || status.changes > 0) {
             let changes = std::mem::take(&mut status.changes);
-            (status.is_announced, status.has_caught_up) = (true, true);
-            print_line(&if self.is_text {
-                format!("caught up; changes copied: {changes}")
-            } else {
-                json!({ "event": "caught-up", "changes": changes, "twoWay": self.is_two_way }).to_string()
+            (status.announced, status.has_finished_round) = (verdict, true);
+            print_line(&match (shortfall, self.is_text) {
+                (None, true) => format!("caught up; changes copied: {changes}"),
+                (Some(items), true) => format!("incomplete; changes copied: {changes}; left out: {items}"),
+                (None, false) => {
+                    json!({ "event": "caught-up", "changes": changes, "twoWay": self.is_two_way }).to_string()
+                }
+                (Some(items), false) => {
+                    json!({ "event": "incomplete", "changes": changes, "leftOut": items }).to_string()
+                }
             });
         }
     }
 
     fn warn(&self, warning: String) {
-        let line = format!("muster: {}", escape::line(&warning));
-        if self.status.borrow_mut().warnings.insert(warning) {
+        let (status, line) = (&mut *self.status.borrow_mut(), format!("muster: {}", escape::line(&warning)));
+        if status.warnings.insert(warning, status.clock.now()).is_none() {
             eprint_line(&line);
         }
     }
 
-    /// Reports an item that the current round of a lane could not copy.
-    fn leave_out(&self, _lane: Lane, item: String) {
-        self.status.borrow_mut().has_refusals = true;
+    /// Reports an item that is not copied. Call it in every round of `lane` for as long as that is so.
+    fn leave_out(&self, lane: Lane, item: String) {
+        self.status.borrow_mut().gathered[lane as usize].insert(item.clone());
         self.warn(item);
     }
 
-    fn report_change(&self, label: &Label, result: &ImportResult, is_deletion: bool) {
+    /// Reports the result of a write. Returns the description of a refused one.
+    fn report_change(&self, label: &Label, result: &ImportResult, is_deletion: bool) -> Option<String> {
+        let not_copied = || format!("{label} changed in the source, but was not copied: {}", reason(result));
         match result.status {
             ImportStatus::New | ImportStatus::Changed => {
                 self.status.borrow_mut().changes += 1;
@@ -130,15 +198,11 @@ impl Follower<'_> {
                     self.warn(format!("{label}: {}", reason(result)));
                 }
             }
-            ImportStatus::Refused => {
-                let item = format!("{label} changed in the source, but was not copied: {}", reason(result));
-                self.leave_out(Lane::Services, item);
-            }
-            ImportStatus::Conflicting => {
-                self.warn(format!("{label} changed in the source, but was not copied: {}", reason(result)));
-            }
+            ImportStatus::Refused => return Some(not_copied()),
+            ImportStatus::Conflicting => self.warn(not_copied()),
             ImportStatus::Unchanged | ImportStatus::Skipped => {}
         }
+        None
     }
 
     /// Accepts the outcome of reading the source, unless it was the target that responded.

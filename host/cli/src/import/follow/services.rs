@@ -87,7 +87,10 @@ impl Follower<'_> {
             let copied = lane.copied.entry(name.clone()).or_default();
             copied.ephemeral = service.ephemeral;
             for (id, result) in services::copy(self.server, name, service, copied, Mode::Write).await? {
-                self.report_change(&services::label(name, &id), &result, !service.parts.contains_key(&id));
+                let is_deletion = !service.parts.contains_key(&id);
+                if let Some(item) = self.report_change(&services::label(name, &id), &result, is_deletion) {
+                    self.leave_out(Lane::Services, item);
+                }
                 match service.parts.get(&id) {
                     // The cause may pass, so the next round tries again.
                     _ if result.status == ImportStatus::Refused => {}
