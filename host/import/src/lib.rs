@@ -12,7 +12,7 @@ mod selection;
 mod source;
 mod sql;
 
-pub use self::http::{Digest, Server, ServerOptions};
+pub use self::http::{Digest, Endpoint, Finding, Server, ServerOptions, Verification};
 pub use self::http::{Publishers, ServiceCache};
 pub use error::Error;
 pub use normalize::is_dubbo_metadata;

@@ -16,6 +16,7 @@ mod packaging;
 mod signals;
 mod trust;
 mod user_errors;
+mod verify;
 
 use muster_tests::node::{binary, command};
 use muster_tests::ports::free_port;

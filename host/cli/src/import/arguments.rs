@@ -39,6 +39,9 @@ pub(crate) struct ImportArgs {
     /// Also register Muster's ephemeral instances in Nacos. Configurations are not copied back
     #[arg(long, requires = "follow")]
     pub(super) two_way: bool,
+    /// Compare what clients get from the source and from Muster, instead of printing the plan or after --apply
+    #[arg(long, conflicts_with = "follow")]
+    pub(super) verify: bool,
     /// Pause between two rounds of --follow
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = interval, requires = "follow")]
     pub(super) interval: Duration,
@@ -108,10 +111,11 @@ impl ImportArgs {
     /// Returns a client without credentials if the source is a server. Rejects options for the other kind of source.
     pub(super) fn source_client(&self) -> Result<Option<NodeClient>, Failure> {
         if !self.source.contains("://") {
-            if self.follow {
-                return Err(Failure::usage(
-                    "--follow needs the URL of a running server, such as http://nacos-1:8848",
-                ));
+            if self.follow || self.verify {
+                let flag = if self.follow { "--follow" } else { "--verify" };
+                return Err(Failure::usage(format!(
+                    "{flag} needs the URL of a running server, such as http://nacos-1:8848"
+                )));
             }
             if !Path::new(&self.source).exists() {
                 return Err(Failure::usage(

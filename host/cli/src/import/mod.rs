@@ -13,6 +13,7 @@ mod seeds;
 mod services;
 mod spool;
 mod target;
+mod verify;
 
 pub(super) use arguments::ImportArgs;
 
@@ -24,7 +25,7 @@ use follow::{FollowStatus, Follower};
 use left_out::{Cause, LeftOut};
 use muster_base::escape;
 use muster_core::import::ImportStatus;
-use muster_import::{Selection, Server, Source};
+use muster_import::{Selection, Server, Source, Verification};
 use plan::{Baseline, Plan};
 use report::Report;
 use serde_json::json;
@@ -62,6 +63,16 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
     let will_apply = arguments.will_apply();
     let selection =
         arguments.selection(namespaces::resolve(&source, &arguments.namespace).await.map_err(unwritten)?);
+    let verify = async || match &source {
+        Source::Server(server) if arguments.verify => {
+            Some(verify::compare(arguments, server, selection.clone()).await)
+        }
+        _ => None,
+    };
+    if !will_apply && let Some(verification) = verify().await {
+        ensure_distinct().await?;
+        return verify::print(arguments, &verification).and_then(|()| verify::outcome(&verification));
+    }
     let records = source.read(selection.clone());
     let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;
     if let Source::Server(server) = &source {
@@ -85,8 +96,10 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
         let hint = if failed == 0 { "; --allow-partial accepts that" } else { "" };
         Failure::Failed(format!("the import is incomplete; items that were not imported: {left_out}{hint}"))
     });
-    print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref()))?;
+    let verification = if outcome.is_ok() { verify().await } else { None };
+    print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref()), verification.as_ref())?;
     outcome?;
+    let partial = partial.or_else(|| verify::outcome(verification.as_ref()?).err());
     if let (Source::Server(server), Some(guard), true) = (&source, &guard, arguments.follow) {
         follow(arguments, server, guard, selection, plan.baseline).await?;
     }
@@ -128,7 +141,12 @@ async fn apply(arguments: &ImportArgs, plan: &mut Plan<'_>) -> Result<(), Failur
     })
 }
 
-fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&Failure>) -> Result<(), Failure> {
+fn print_outcome(
+    arguments: &ImportArgs,
+    plan: &Plan<'_>,
+    error: Option<&Failure>,
+    verification: Option<&Verification>,
+) -> Result<(), Failure> {
     if arguments.output.is_table() {
         let writes = plan.report.total(ImportStatus::New) + plan.report.total(ImportStatus::Changed);
         let conflicts = plan.report.conflicts.len();
@@ -149,6 +167,9 @@ fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&Failure
                 "to write: {writes}; conflicts: {conflicts}{left_out}. This is only the plan: --apply writes it"
             )
         });
+        if let Some(verification) = verification {
+            print_line(&verify::to_text(verification));
+        }
         return Ok(());
     }
     let mut value = plan.report.to_json();
@@ -157,6 +178,9 @@ fn print_outcome(arguments: &ImportArgs, plan: &Plan<'_>, error: Option<&Failure
     value["applied"] = json!(arguments.will_apply() && error.is_none());
     value["written"] = json!(plan.written);
     value["verified"] = json!(plan.verified);
+    if let Some(verification) = verification {
+        value["verification"] = verify::to_json(verification);
+    }
     value["error"] = json!(error.map(Failure::to_string));
     if arguments.follow {
         value["event"] = json!("imported");

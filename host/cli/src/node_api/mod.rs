@@ -162,6 +162,12 @@ impl NodeClient {
             .map_err(|error| self.failure(&request, error))
     }
 
+    /// Sends a `GET` for a path and query, and returns the response as it is, whatever its status.
+    pub(super) async fn get_raw(&self, target: &str) -> Result<Response<Bytes>, RequestFailure> {
+        let request = AdminRequest::new(Method::GET, target);
+        self.fetch(&request).await.map_err(|error| self.failure(&request, error))
+    }
+
     /// Prints the result `text`, and names the node on a terminal.
     pub(super) fn print(&self, text: &str) {
         crate::output::announce_server(&self.url);

@@ -10,10 +10,12 @@ mod pass;
 mod registrations;
 mod service_cache;
 mod session;
+mod verify;
 
 pub use configs::Digest;
 pub use registrations::Publishers;
 pub use service_cache::ServiceCache;
+pub use verify::{Endpoint, Finding, Verification};
 
 use crate::error::Error;
 use crate::normalize::undeclared_namespace;

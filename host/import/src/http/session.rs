@@ -34,6 +34,7 @@ pub(super) struct Reply {
     request: String,
     pub(super) status: StatusCode,
     pub(super) is_empty: bool,
+    pub(super) body: Bytes,
     /// The body, or a string if it is not JSON.
     json: Value,
     /// The start of the error message in the body, without credentials.
@@ -190,7 +191,7 @@ impl Session {
             }
         }
         let message = message.chars().filter(|c| !c.is_control()).take(300).collect();
-        Ok(Reply { request, status, is_empty: body.is_empty(), json, message })
+        Ok(Reply { request, status, is_empty: body.is_empty(), body, json, message })
     }
 
     /// Logs in, unless another request has already replaced `stale`. Returns the current token.
