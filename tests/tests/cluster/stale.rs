@@ -3,8 +3,8 @@
 use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, bootstrap_admin};
 use muster_tests::node::binary;
-use muster_tests::observe::{ELECTION_TIMEOUT, wait_for_leader};
-use muster_tests::wait::ensure;
+use muster_tests::observe::{ELECTION_TIMEOUT, raft_metadata, wait_for_leader};
+use muster_tests::wait::{ensure, pause};
 use muster_tests::{Cluster, Grpc, Node, Request, eventually};
 use std::process::Command;
 use std::time::Duration;
@@ -90,6 +90,10 @@ fn member_cut_off_from_the_leader_sends_its_clients_away_unless_it_is_isolated()
     let poll = Request::new("POST", format!("{CONFIGS}/listener")).header("Long-Pulling-Timeout", "60000");
     node.send(&poll.form("Listening-Configs=other%02G%02%01").long_poll()).has(503, OUT_OF_DATE);
     assert_eq!(node.get(READINESS).status, 503);
+    // A pause of the process is no word from the leader.
+    node.pause_while(|| pause(Duration::from_millis(400)));
+    pause(Duration::from_millis(100));
+    assert_eq!(raft_metadata(node)["leader"].as_str().unwrap_or_default(), "");
     node.get(config("app")).has(503, "does not hear from the leader");
     assert_eq!(node.get("/nacos/v3/admin/muster/status").data()["lag"], "withdrawn");
     naming.wait_for(ELECTION_TIMEOUT, |message| message.kind == "ConnectResetRequest");

@@ -75,7 +75,9 @@ impl ElectionDriver {
         loop {
             sleep(TICK_INTERVAL).await;
             let now = Instant::now();
-            if now - std::mem::replace(&mut last_tick, now) > PAUSE_THRESHOLD {
+            let gap = now - std::mem::replace(&mut last_tick, now);
+            // A leader that was lost before the pause stays lost.
+            if gap > PAUSE_THRESHOLD && self.node_state.since_leader_contact().saturating_sub(gap) < timeout {
                 self.node_state.record_leader_contact();
             }
             let (state, voters, term) = self.raft_state();
