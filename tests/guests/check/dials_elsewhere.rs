@@ -21,6 +21,11 @@ impl Behaviour for Guest {
             "udp" => UdpSocket::bind("0.0.0.0:0").and_then(|s| s.send_to(b"x", address)).map(drop),
             "twice" => TcpStream::connect(&own).and_then(|_| TcpStream::connect(&own)).map(drop),
             "wait" => TcpStream::connect(own).and_then(|mut stream| stream.read(&mut [0])).map(drop),
+            "spin" => TcpStream::connect(own).map(|_stream| {
+                loop {
+                    std::hint::spin_loop();
+                }
+            }),
             _ => TcpStream::connect(own).map(drop),
         };
         match done {

@@ -9,7 +9,6 @@ pub(crate) use report::{CallFailure, CallReport};
 pub(crate) use request::{CallRequest, DescribeCall, GuestError, GuestExport, ValidateCall};
 
 use super::circuit_breaker::CallOutcome;
-use super::engine::TICK;
 use super::plugin::{GuestInstance, LoadedPlugin};
 use crate::PluginError;
 use crate::imports::probe_prefix;
@@ -227,15 +226,15 @@ async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
 #[derive(Clone, Copy, Default)]
 struct BusyTime {
     total: Duration,
-    /// Duration of the most recent poll.
-    last_poll: Duration,
+    /// When the most recent poll began.
+    polled_at: Option<Instant>,
 }
 
 impl BusyTime {
-    /// Returns whether a timed-out guest was waiting. The timeout polls it once more: a waiting guest returns
-    /// at once, while one that is computing or starved of a thread runs until the next tick.
-    fn was_waiting(self, took: Duration) -> bool {
-        self.last_poll < TICK / 8 && self.total < took / 2
+    /// Returns whether a timed-out guest was waiting. The timeout polls it once more: a guest that is computing
+    /// or starved of a thread then runs until a tick makes it yield, and a waiting one does not.
+    fn was_waiting(self, yielded_at: Option<Instant>, took: Duration) -> bool {
+        yielded_at < self.polled_at && self.total < took / 2
     }
 }
 
@@ -244,8 +243,8 @@ async fn measure_busy_time<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: 
     poll_fn(|context| {
         let started = Instant::now();
         let polled = running.as_mut().poll(context);
-        busy.last_poll = started.elapsed();
-        busy.total += busy.last_poll;
+        busy.polled_at = Some(started);
+        busy.total += started.elapsed();
         polled
     })
     .await
@@ -258,7 +257,8 @@ fn socket_timeout<W: PluginWorld>(
     busy: BusyTime,
     took: Duration,
 ) -> Option<CallFailure> {
-    match guest.store.data().sockets.as_ref().filter(|_| busy.was_waiting(took))?.dialled() {
+    let state = guest.store.data();
+    match state.sockets.as_ref().filter(|_| busy.was_waiting(state.call.yielded_at, took))?.dialled() {
         DialledPeers::None => None,
         DialledPeers::Target => Some(CallFailure::IoTimedOut),
         DialledPeers::Others => Some(CallFailure::EndpointTimedOut),

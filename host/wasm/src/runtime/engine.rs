@@ -16,7 +16,7 @@ use std::{
 use wasmtime::{Config, Enabled, Engine, EngineWeak, InstanceAllocationStrategy, PoolingAllocationConfig};
 
 /// Epoch length: the interval at which a running guest is interrupted.
-pub(crate) const TICK: Duration = Duration::from_millis(1);
+const TICK: Duration = Duration::from_millis(1);
 
 /// Maximum number of pool slots. More would risk exceeding `vm.max_map_count` (65,530 on Linux): a slot needs
 /// 2 mappings and a live instance 4 more.

@@ -407,5 +407,6 @@ fn tick(call: &mut CallState) -> wasmtime::Result<UpdateDeadline> {
         return Ok(UpdateDeadline::Continue(1));
     }
     call.ticks = call.ticks.checked_sub(1).ok_or(OutOfCpu)?;
+    call.yielded_at = Some(Instant::now());
     Ok(UpdateDeadline::YieldCustom(1, Box::pin(tokio::task::yield_now())))
 }

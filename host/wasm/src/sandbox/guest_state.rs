@@ -221,6 +221,8 @@ pub(crate) struct CallState {
     pub(crate) on_endpoint: bool,
     /// Whether the next tick elapsed during a wait and is not charged.
     pub(crate) skip_next_tick: bool,
+    /// When the guest was last interrupted while it was computing.
+    pub(crate) yielded_at: Option<Instant>,
     /// Log of host calls, if requested.
     pub(crate) trace: Option<Vec<HostCall>>,
     /// Set if the call is recorded or replayed.
@@ -264,6 +266,7 @@ impl CallState {
             waiting: false,
             on_endpoint: false,
             skip_next_tick: false,
+            yielded_at: None,
             trace: trace.then(Vec::new),
             tape,
             denial: None,
@@ -290,6 +293,7 @@ impl CallState {
             waiting: false,
             on_endpoint: false,
             skip_next_tick: false,
+            yielded_at: None,
             trace: None,
             tape: None,
             denial: None,
