@@ -17,6 +17,7 @@ use muster_protocols::http::{Auditor, HttpFuture};
 use muster_raft::{AuditContext, NotLoaded};
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Account name of the CLI when it signs with the node's key file.
 const CLI_ACCOUNT: &str = "command line";
@@ -25,10 +26,13 @@ impl AccessControl {
     /// Returns whether anonymous remote callers may administer the cluster.
     pub fn is_admin_open(&self) -> bool {
         let inner = &*self.0;
-        // A group without a policy is about to be bootstrapped, or was bootstrapped by an earlier release. A
-        // member that is still receiving the group's data cannot know yet whether there are administrators.
-        let default_policy =
-            || inner.store.bootstrapped_group() || inner.store.check_loaded() == Err(NotLoaded::Receiving);
+        // Without a policy, only the complete data of an earlier release leaves administration open. Any other
+        // member has yet to learn the policy, and whether there are administrators.
+        let default_policy = || {
+            !inner.started_with_data.load(Ordering::Acquire)
+                || inner.store.bootstrapped_group()
+                || matches!(inner.store.check_loaded(), Err(NotLoaded::NoGroup | NotLoaded::Receiving))
+        };
         let requires_login =
             inner.accounts.policy().map_or_else(default_policy, |policy| policy.login_required);
         !inner.accounts.has_administrator() && (inner.options.open_administration || !requires_login)

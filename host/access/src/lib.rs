@@ -35,6 +35,7 @@ use muster_core::access::AccessRequirement;
 use muster_raft::Store;
 use passwords::PasswordVerifier;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use throttle::LoginThrottle;
@@ -86,6 +87,8 @@ struct AccessControlInner {
     monitor: monitor::LoginMonitor,
     renewals: Renewals,
     tokens: tokens::TokenCache,
+    /// Whether the node started with data, which an earlier release may have written.
+    started_with_data: AtomicBool,
     /// Key with which the local CLI signs requests.
     cli_key: ring::hmac::Key,
     /// The gRPC request types and the permissions they require.

@@ -26,6 +26,7 @@ use muster_raft::{AuditContext, JoinState, ProposeError, Store};
 use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
@@ -108,6 +109,7 @@ impl AccessControl {
             passwords,
             throttle,
             tokens,
+            started_with_data: AtomicBool::new(false),
             cli_key,
             grpc_requests,
         })))
@@ -116,6 +118,7 @@ impl AccessControl {
     /// Spawns the task that initializes the group's access control and maintains the bootstrap token file.
     /// `is_new` means that the node started without data.
     pub fn start(&self, tasks: &Tasks, is_new: bool) {
+        self.0.started_with_data.store(!is_new, Ordering::Release);
         let access = self.clone();
         tasks.spawn("access", move |stop| access.maintain(is_new, stop));
         let access = self.clone();

@@ -18,6 +18,16 @@ const MEMBERS: &str = "/nacos/v3/admin/core/state?x=1";
 const SWITCHES: &str = "/nacos/v3/admin/ns/ops/switches?entry=pushEnabled&value=true";
 
 #[test]
+fn member_that_has_not_joined_refuses_remote_administration() {
+    let cluster = Cluster::start_first_of(2);
+    let outsider =
+        Node::with(cluster.invite(1).text("cluster", "secret", "Marked-Secret of another cluster"));
+    let plugins = "/nacos/v3/admin/muster/plugins";
+    assert_eq!(send_as_remote(&outsider, "GET", plugins), 403);
+    assert_eq!(outsider.get(plugins).status, 200);
+}
+
+#[test]
 fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
     let mut cluster = Cluster::start_with(3, |config| config.text("access", "clients", "login"));
     wait_for_leader(&cluster, 3);
