@@ -108,15 +108,16 @@ def run_suite(suite: Suite, built: Sequence[Program]) -> SuiteResult:
             totals.add(run_step(step))
     for program in built:
         tests = suites.select(suite, program)
-        heavy = set(program.matching(suites.CPU_HEAVY))
+        heavy, exclusive = set(program.matching(suites.CPU_HEAVY)), set(program.matching(suites.EXCLUSIVE))
         label = f"{suite.name} {program.name}"
-        if light := [test for test in tests if test not in heavy]:
+        if light := [test for test in tests if test not in heavy | exclusive]:
             threads = suites.THREADS.get(program.name, suites.DEFAULT_THREADS)
             with MACHINE.occupy(suite.lane):
                 totals.add(programs.run_tests(program, light, threads, label))
-        if rest := [test for test in tests if test in heavy]:
-            with MACHINE.occupy(*Lane):
-                totals.add(programs.run_tests(program, rest, suites.HEAVY_THREADS, f"{label} (heavy)"))
+        for kind, group, threads in (("heavy", heavy, suites.HEAVY_THREADS), ("exclusive", exclusive, 1)):
+            if rest := [test for test in tests if test in group]:
+                with MACHINE.occupy(*Lane):
+                    totals.add(programs.run_tests(program, rest, threads, f"{label} ({kind})"))
     for step in suite.steps:
         with MACHINE.occupy(suite.lane):
             totals.add(run_step(step))

@@ -247,6 +247,8 @@ CPU_HEAVY = (
     "conformance::config_oversized::*",
 )
 HEAVY_THREADS = 2
+# Tests that start many clusters, or need a quiet machine. They run last, and alone.
+EXCLUSIVE = ("cluster::accidents::*",)
 
 
 EXTENDED_TESTS = [pattern for suite in EXTENDED for pattern in suite.tests]
@@ -267,4 +269,4 @@ def select(suite: Suite, program: Program) -> list[str]:
 
 
 def all_patterns() -> list[str]:
-    return [*CPU_HEAVY, *(pattern for suite in DEFAULT + EXTENDED for pattern in suite.tests)]
+    return [*CPU_HEAVY, *EXCLUSIVE, *(pattern for suite in DEFAULT + EXTENDED for pattern in suite.tests)]
