@@ -41,6 +41,9 @@ pub enum SeedStanding {
     Shared,
     /// With neither: its connection has ended, and it may be on its way to the other registry.
     Departed,
+    /// With neither: it has left the other registry, and may be restarting. The seed is hidden, and only kept for its
+    /// operators' values.
+    Expired,
 }
 
 /// A seed, as one member passes it to another.

@@ -12,10 +12,14 @@ use std::sync::Arc;
 
 /// Prefix of the metadata keys that a node sets.
 const OWN_PREFIX: &str = "muster.";
+/// Metadata keys that Dubbo sets anew at every start.
+const PROCESS_KEYS: [&str; 2] = ["timestamp", "pid"];
 
-/// Returns the pairs that a client or an operator has set. An empty value may stand for a null that Nacos omits.
+/// Returns the pairs that a deployment or an operator has set. An empty value may stand for a null that Nacos omits.
 fn pairs(metadata: &Metadata) -> impl Iterator<Item = (&str, &str)> {
-    metadata.iter().filter(|(key, value)| !key.starts_with(OWN_PREFIX) && !value.is_empty())
+    metadata.iter().filter(|(key, value)| {
+        !key.starts_with(OWN_PREFIX) && !PROCESS_KEYS.contains(key) && !value.is_empty()
+    })
 }
 
 /// Returns the values of `seed` that `registered` lacks.

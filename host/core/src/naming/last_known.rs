@@ -229,7 +229,7 @@ impl Naming {
     }
 
     pub(super) fn expire_seeds(&mut self, now: Millis) {
-        for service in self.registry.last_known.seeds.expire(now) {
+        for service in self.registry.last_known.seeds.expire(now, self.options.metadata_expiry) {
             self.seeds_changed(now, &service);
         }
     }

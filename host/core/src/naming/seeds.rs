@@ -29,6 +29,9 @@ const LEFTOVER_FOR: Millis = Millis::from_secs(25);
 /// A value that changed this shortly before its provider left the source is taken for a part of its shutdown.
 /// Source: the default grace period of a Kubernetes pod.
 const SHUTDOWN_WINDOW: Millis = Millis::from_secs(30);
+/// The same for a provider that stayed away until its seed expired. That one has surely restarted, perhaps after
+/// draining itself for long.
+const RESTART_WINDOW: Millis = Millis::from_secs(300);
 
 /// Expiry times of seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +84,10 @@ struct Seed {
 impl Seed {
     fn new(instance: Arc<Instance>, expires: Millis, standing: SeedStanding, now: Millis) -> Self {
         Self { instance, expires, standing, moved: now, omitted: None, changed: None }
+    }
+
+    const fn is_listed(&self) -> bool {
+        !matches!(self.standing, SeedStanding::Moved | SeedStanding::Expired)
     }
 
     /// Returns the seed for an instance that the source lists.
@@ -150,7 +157,7 @@ fn key_of(instance: &Instance) -> (ArcStr, u16, ArcStr) {
 }
 
 fn listed(seeds: &SeedMap) -> impl Iterator<Item = &Seed> {
-    seeds.values().filter(|seed| seed.standing != SeedStanding::Moved)
+    seeds.values().filter(|seed| seed.is_listed())
 }
 
 fn seed_size(Seed { instance, .. }: &Seed) -> usize {
@@ -187,14 +194,17 @@ impl Seeds {
         self.listed(service).filter(|seed| seed.standing == SeedStanding::Departed).map(|seed| &seed.instance)
     }
 
-    /// Returns what the source has for `registered`, if its provider comes from there and did not shut down.
+    /// Returns what the source has for `registered`, if its provider comes from there and did not drain itself.
     pub(super) fn predecessor(&self, service: &ServiceKey, registered: &Instance) -> Option<&Instance> {
         let seed = self.services.get(service)?.seeds.get(&key_of(registered))?;
-        let has_shut_down = seed
-            .omitted
-            .zip(seed.changed)
-            .is_some_and(|(left, changed)| left.since(changed) < SHUTDOWN_WINDOW);
-        (seed.standing == SeedStanding::Remote && !has_shut_down).then_some(&seed.instance)
+        let window = match seed.standing {
+            SeedStanding::Remote => SHUTDOWN_WINDOW,
+            SeedStanding::Expired => RESTART_WINDOW,
+            SeedStanding::Moved | SeedStanding::Shared | SeedStanding::Departed => return None,
+        };
+        let has_drained_itself =
+            seed.omitted.zip(seed.changed).is_some_and(|(left, changed)| left.since(changed) < window);
+        (!has_drained_itself).then_some(&seed.instance)
     }
 
     pub(super) fn next_expiry(&self) -> Option<Millis> {
@@ -212,7 +222,7 @@ impl Seeds {
     ) -> Result<Seeded, SeedError> {
         let previous = self.services.get(service);
         let mut seeds = previous.map(|previous| previous.seeds.clone()).unwrap_or_default();
-        for seed in seeds.values_mut() {
+        for seed in seeds.values_mut().filter(|seed| seed.standing != SeedStanding::Expired) {
             seed.expires = seed.expires.min(now + lifetime.grace);
             seed.omitted.get_or_insert(now);
             if seed.standing == SeedStanding::Shared {
@@ -228,10 +238,10 @@ impl Seeds {
         if self.bytes - previous.map_or(0, |previous| previous.bytes) + size(service, &seeds) > MAX_BYTES {
             return Err(SeedError::Full);
         }
-        let count = listed(&seeds).count();
+        let moved = seeds.values().filter(|seed| seed.standing == SeedStanding::Moved).count();
         let shown = |seed: &Seed| (seed.instance.clone(), seed.standing);
         let changed = !listed(&seeds).map(shown).eq(self.listed(service).map(shown));
-        let seeded = Seeded { listed: count, moved: seeds.len() - count, changed };
+        let seeded = Seeded { listed: listed(&seeds).count(), moved, changed };
         self.remove(service);
         let link = lifetime.two_way.then_some(Link { expires: now + lifetime.ttl, grace: lifetime.grace });
         self.insert(service, seeds, link);
@@ -256,6 +266,7 @@ impl Seeds {
                     (seed.standing, seed.moved) = (SeedStanding::Moved, now);
                     hidden.push(seed.instance.clone());
                 }
+                SeedStanding::Expired => (seed.standing, seed.moved) = (SeedStanding::Moved, now),
                 SeedStanding::Moved if service.link.is_none() => seed.moved = now,
                 SeedStanding::Moved | SeedStanding::Shared => {}
             }
@@ -277,8 +288,7 @@ impl Seeds {
         let seed = Seed { omitted: Some(now), ..Seed::new(instance, expires, SeedStanding::Departed, now) };
         let hidden = service.seeds.get(&id);
         let added = seed_size(&seed);
-        if hidden.is_some_and(|known| known.standing != SeedStanding::Moved) || self.bytes + added > MAX_BYTES
-        {
+        if hidden.is_some_and(Seed::is_listed) || self.bytes + added > MAX_BYTES {
             return;
         }
         let removed = service.seeds.insert(id, seed).as_ref().map_or(0, seed_size);
@@ -328,12 +338,18 @@ impl Seeds {
         }
     }
 
-    /// Removes the expired seeds, and returns the services whose lists changed.
-    pub(super) fn expire(&mut self, now: Millis) -> Vec<ServiceKey> {
+    /// Removes the expired seeds, and returns the services whose lists changed. Those of the source's providers are
+    /// kept hidden for `retention`, as operators' values outlast a restart in either registry.
+    pub(super) fn expire(&mut self, now: Millis, retention: Millis) -> Vec<ServiceKey> {
         let mut changed = Vec::new();
         while let Some((_, key)) = self.expiries.first().filter(|(at, _)| *at <= now).cloned() {
             let Some(mut service) = self.remove(&key) else { break };
-            service.seeds.retain(|_, seed| seed.expires > now);
+            service.seeds.retain(|_, seed| {
+                if seed.expires <= now && seed.standing == SeedStanding::Remote {
+                    (seed.standing, seed.expires) = (SeedStanding::Expired, seed.expires + retention);
+                }
+                seed.expires > now
+            });
             let has_changed = listed(&service.seeds).count() != service.listed;
             self.insert(&key, service.seeds, service.link.filter(|link| link.expires > now));
             changed.extend(has_changed.then_some(key));

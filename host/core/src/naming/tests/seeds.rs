@@ -220,3 +220,25 @@ fn own_values_of_a_client_do_not_become_overrides() {
         assert_eq!(register(&mut node, at(80)), at(80));
     }
 }
+
+#[test]
+fn operators_values_outlast_a_restart_for_as_long_as_in_nacos() {
+    let started = |at| with(80, &[("timestamp", at)]);
+    let drained = |at| Instance { weight: 0.0, ..started(at) };
+    // When the weight became 0 at the source, and when the provider registers here. It leaves at 400 s.
+    for (drained_at, registered_at, expected) in
+        [(0, 469_000, drained("2")), (0, 470_000, started("2")), (200_000, 420_000, started("2"))]
+    {
+        let mut node = node();
+        for at in [0, 100_000, 200_000, 300_000] {
+            node.run_to(at);
+            try_seed(&mut node, vec![if at < drained_at { started("1") } else { drained("1") }]).unwrap();
+        }
+        node.run_to(400_000);
+        seed(&mut node, &[]);
+        node.run_to(410_000);
+        assert_eq!((seed(&mut node, &[]), ports(&node)), (Seeded::default(), vec![]));
+        node.run_to(registered_at);
+        assert_eq!(register(&mut node, started("2")), expected);
+    }
+}
