@@ -80,3 +80,47 @@ fn values_of_operators_survive_the_move_and_those_of_clients_stay_theirs() {
     send(&moved[1], "registerInstance", 2, 7.0);
     assert_eq!(listed(&node), json!([[1, 0.0, "gray", false], [2, 7.0, null, false]]));
 }
+
+#[test]
+fn restart_of_the_command_takes_nothing_from_any_list() {
+    let (source, node) = (Node::start(), Node::start());
+    let _providers = [provider(&source, 1, 1.0), provider(&node, 2, 2.0)];
+    let stopping = provider(&node, 3, 3.0);
+    let mut first = follow(&node, &source, " --two-way");
+    let consumers = [&source, &node].map(|side| {
+        let consumer = Grpc::connect(side.grpc()).set_up(SETUP);
+        let subscribe = r#"{"groupName":"DEFAULT_GROUP","serviceName":"web","subscribe":true}"#;
+        assert_eq!(consumer.call("SubscribeServiceRequest", subscribe).hosts().len(), 3);
+        consumer
+    });
+    first.terminate();
+    assert!(first.wait(DEADLINE).success(), "{}", first.log.text());
+
+    // The second command must find out what happened meanwhile.
+    send(&stopping, "deregisterInstance", 3, 3.0);
+    let _late = provider(&source, 4, 4.0);
+    let _second = follow(&node, &source, " --two-way");
+    let expected = ["127.0.0.1:1=true", "127.0.0.1:2=true", "127.0.0.1:4=true"];
+    for consumer in consumers {
+        consumer.wait_push(DEADLINE, "web", &expected);
+        for hosts in consumer.received_of("NotifySubscriberRequest").iter().map(|push| push.hosts()) {
+            let count = |host: &str| hosts.iter().filter(|listed| *listed == host).count();
+            assert_eq!([count(expected[0]), count(expected[1])], [1, 1], "{hosts:?}");
+        }
+    }
+}
+
+#[test]
+fn provider_that_returns_to_an_edited_copy_is_not_taken_for_one() {
+    let (source, node) = (Node::start(), Node::start());
+    let moving = provider(&node, 1, 1.0);
+    let _follower = follow(&node, &source, " --two-way");
+    // As Nacos's console does, send back all the metadata that is shown.
+    let shown = source.get("/nacos/v1/ns/instance/list?serviceName=web").json();
+    let metadata = encode(&shown["hosts"][0]["metadata"].to_string());
+    let instance = "serviceName=web&ip=127.0.0.1&port=1&clusterName=east";
+    source.put(format!("/nacos/v1/ns/instance?{instance}&weight=3&metadata={metadata}")).ok();
+    let _returned = provider(&source, 1, 1.0);
+    send(&moving, "deregisterInstance", 1, 1.0);
+    wait_for(&node, &json!([[1, 3.0, null, false]]));
+}

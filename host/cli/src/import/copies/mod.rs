@@ -219,6 +219,11 @@ impl Copies {
         }
     }
 
+    /// Returns the providers that Nacos lists with the mark of a copy, without it.
+    pub(super) fn mislabelled(&self) -> Vec<Instance> {
+        self.slots().filter_map(|(.., slot)| slot.mislabelled()).collect()
+    }
+
     /// Returns the number of instances that Nacos lacks and has not refused.
     pub(super) fn pending(&self) -> usize {
         self.slots().filter(|(.., slot)| slot.is_missing() && slot.failure.is_none()).count()

@@ -3,6 +3,7 @@
 //! What Nacos does shapes the rules:
 //! - It lists a gRPC registration and an HTTP one side by side, so a copy must go when its provider arrives.
 //! - All HTTP registrations of an address are one, so a write for the copy would hit a 1.x provider that has replaced it.
+//! - Its console stores all metadata of an edited copy as an operator's, so the provider has the mark when it returns.
 //! - Its lists lag half a second behind; its table of clients does not.
 
 use muster_core::Millis;
@@ -102,6 +103,8 @@ pub(in crate::import) struct Slot {
     waiting_since: Option<Millis>,
     /// Whether the real instance in Nacos was seen to be a connection's.
     had_connection: bool,
+    /// Whether the address was last seen to have only a connection, so that no copy can be there.
+    has_only_connection: bool,
     /// Why the last request failed.
     pub(super) failure: Option<String>,
 }
@@ -140,6 +143,16 @@ impl Slot {
         matches!(self.presence, Presence::Registered(_)) && self.listed == Listed::default()
     }
 
+    /// Returns the provider that Nacos lists with the marks of its former copy, without them.
+    pub(super) fn mislabelled(&self) -> Option<Instance> {
+        let mut provider =
+            self.listed.copy.clone().filter(|_| self.has_only_connection && self.listed.real.is_none())?;
+        provider
+            .metadata
+            .retain(|key, _| ![KEY_COPY, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT].contains(&key.as_str()));
+        Some(provider)
+    }
+
     /// Returns whether Nacos shows other values than were written.
     pub(super) fn is_overridden(&self) -> bool {
         self.written.as_ref().zip(self.listed.copy.as_ref()).is_some_and(|(written, listed)| {
@@ -157,18 +170,19 @@ impl Slot {
     }
 
     pub(super) fn need(&self, owner: &str, now: Millis) -> Option<Need> {
-        let needs_inspection = match (&self.presence, &self.listed.copy, &self.listed.real) {
-            (_, Some(_), Some(_))
-            | (Presence::Departed | Presence::Gone, Some(_), None)
-            | (Presence::Registered(_), None, None) => true,
-            (Presence::Registered(wanted), None, Some(real)) => {
-                now.since(self.arrived) < HANDOVER_TIME || (wanted.healthy && !real.healthy)
-            }
-            (Presence::Registered(wanted), Some(copy), None) => {
-                self.is_outdated(copy, &copy_of(wanted, owner), now)
-            }
-            (Presence::Unknown, Some(_), None) | (_, None, _) => false,
-        };
+        let needs_inspection = self.mislabelled().is_some()
+            || match (&self.presence, &self.listed.copy, &self.listed.real) {
+                (_, Some(_), Some(_))
+                | (Presence::Departed | Presence::Gone, Some(_), None)
+                | (Presence::Registered(_), None, None) => true,
+                (Presence::Registered(wanted), None, Some(real)) => {
+                    now.since(self.arrived) < HANDOVER_TIME || (wanted.healthy && !real.healthy)
+                }
+                (Presence::Registered(wanted), Some(copy), None) => {
+                    self.is_outdated(copy, &copy_of(wanted, owner), now)
+                }
+                (Presence::Unknown, Some(_), None) | (_, None, _) => false,
+            };
         if needs_inspection {
             return (now >= self.inspect_at.max(self.settles)).then_some(Need::Inspection);
         }
@@ -180,13 +194,16 @@ impl Slot {
         let Inspection { started: now, listed, publishers, finished } = inspection;
         self.set_listed(listed, now);
         self.failure = None;
-        let is_watched = self.listed.copy.is_some() || now.since(self.arrived) < HANDOVER_TIME;
-        self.inspect_at = if is_watched { now } else { now + RETRY_DELAY };
         let Publishers { has_connection, has_http, http_updated } = publishers.unwrap_or_default();
+        self.has_only_connection = has_connection && !has_http;
+        let has_copy = self.listed.copy.is_some() && !self.has_only_connection;
+        let is_watched = has_copy || now.since(self.arrived) < HANDOVER_TIME;
+        self.inspect_at = if is_watched { now } else { now + RETRY_DELAY };
         let activity = self.activity.filter(|(known, _)| *known == http_updated);
         let pause = now.since(self.activity.insert(activity.unwrap_or((http_updated, finished))).1);
         let had_connection = std::mem::replace(&mut self.had_connection, has_connection);
         match (&self.presence, &self.listed.copy, &self.listed.real) {
+            _ if self.has_only_connection => None,
             (_, Some(copy), real) if has_connection || real.is_some() => Some(Write::Remove(copy.clone())),
             _ if has_connection => None,
             (Presence::Registered(wanted), None, None) => {
@@ -228,7 +245,7 @@ impl Slot {
             Write::Beat(_) if exists => return,
             Write::Copy(copy) => {
                 self.listed = Listed { copy: Some(copy.clone()), real: None };
-                self.written = Some(copy);
+                (self.written, self.has_only_connection) = (Some(copy), false);
             }
             Write::Release(real) => {
                 (self.listed, self.written) = (Listed { copy: None, real: Some(real) }, None)
@@ -330,6 +347,16 @@ mod tests {
         assert_eq!(inspect(&mut slot, 9, listing(copy(true)), http(1)), None);
         let both = Publishers { has_connection: true, ..http(1) };
         assert_eq!(inspect(&mut slot, 10, listing(copy(true)), both), Some(Write::Remove(copy(true))));
+    }
+
+    #[test]
+    fn provider_that_has_the_mark_of_its_edited_copy_is_recognized() {
+        let mut slot = slot(Presence::Gone, listing(copy(true)));
+        assert_eq!(slot.mislabelled(), None);
+        assert_eq!(inspect(&mut slot, 60, listing(copy(true)), CONNECTION), None);
+        assert_eq!((slot.mislabelled(), slot.need(OWNER, Millis(61_000))), (Some(real(true)), None));
+        slot.set_listed(Listed::default(), Millis(62_000));
+        assert!(slot.mislabelled().is_none() && slot.is_unused(Millis(62_000)));
     }
 
     #[test]

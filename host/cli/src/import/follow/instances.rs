@@ -6,7 +6,7 @@ use crate::import::copies::{Address, Copies, Inspection, Need, Write};
 use futures_util::{StreamExt, stream};
 use muster_api::import::ListRegistrations;
 use muster_core::Millis;
-use muster_import::{ServiceCache, ServiceName};
+use muster_import::{Instance, ServiceCache, ServiceName};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,9 +41,11 @@ impl InstanceLink {
         Millis(self.start.elapsed().as_millis().try_into().unwrap_or(u64::MAX))
     }
 
-    /// Takes a reading of Nacos that began at `started`.
-    pub(super) fn take_listing(&self, cache: &ServiceCache, started: Millis) {
-        self.copies.borrow_mut().take_listing(cache.instances(), started);
+    /// Takes a reading of Nacos that began at `started`. Returns the providers that it mistakes for copies.
+    pub(super) fn take_listing(&self, cache: &ServiceCache, started: Millis) -> Vec<Instance> {
+        let mut copies = self.copies.borrow_mut();
+        copies.take_listing(cache.instances(), started);
+        copies.mislabelled()
     }
 
     fn is_behind(&self) -> bool {

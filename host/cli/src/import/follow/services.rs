@@ -52,11 +52,9 @@ impl Follower<'_> {
     ) -> Result<SourceServices, Stop> {
         let started = link.map(InstanceLink::now);
         self.accept(cache.refresh(self.source, &self.selection).await).await?;
-        if let Some((link, started)) = link.zip(started) {
-            link.take_listing(cache, started);
-        }
+        let mislabelled = link.zip(started).map(|(link, started)| link.take_listing(cache, started));
         let mut services = SourceServices::default();
-        for record in cache.records() {
+        for record in cache.records().chain(mislabelled.into_iter().flatten().map(Record::Instance)) {
             if let Some(Record::Notice(notice)) = services.take(record)
                 && notice.kind.is_loss()
             {
