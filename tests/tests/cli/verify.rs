@@ -34,7 +34,8 @@ impl Nacos {
                 ["pageNo", "pageSize"].map(|name| get(name).parse::<usize>().expect("a number"));
             json!({ total: all.len(), items: all.iter().skip((number - 1) * size).take(size).collect::<Vec<_>>() })
         };
-        let content = |tenant| self.configs.iter().find(|one| one.0 == tenant && one.1 == get("dataId"));
+        let content =
+            |tenant| self.configs.iter().find(|one| one.0 == tenant && encode(&one.1) == get("dataId"));
         let mut services = self.services.iter().filter(|one| one.0 == get("namespaceId"));
         let missing_half = match self.function_mode {
             Some("config") => "/v1/ns/",
