@@ -12,7 +12,7 @@ use muster_base::escape;
 use muster_server::{format_size, judge_reports};
 use serde::Deserialize;
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of lines in a list of warnings.
 const MAX_LISTED_WARNINGS: usize = 20;
@@ -76,6 +76,7 @@ fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
     lines.extend(findings.iter().map(describe));
     lines.extend(list("Warnings:", warnings.iter().map(describe), health.warning_count));
     lines.extend(check_warnings(statuses.iter().flatten()));
+    lines.extend(refused_registrations(statuses.iter().flatten()));
     let access: Vec<_> = statuses.iter().map(|status| status.as_ref()?.access.as_ref()).collect();
     if wants_lockouts || access.iter().flatten().any(|access| access.is_in_use()) {
         lines.extend(lockouts::lines(&access));
@@ -106,6 +107,19 @@ fn check_warnings<'a>(statuses: impl Iterator<Item = &'a StatusReport>) -> Vec<S
         lines,
         counts.len(),
     )
+}
+
+/// Lists the latest refusal for each service and client, newest first.
+fn refused_registrations<'a>(statuses: impl Iterator<Item = &'a StatusReport>) -> Vec<String> {
+    let mut refused: Vec<_> =
+        statuses.flat_map(|status| &status.admission).flat_map(|all| &all.refused).collect();
+    refused.sort_by_key(|one| one.seconds_ago);
+    let mut seen = BTreeSet::new();
+    refused.retain(|one| seen.insert((&one.service, &one.address)));
+    let lines = refused.iter().map(|one| {
+        format!("- {} from {}, {} s ago: {}", one.service, one.address, one.seconds_ago, one.reason)
+    });
+    list("Registrations refused in the last 15 minutes:", lines, refused.len())
 }
 
 fn row(member: &MemberReport, status: Option<&StatusReport>, leader: Option<&RaftProgress>) -> Vec<String> {

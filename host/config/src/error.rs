@@ -2,11 +2,15 @@
 
 use crate::syntax::ContentSyntaxError;
 use muster_core::config::{ConfigType, InvalidConfig, QuotaExceeded};
+use muster_core::validate::InvalidParam;
 use muster_raft::{GetError, ProposeError};
 
 /// Error from publishing or another write.
 #[derive(Debug, thiserror::Error)]
 pub enum PublishError {
+    /// The settings do not allow the name.
+    #[error(transparent)]
+    Name(#[from] InvalidParam),
     /// The configuration failed validation.
     #[error(transparent)]
     Invalid(#[from] InvalidConfig),

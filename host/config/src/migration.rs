@@ -13,6 +13,7 @@ use muster_core::config::{
 };
 use muster_core::ids::PUBLIC;
 use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::name_rules::NameRules;
 use muster_core::persist::Command;
 use muster_core::persist::outcome::PublishOutcome;
 use muster_core::validate;
@@ -110,11 +111,10 @@ impl SourceVersion {
         }
     }
 
-    fn validate(&self, is_history: bool) -> Result<(), ImportResult> {
+    fn validate(&self, names: NameRules, is_history: bool) -> Result<(), ImportResult> {
         let key = &self.key;
-        let name = validate::namespace(key.namespace())
-            .and_then(|()| validate::group(key.group()))
-            .and_then(|()| validate::data_id(key.data_id()));
+        let name =
+            validate::namespace(key.namespace()).and_then(|()| names.config(key.group(), key.data_id()));
         name.map_err(|error| ImportResult::refused("invalid-name", error))?;
         let is_blank = key.group().is_empty() || key.data_id().is_empty();
         if is_blank || *key != ConfigKey::new(key.namespace(), key.group(), key.data_id()) {
@@ -208,11 +208,11 @@ impl ConfigService {
         let current = |key, gray| self.index.get(key).and_then(|config| version_of(&config, gray).cloned());
         Ok(match item {
             ConfigItem::Namespace { id, name, description } => self.assess_namespace(id, name, description),
-            ConfigItem::Version(version) => match version.validate(false) {
+            ConfigItem::Version(version) => match version.validate(self.options.names, false) {
                 Ok(()) => self.assess_version(version).await?,
                 Err(refused) => refused,
             },
-            ConfigItem::History(operation, version) => match version.validate(true) {
+            ConfigItem::History(operation, version) => match version.validate(self.options.names, true) {
                 Ok(()) => self.assess_history(*operation, version).await?,
                 Err(refused) => refused,
             },

@@ -1,6 +1,7 @@
 //! Limits and syntax checks of the configuration centre.
 
 use muster_core::config::SyntaxRules;
+use muster_core::name_rules::NameRules;
 use std::time::Duration;
 
 /// Settings of the configuration centre.
@@ -16,6 +17,8 @@ pub struct ConfigOptions {
     pub max_listeners_per_client: usize,
     /// Which contents are syntax-checked before publishing.
     pub syntax: SyntaxRules,
+    /// Which names may be published.
+    pub names: NameRules,
 }
 
 impl Default for ConfigOptions {
@@ -26,6 +29,7 @@ impl Default for ConfigOptions {
             cache_bytes: 32 << 20,
             max_listeners_per_client: 500_000,
             syntax: SyntaxRules::default(),
+            names: NameRules::Strict,
         }
     }
 }

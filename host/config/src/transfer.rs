@@ -5,7 +5,7 @@ use crate::syntax::ContentSyntaxError;
 use crate::{Author, ConfigService, Publication, PublishError, ReadError};
 use futures_util::future::join_all;
 use muster_core::config::{ConfigKey, ConfigVersion, PublishMetadata, QuotaScope, check};
-use muster_core::validate;
+use muster_core::name_rules::NameRules;
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::io::{self, Write};
@@ -98,9 +98,8 @@ fn display_name(key: &ConfigKey) -> String {
 }
 
 /// Validates the name and the limits of an item.
-fn validate_item(item: &ArchiveItem) -> Result<(), String> {
-    let result = validate::group(&item.group).and_then(|()| validate::data_id(&item.data_id));
-    result.map_err(|problem| problem.to_string())?;
+fn validate_item(item: &ArchiveItem, names: NameRules) -> Result<(), String> {
+    names.config(&item.group, &item.data_id).map_err(|problem| problem.to_string())?;
     check(&item.content, &item.metadata, None).map_err(|error| error.to_string())
 }
 
@@ -137,7 +136,7 @@ impl ConfigService {
         for mut item in items {
             let key = ConfigKey::new(namespace, &item.group, &item.data_id);
             let is_unique = if seen.insert(key.clone()) { Ok(()) } else { Err("it is listed twice".into()) };
-            if let Err(problem) = validate_item(&item).and(is_unique) {
+            if let Err(problem) = validate_item(&item, self.options.names).and(is_unique) {
                 problems.push(format!("{}: {problem}", display_name(&key)));
                 continue;
             }

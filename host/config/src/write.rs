@@ -64,6 +64,7 @@ impl ConfigService {
         author: Author,
     ) -> Result<Option<ContentSyntaxError>, PublishError> {
         let Publication { key, content, metadata, gray, cas_md5 } = publication;
+        self.options.names.config(key.group(), key.data_id())?;
         check(&content, &metadata, gray.as_ref())?;
         let _reservation = self.index.reserve(&key, content.len())?;
         let (content, syntax_error) = self.check_syntax(&key, content, &metadata).await?;

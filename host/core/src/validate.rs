@@ -9,6 +9,8 @@ use crate::instance::{KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT};
 /// Maximum total length of metadata keys and values, in UTF-16 units. Source: Nacos `ParamCheckRule`, setting
 /// `nacos.naming.service.metadata.length`.
 pub const MAX_METADATA_LEN: usize = 1024;
+/// The least limit on metadata with `compat.relaxed-names`. Nacos 2.2.3 has none.
+pub const RELAXED_METADATA_LEN: usize = 65_536;
 /// Maximum length of a cluster list in UTF-16 units. Nacos has no such limit, but a node stores the list for
 /// every subscription.
 pub const MAX_CLUSTERS_LEN: usize = 4_096;
@@ -37,6 +39,9 @@ pub enum InvalidParam {
     /// Not a number from 0 to 65535.
     #[error("Param 'port' is illegal, the value should be between 0 and 65535.")]
     Port,
+    /// A problem that the setting `compat.relaxed-names` removes.
+    #[error("{0} To accept it, set compat.relaxed-names = true on the server.")]
+    NeedsRelaxedNames(Box<Self>),
 }
 
 /// Maximum length and allowed characters of a parameter. Source: Nacos `ParamCheckRule`.

@@ -5,15 +5,16 @@
 use arc_swap::ArcSwap;
 use muster_access::AccessControl;
 use muster_api::members::{
-    DiskUsage, MemberCondition, RaftCorruption, RaftMember, RaftProgress, RegistryCounts, ServerCertificate,
-    StatusReport,
+    AdmissionStatus, DiskUsage, MemberCondition, RaftCorruption, RaftMember, RaftProgress, RegistryCounts,
+    ServerCertificate, StatusReport,
 };
 use muster_base::clock::Clock;
 use muster_base::member::Member;
 use muster_base::status::{NodeStatus, StatusCondition};
 use muster_cluster::RequestKind;
 use muster_core::Millis;
-use muster_core::naming::NamingCounters;
+use muster_core::name_rules::NameRules;
+use muster_core::naming::{NamingCounters, ParamLimits};
 use muster_core::rollout::RolloutStage;
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
@@ -39,6 +40,7 @@ pub(crate) struct StatusSources {
     pub(crate) access: AccessControl,
     pub(crate) data_file: PathBuf,
     pub(crate) naming: NamingHandle,
+    pub(crate) limits: ParamLimits,
     pub(crate) plugins: PluginHost,
     pub(crate) rollouts: RolloutHandle,
     /// The member list; this node is the first.
@@ -142,10 +144,21 @@ impl StatusCollector {
             disk: durable.disk,
             registry: counters.as_ref().map(registry_counts),
             access: Some(access.status()),
+            admission: Some(self.admission()),
             certificates: Some(certificates.collect()),
             plugin_failures: status.plugin_failures.lasting(clock.date()),
             quarantined_plugins: quarantined.map(|info| info.name).collect(),
             paused_rollouts: paused.map(|view| view.name.clone()).collect(),
+        }
+    }
+
+    fn admission(&self) -> AdmissionStatus {
+        let StatusSources { naming, limits, .. } = &self.0.sources;
+        AdmissionStatus {
+            param_check: limits.check,
+            relaxed_names: limits.names == NameRules::Relaxed,
+            metadata_limit: limits.names.metadata_limit(limits.metadata_length),
+            refused: naming.refusals().recent(),
         }
     }
 

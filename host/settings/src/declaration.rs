@@ -7,6 +7,7 @@ use super::{SettingsError, SettingsProblems};
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use muster_core::instance::Metadata;
+use muster_core::name_rules::NameRules;
 use muster_core::service::ClusterSettings;
 use muster_core::validate::{self, InvalidParam, MAX_WEIGHT};
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,7 +66,8 @@ pub fn parse(file: &str, text: &str) -> Result<Vec<DeclaredService>, SettingsPro
     let diagnostics = ReadDiagnostics::default();
     let mut root = SectionReader::root(table, &diagnostics);
     let namespace = name(&mut root, "namespace", validate::namespace).unwrap_or_else(|| PUBLIC.into());
-    let group = name(&mut root, "group", validate::group).unwrap_or_else(|| DEFAULT_GROUP.into());
+    let group = name(&mut root, "group", |text| NameRules::Relaxed.check(validate::group, text))
+        .unwrap_or_else(|| DEFAULT_GROUP.into());
     let mut seen = BTreeSet::new();
     let services = root.list("service", |section| {
         let service = service(section, &namespace, &group)?;
@@ -99,9 +101,10 @@ fn service(section: &mut SectionReader<'_>, namespace: &str, group: &str) -> Opt
     if section.location_of("name").is_none() {
         section.problem("name", "is required");
     }
-    let service = name(section, "name", validate::service);
+    let service = name(section, "name", |text| NameRules::Relaxed.check(validate::service, text));
     let namespace = name(section, "namespace", validate::namespace).unwrap_or_else(|| namespace.into());
-    let group = name(section, "group", validate::group).unwrap_or_else(|| group.into());
+    let group = name(section, "group", |text| NameRules::Relaxed.check(validate::group, text))
+        .unwrap_or_else(|| group.into());
     let ephemeral = section.get("ephemeral", false);
     let protect_threshold = section.optional_within("protect-threshold", &(0.0..=1.0));
     let mut metadata = metadata(section);

@@ -118,7 +118,7 @@ impl LogSettings {
     }
 }
 
-/// `[compat]`: legacy APIs, each of which can be disabled (N190).
+/// `[compat]`: legacy APIs, each of which can be disabled (N190), and legacy names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CompatSettings {
     /// v1 and v2 client APIs.
@@ -127,11 +127,13 @@ pub struct CompatSettings {
     pub admin: bool,
     /// v1 console APIs.
     pub console: bool,
+    /// Whether writes may use the names and the metadata that Nacos 2.2 accepts.
+    pub relaxed_names: bool,
 }
 
 impl Default for CompatSettings {
     fn default() -> Self {
-        Self { client: true, admin: true, console: true }
+        Self { client: true, admin: true, console: true, relaxed_names: false }
     }
 }
 
@@ -142,6 +144,7 @@ impl CompatSettings {
             client: section.get("client", default.client),
             admin: section.get("admin", default.admin),
             console: section.get("console", default.console),
+            relaxed_names: section.get("relaxed-names", default.relaxed_names),
         }
     }
 }

@@ -52,7 +52,10 @@ impl Settings {
             ("filter", &self.filters),
             ("subscriber", &self.subscribers),
             ("hook", &hooks.collect::<BTreeMap<_, _>>()),
-            ("compat", &self.compat),
+            ("compat.client", &self.compat.client),
+            ("compat.admin", &self.compat.admin),
+            ("compat.console", &self.compat.console),
+            ("compat.relaxed-names", &self.compat.relaxed_names),
         ];
         values.iter().map(|(key, value)| ((*key).to_owned(), hash(format!("{value:?}").as_bytes()))).collect()
     }

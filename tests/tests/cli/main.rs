@@ -13,6 +13,7 @@ mod namespaces;
 mod naming;
 mod output;
 mod packaging;
+mod relaxed_names;
 mod signals;
 mod trust;
 mod user_errors;

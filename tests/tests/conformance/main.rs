@@ -62,6 +62,7 @@ mod plugin_failures;
 mod privileged_checks;
 mod prometheus;
 mod query;
+mod relaxed_names;
 mod reload;
 mod route_permissions;
 mod service;

@@ -106,7 +106,7 @@ fn n042_a_namespace_has_at_most_64_characters() {
 fn n043_a_service_name_has_no_blank_and_no_cjk_character() {
     let text = "Param 'serviceName' is illegal, illegal characters should not appear in the param.";
     for bad in ["a\u{4e2d}b", "a b", "a\tb"] {
-        try_register(node(), bad, "").is(400, text);
+        try_register(node(), bad, "").has(400, text);
     }
     // Only ideographs of the basic block are rejected.
     try_register(node(), &format!("\u{3042}-{}", name("orders")), "").ok();
@@ -132,11 +132,11 @@ fn n046_n047_metadata_is_limited_to_1024_characters_or_what_is_set() {
     let metadata =
         |length: usize| format!("&metadata={}", encode(&json!({"k": "v".repeat(length - 1)}).to_string()));
     let text = "Param 'Metadata' is illegal, the param length should not exceed 1024.";
-    try_register(node(), &s, &metadata(1025)).is(400, text);
+    try_register(node(), &s, &metadata(1025)).has(400, text);
     try_register(node(), &s, &metadata(1024)).ok();
     let narrow = Node::with(Config::new().set("naming", "metadata-limit", "20"));
     let text = "Param 'Metadata' is illegal, the param length should not exceed 20.";
-    try_register(&narrow, &s, &metadata(21)).is(400, text);
+    try_register(&narrow, &s, &metadata(21)).has(400, text);
     try_register(&narrow, &s, &metadata(20)).ok();
 }
 

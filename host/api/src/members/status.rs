@@ -112,6 +112,9 @@ types! {
         pub registry: Option<RegistryCounts>,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub access: Option<AccessStatus>,
+        /// Older releases do not report it.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub admission: Option<AdmissionStatus>,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub certificates: Option<Vec<ServerCertificate>>,
         pub plugin_failures: LastingFailures,
@@ -170,6 +173,24 @@ types! {
         pub subscriptions: usize,
         /// The number of instances whose health check passes with a warning, by service.
         pub warnings: BTreeMap<String, usize>,
+    }
+
+    /// The settings by which a member accepts registrations, and those that it refused.
+    pub struct AdmissionStatus {
+        pub param_check: bool,
+        pub relaxed_names: bool,
+        /// The effective limit, in characters.
+        pub metadata_limit: usize,
+        /// The latest 100 of the last 15 minutes, one per service and client address.
+        pub refused: Vec<RefusedRegistration>,
+    }
+
+    pub struct RefusedRegistration {
+        pub service: String,
+        /// The client's address.
+        pub address: String,
+        pub reason: String,
+        pub seconds_ago: u64,
     }
 
     /// The certificate of a port with TLS.

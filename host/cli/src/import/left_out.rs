@@ -1,6 +1,7 @@
 //! The list of what the source has and Muster does not get. An import is complete only if it is empty.
 
 use super::entry::Label;
+use muster_core::name_rules;
 use muster_import::{Effect, Notice};
 use serde_json::{Value, json};
 use std::fmt;
@@ -31,7 +32,10 @@ impl LeftOut {
     /// `code` is that of the node's result.
     pub(super) fn refused(label: Label, code: &str, reason: &str) -> Self {
         let remedy = match code {
+            _ if reason.contains(name_rules::SETTING) => "Or change it in the source and in its clients",
             "invalid-name" => "Rename it in the source and in its clients",
+            "admission" => "Change it in its application",
+            "param-check" => "Change it in its application, or set naming.param-check = false on the server",
             "invalid" => "Correct it in the source, or create it on Muster yourself",
             "quota" => "Raise the limit with `muster config quota`",
             _ => "",

@@ -1,5 +1,6 @@
 //! `muster import`: copies the data of a Nacos, from a dump or over HTTP.
 
+mod admission;
 mod arguments;
 mod copies;
 mod entry;

@@ -1,5 +1,6 @@
 //! Reads the whole source, compares it with the target, and writes the differences.
 
+use super::admission;
 use super::entry::{Entry, EntryId, Item, Label};
 use super::left_out::LeftOut;
 use super::progress::Progress;
@@ -136,6 +137,7 @@ impl<'a> Plan<'a> {
         }
         plan.add(batcher.flush().await?)?;
         plan.compare_access(access).await?;
+        admission::check(server, &mut services, &mut plan.report).await?;
         plan.baseline.services = services.durable(&mut plan.report);
         for (done, (name, service)) in plan.baseline.services.iter().enumerate() {
             progress.update(|| format!("comparing: {done} of {} services", plan.baseline.services.len()));

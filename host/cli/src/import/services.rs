@@ -6,6 +6,8 @@ use super::target::Mode;
 use crate::Failure;
 use crate::naming::client::{Request, ServiceClient};
 use crate::node_api::NodeClient;
+use crate::node_error::NodeError;
+use http::StatusCode;
 use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address};
 use muster_core::ids::ServiceKey;
 use muster_core::import::{ImportResult, ImportStatus};
@@ -204,7 +206,6 @@ impl TargetService<'_> {
     ) -> Result<ImportResult, Failure> {
         if let Some(Part::Instance(instance)) = part {
             let InstanceValues { weight, metadata, .. } = &instance.values;
-            validate::ip(&instance.ip).map_err(Failure::failed)?;
             validate::weight(*weight).map_err(Failure::failed)?;
             validate::instance(&instance.cluster_name, &metadata.iter().collect())
                 .map_err(Failure::failed)?;
@@ -271,16 +272,19 @@ pub(super) async fn copy(
     let refuse_all = |reason: String| {
         Ok(ids.iter().map(|id| ((*id).clone(), ImportResult::refused("invalid", &reason))).collect())
     };
-    let is_valid = validate::namespace(&name.namespace)
-        .and_then(|()| validate::group(&name.group))
-        .and_then(|()| validate::service(&name.name));
-    match is_valid {
-        _ if ids.is_empty() => return Ok(Vec::new()),
-        Err(error) => return refuse_all(error.to_string()),
-        Ok(()) => {}
+    if ids.is_empty() {
+        return Ok(Vec::new());
     }
     let client = client(server, name);
-    let state = client.current_state().await?;
+    // Which names are valid depends on the node's settings.
+    let state = match client.current_state().await {
+        Err(failure)
+            if matches!(*failure.error, NodeError::Rejected { status: StatusCode::BAD_REQUEST, .. }) =>
+        {
+            return refuse_all(failure.error.to_string());
+        }
+        state => state?,
+    };
     if let Some(state) = state.as_ref().filter(|state| state.ephemeral != service.ephemeral) {
         let kind = if state.ephemeral { "ephemeral" } else { "persistent" };
         return refuse_all(format!("Muster has a service of {kind} instances with this name"));

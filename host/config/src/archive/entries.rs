@@ -51,6 +51,9 @@ pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<ArchiveEntry>, 
         remaining = remaining.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge(max_bytes))?;
         let text = match read {
             Ok(_) if content.starts_with(APPLE_DOUBLE_MAGIC) => continue,
+            Ok(_) if name.contains(char::REPLACEMENT_CHARACTER) => {
+                Err("its name is not UTF-8: pack it with a tool that writes names in UTF-8".to_owned())
+            }
             Ok(_) if content.starts_with(ZIP_MAGIC) => {
                 Err("nested archive: unpack it and import that".to_owned())
             }

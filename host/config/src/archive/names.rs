@@ -5,9 +5,7 @@
 
 use super::entries::IGNORED_NAMES;
 use super::{LEGACY_METADATA, METADATA};
-use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode_byte, utf8_percent_encode};
-
-const SEPARATORS: &AsciiSet = &CONTROLS.add(b'/').add(b'\\').add(b'%');
+use percent_encoding::{percent_decode_str, percent_encode_byte};
 
 /// Returns the name of the entry for a configuration.
 pub(super) fn entry_name(group: &str, data_id: &str) -> String {
@@ -21,9 +19,17 @@ fn is_special(name: &str) -> bool {
 
 /// Percent-encodes separators, and the first character of a special name, which is always ASCII.
 fn encode(name: &str, is_special: bool) -> String {
-    let (first, rest) = name.split_at(usize::from(is_special));
-    let first: String = first.bytes().map(percent_encode_byte).collect();
-    format!("{first}{}", utf8_percent_encode(rest, SEPARATORS))
+    let mut encoded = String::new();
+    for (at, character) in name.char_indices() {
+        // Other scripts stay as they are, because Nacos does not decode entry names.
+        match u8::try_from(character) {
+            Ok(byte) if (is_special && at == 0) || byte.is_ascii_control() || b"/\\%".contains(&byte) => {
+                encoded.push_str(percent_encode_byte(byte));
+            }
+            _ => encoded.push(character),
+        }
+    }
+    encoded
 }
 
 /// Decodes a part of an entry name to a group or data id.

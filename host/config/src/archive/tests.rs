@@ -161,6 +161,11 @@ fn unreadable_entry_is_reported_once_with_its_cause() {
     assert!(error_of(pack(&[(METADATA, "metadata:\n- {a"), ("G/a", "x")])).contains("cannot be read: line "));
     let plain = pack(&[("G/a", "x")]);
     assert!(error_of(pack_bytes(&[("x.zip", &plain)])).contains("x.zip (nested archive"));
+    let mut gbk_name = pack(&[("G/@@", "x")]).to_vec();
+    while let Some(at) = gbk_name.windows(4).position(|bytes| bytes == b"G/@@") {
+        gbk_name[at + 2..at + 4].copy_from_slice(b"\xD5\xC5");
+    }
+    assert!(error_of(gbk_name.into()).contains("its name is not UTF-8"));
     // The flags are at offset 8 of a central directory header, and the method at offset 10.
     let header = plain.windows(4).position(|bytes| bytes == b"PK\x01\x02").unwrap();
     for (offset, value, cause) in [(8, 1, "password"), (10, 12, "Deflate")] {

@@ -16,6 +16,7 @@ use muster_base::clock::Clock;
 use muster_base::incident::incident;
 use muster_core::access::ResourceKind;
 use muster_core::config::{ConfigKey, ConfigReader, GrayRule, PublishMetadata, parse_tags};
+use muster_core::name_rules::NameRules;
 use muster_core::validate;
 use muster_protocols::grpc::{
     Connection, ConnectionObserver, EmptyBody, GrpcContext, GrpcFailure, GrpcResult, GrpcRouteTable,
@@ -98,8 +99,7 @@ fn validated_key(tenant: &str, group: &str, data_id: &str) -> Result<ConfigKey, 
     };
     required("dataId", data_id)?;
     required("group", group)?;
-    validate::data_id(data_id.trim())?;
-    validate::group(group.trim())?;
+    NameRules::Relaxed.config(group.trim(), data_id.trim())?;
     validate::namespace(tenant.trim())?;
     Ok(ConfigKey::new(tenant, group, data_id))
 }
@@ -309,6 +309,7 @@ impl From<GuardError> for HandlerError {
 impl From<PublishError> for HandlerError {
     fn from(error: PublishError) -> Self {
         Self::Typed(match error {
+            PublishError::Name(problem) => return problem.into(),
             PublishError::Invalid(invalid_config) => invalid(invalid_config.to_string()),
             PublishError::Syntax { .. } => invalid(error.to_string()),
             PublishError::Quota(exceeded) => GrpcFailure::with_error_code(

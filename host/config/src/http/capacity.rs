@@ -6,6 +6,7 @@ use muster_api::namespaces::{Capacity, CapacityScope, EnforcedQuota, GetCapacity
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_core::config::{Quota, QuotaScope, canonical_namespace};
 use muster_core::ids::PUBLIC;
+use muster_core::name_rules::NameRules;
 use muster_core::validate;
 use muster_protocols::async_handler;
 use muster_protocols::http::error::{ApiError, ErrorFormat};
@@ -59,7 +60,7 @@ fn parse_scope<'c>(call: &'c Call<'_>) -> Result<(QuotaScope, &'static str, &'c 
         if group.is_empty() {
             return Ok((QuotaScope::Cluster, group_param, group));
         }
-        validate::group(group)?;
+        NameRules::Relaxed.check(validate::group, group)?;
         return Ok((QuotaScope::Group(group.to_owned()), group_param, group));
     }
     let message =

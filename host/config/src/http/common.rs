@@ -7,6 +7,7 @@ use ::http::{HeaderName, HeaderValue};
 use muster_core::config::{
     BETA, ConfigKey, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace, parse_tags,
 };
+use muster_core::name_rules::NameRules;
 use muster_core::validate;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
@@ -60,8 +61,7 @@ pub(super) fn key(call: &Call<'_>) -> Result<ConfigKey, ApiError> {
     let group = group_param(call.version);
     let data_id = call.params.get("dataId").ok_or_else(|| missing(call, "dataId"))?;
     let group = call.params.get(group).ok_or_else(|| missing(call, group))?;
-    validate::data_id(data_id)?;
-    validate::group(group)?;
+    NameRules::Relaxed.config(group, data_id)?;
     let key = ConfigKey::new(namespace(call)?, group, data_id);
     call.authorize(&key)?;
     Ok(key)

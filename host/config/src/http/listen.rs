@@ -14,6 +14,7 @@ use muster_cluster::Aggregated;
 use muster_cluster::missing_members;
 use muster_core::config::ConfigKey;
 use muster_core::ids::PUBLIC;
+use muster_core::name_rules::NameRules;
 use muster_core::validate;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
@@ -59,8 +60,7 @@ fn parse(text: &str) -> Result<Vec<(PollLine, WatchedConfig)>, ApiError> {
             _ => return Err(invalid()),
         };
         let tenant = tenant.filter(|tenant| !tenant.trim().is_empty());
-        validate::data_id(data_id)?;
-        validate::group(group)?;
+        NameRules::Relaxed.config(group, data_id)?;
         validate::namespace(tenant.unwrap_or_default())?;
         let watched = WatchedConfig {
             key: ConfigKey::new(tenant.unwrap_or_default(), group, data_id),

@@ -146,6 +146,7 @@ impl From<GuardError> for ApiError {
 impl From<PublishError> for ApiError {
     fn from(error: PublishError) -> Self {
         match error {
+            PublishError::Name(problem) => problem.into(),
             PublishError::Invalid(invalid) => Self::illegal(invalid.to_string()),
             PublishError::Syntax { .. } => Self::illegal(error.to_string()),
             PublishError::TaskFailed => Self::server_error(&error),

@@ -59,9 +59,12 @@ pub trait RequestFilter: Send + Sync {
     ///
     /// # Errors
     /// The error is sent to the client.
-    fn check(&self, _path: &str, _params: &Params<'_>) -> Result<(), ApiError> {
+    fn check(&self, _request: &HttpRequest<'_>) -> Result<(), ApiError> {
         Ok(())
     }
+
+    /// Observes a request that a filter or the handler refused.
+    fn on_error(&self, _request: &HttpRequest<'_>, _error: &ApiError) {}
 }
 
 /// Handles unmatched requests. Receives the path's error format if only the method is wrong.
@@ -248,12 +251,23 @@ impl HttpFrontend {
         let Some(principal) = self.try_authorize(routed, (&params, b"")).transpose()? else {
             return Ok(None);
         };
-        self.filters.iter().try_for_each(|filter| filter.check(routed.path, &params))?;
+        let request = self.build_request(routed, (params, b"", None), principal);
+        self.check(&request)?;
         routed
             .route
             .handler
-            .try_immediate(&self.build_request(routed, (params, b"", None), principal))
+            .try_immediate(&request)
             .transpose()
+            .inspect_err(|error| self.observe(&request, error))
+    }
+
+    fn check(&self, request: &HttpRequest<'_>) -> Result<(), ApiError> {
+        let result = self.filters.iter().try_for_each(|filter| filter.check(request));
+        result.inspect_err(|error| self.observe(request, error))
+    }
+
+    fn observe(&self, request: &HttpRequest<'_>, error: &ApiError) {
+        self.filters.iter().for_each(|filter| filter.on_error(request, error));
     }
 
     /// Authorizes the route unless a password must be verified. The handler authorizes individual resources.
@@ -401,8 +415,8 @@ impl HttpFrontend {
             Some(result) => result?,
             None => Box::pin(self.authorize(routed, (&params, body))).await?,
         };
-        self.filters.iter().try_for_each(|filter| filter.check(routed.path, &params))?;
         let request = self.build_request(routed, (params, body, input.file), principal);
+        self.check(&request)?;
         let outcome = match route.handler.run(&request) {
             Invocation::Done(outcome) => outcome.map(HandlerOutput::Ready),
             Invocation::Async(future) => {
@@ -417,6 +431,7 @@ impl HttpFrontend {
             }
             Invocation::LongPoll(long_poll) => long_poll.map(HandlerOutput::LongPoll),
         };
+        let outcome = outcome.inspect_err(|error| self.observe(&request, error));
         match kind.non_form_type() {
             Some(kind) if !body.is_empty() => outcome.map_err(|error| error.with_body_hint(kind)),
             _ => outcome,

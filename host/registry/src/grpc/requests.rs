@@ -6,7 +6,8 @@ use super::{GrpcNaming, client};
 use crate::catalog::{CatalogCaller, ServiceSearch};
 use crate::filters::SubscriberInfo;
 use crate::json;
-use muster_core::naming::Subscription;
+use muster_core::name_rules::NameRules;
+use muster_core::naming::{ParamLimits, Subscription};
 use muster_core::{Instance, ServiceKey, validate};
 use muster_protocols::grpc::{Connection, GrpcContext, GrpcFailure, GrpcResult, HandlerError, codes};
 use muster_protocols::http::PageRequest;
@@ -37,32 +38,35 @@ struct ServiceListResponse {
 
 /// `InstanceRequest`.
 pub(super) async fn ephemeral(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
-    let operation = instance(call, &request, false).await?;
+    let operation =
+        instance(call, &request, false).await.inspect_err(|error| record_refusal(call, &request, error))?;
     Ok(call.reply(OperationResponse { r#type: operation }))
 }
 
 /// `PersistentInstanceRequest`.
 pub(super) async fn persistent(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
-    let operation = instance(call, &request, true).await?;
+    let operation =
+        instance(call, &request, true).await.inspect_err(|error| record_refusal(call, &request, error))?;
     Ok(call.reply(OperationResponse { r#type: operation }))
 }
 
-fn validate_service(grpc_naming: &GrpcNaming, key: ServiceKey) -> Result<ServiceKey, HandlerError> {
-    if grpc_naming.options.limits.check {
-        validate::namespace(key.namespace())?;
-        validate::group(key.group())?;
-        validate::service(key.name())?;
+fn record_refusal(call: &GrpcContext<'_, GrpcNaming>, request: &InstanceRequest, error: &HandlerError) {
+    let (HandlerError::Typed(failure) | HandlerError::Generic(failure)) = error;
+    if request.kind != DEREGISTER && failure.error_code == codes::INVALID {
+        call.app.naming.refusals().record(&request.key(), &call.connection.ip, &failure.message);
     }
+}
+
+fn validate_service(limits: &ParamLimits, key: ServiceKey) -> Result<ServiceKey, HandlerError> {
+    limits.check_service(&key)?;
     Ok(key)
 }
 
-fn validate_instance(grpc_naming: &GrpcNaming, body: &InstanceBody) -> Result<Instance, HandlerError> {
+fn validate_instance(limits: &ParamLimits, body: &InstanceBody) -> Result<Instance, HandlerError> {
     let instance = body.instance().ok_or(validate::InvalidParam::Port)?;
-    if grpc_naming.options.limits.check {
-        validate::ip(&instance.ip)?;
+    limits.check_instance(&instance)?;
+    if limits.check {
         validate::instance_id(&body.instance_id)?;
-        validate::clusters(&instance.cluster)?;
-        validate::metadata(&instance.metadata, grpc_naming.options.limits.metadata_length)?;
     }
     Ok(instance)
 }
@@ -74,8 +78,10 @@ async fn instance(
 ) -> Result<&'static str, HandlerError> {
     let (grpc_naming, connection, key) = (call.app, call.connection, request.key());
     call.authorize(&key)?;
-    let key = validate_service(grpc_naming, key)?;
-    let instance = request.instance.as_ref().map(|body| validate_instance(grpc_naming, body)).transpose()?;
+    let limits = grpc_naming.options.limits;
+    let limits = if request.kind == DEREGISTER { limits.relaxed() } else { limits };
+    let key = validate_service(&limits, key)?;
+    let instance = request.instance.as_ref().map(|body| validate_instance(&limits, body)).transpose()?;
     let require =
         |instance: Option<Instance>| instance.ok_or_else(|| GrpcFailure::coded(codes::INVALID, NO_INSTANCE));
     match request.kind.as_str() {
@@ -111,8 +117,12 @@ fn unsupported(kind: &str) -> HandlerError {
 
 /// `BatchInstanceRequest`.
 pub(super) async fn batch(call: &GrpcContext<'_, GrpcNaming>, request: InstanceRequest) -> GrpcResult {
+    register_batch(call, &request).await.inspect_err(|error| record_refusal(call, &request, error))
+}
+
+async fn register_batch(call: &GrpcContext<'_, GrpcNaming>, request: &InstanceRequest) -> GrpcResult {
     let grpc_naming = call.app;
-    let key = validate_service(grpc_naming, request.key())?;
+    let key = validate_service(&grpc_naming.options.limits, request.key())?;
     call.authorize(&key)?;
     if request.kind != BATCH_REGISTER {
         return Err(unsupported(&request.kind));
@@ -126,7 +136,7 @@ pub(super) async fn batch(call: &GrpcContext<'_, GrpcNaming>, request: InstanceR
     if instances.iter().any(|body| !body.ephemeral) {
         return Err(GrpcFailure::coded(codes::INVALID, "a batch may contain only ephemeral instances").into());
     }
-    let instances = instances.iter().map(|body| validate_instance(grpc_naming, body));
+    let instances = instances.iter().map(|body| validate_instance(&grpc_naming.options.limits, body));
     publish(grpc_naming, call.connection, key, instances.collect::<Result<_, _>>()?).await?;
     Ok(call.reply(OperationResponse { r#type: BATCH_REGISTER }))
 }
@@ -178,10 +188,10 @@ pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: Subsc
     let (grpc_naming, connection) = (call.app, call.connection);
     let app = call.request.header("app").filter(|app| !app.is_empty()).map(validate::truncate_label);
     let app = app.map_or_else(|| connection.setup().map(|s| s.app.clone()).unwrap_or_default(), Into::into);
-    let key = validate_service(grpc_naming, request.key())?;
+    let key = validate_service(&grpc_naming.options.limits.relaxed(), request.key())?;
     call.authorize(&key)?;
     if grpc_naming.options.limits.check {
-        validate::clusters(&request.clusters)?;
+        NameRules::Relaxed.check(validate::clusters, &request.clusters)?;
     }
     let client = client(connection);
     let agent = connection.setup().map(|setup| setup.agent.clone()).unwrap_or_default();
@@ -214,10 +224,10 @@ pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: Subsc
 
 /// `ServiceQueryRequest`.
 pub(super) async fn query(call: &GrpcContext<'_, GrpcNaming>, request: QueryRequest) -> GrpcResult {
-    let key = validate_service(call.app, request.key())?;
+    let key = validate_service(&call.app.options.limits.relaxed(), request.key())?;
     call.authorize(&key)?;
     if call.app.options.limits.check {
-        validate::clusters(&request.cluster)?;
+        NameRules::Relaxed.check(validate::clusters, &request.cluster)?;
     }
     let healthy_only = request.healthy_only || request.health_only;
     service_info(call, &key, &request.cluster, healthy_only).await
@@ -245,10 +255,7 @@ async fn service_info(
 /// `ServiceListRequest`.
 pub(super) async fn list(call: &GrpcContext<'_, GrpcNaming>, request: ListRequest) -> GrpcResult {
     let scope = ServiceKey::new(&request.namespace, &request.group_name, "");
-    if call.app.options.limits.check {
-        validate::namespace(scope.namespace())?;
-        validate::group(scope.group())?;
-    }
+    call.app.options.limits.relaxed().check_service(&scope)?;
     let number = usize::try_from(request.page_no).unwrap_or(1);
     let size = usize::try_from(request.page_size).unwrap_or(0).min(MAX_PAGE_SIZE);
     let (namespace, group) = (Some(scope.namespace().to_owned()), Some(scope.group().to_owned()));

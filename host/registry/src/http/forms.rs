@@ -199,8 +199,8 @@ fn check_beat(call: &Call<'_>, ip: &str, cluster: &str, metadata: &Metadata) -> 
     let limits = &call.app.limits;
     if limits.check {
         validate::ip(ip)?;
-        validate::clusters(cluster)?;
-        validate::metadata(metadata, limits.metadata_length)?;
+        limits.names.check(validate::clusters, cluster)?;
+        limits.names.metadata(metadata, limits.metadata_length)?;
     }
     validate::instance(cluster, metadata).map_err(invalid_instance)?;
     Ok(())

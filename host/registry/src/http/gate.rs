@@ -10,10 +10,11 @@ use crate::naming::NamingHandle;
 use http::request::Parts;
 use http::{Method, StatusCode};
 use muster_base::status::{NodeStatus, ServerStatus};
-use muster_core::ids::split_grouped;
+use muster_core::ids::{ServiceKey, split_grouped};
+use muster_core::name_rules::NameRules;
 use muster_core::switches::Switches;
 use muster_core::validate::{self, InvalidParam};
-use muster_protocols::http::{RequestFilter, agent};
+use muster_protocols::http::{HttpRequest, RequestFilter, agent};
 use std::sync::Arc;
 
 /// Paths that the v1 filter chain covers.
@@ -36,8 +37,27 @@ impl RequestFilter for NamingGate {
             .flatten()
     }
 
-    fn check(&self, path: &str, params: &Params<'_>) -> Result<(), ApiError> {
-        if is_naming(path) { Ok(check_limits(params, &self.limits)?) } else { Ok(()) }
+    fn check(&self, request: &HttpRequest<'_>) -> Result<(), ApiError> {
+        if !is_naming(request.path) {
+            return Ok(());
+        }
+        let adds_nothing = matches!(request.head.method, Method::GET | Method::HEAD | Method::DELETE);
+        Ok(check_limits(&request.params, &if adds_nothing { self.limits.relaxed() } else { self.limits })?)
+    }
+
+    fn on_error(&self, request: &HttpRequest<'_>, error: &ApiError) {
+        let HttpRequest { head, path, params, .. } = request;
+        // A heartbeat registers an unknown instance.
+        let registers = path.ends_with("/ns/instance/beat")
+            || (head.method == Method::POST && path.ends_with("/ns/instance"));
+        if let Some(name) = params.get("serviceName")
+            && registers
+            && error.status() == StatusCode::BAD_REQUEST
+        {
+            let (group, name) = split_grouped(name).unwrap_or((params.or("groupName", ""), name));
+            let service = ServiceKey::new(params.or("namespaceId", ""), group, name);
+            self.naming.refusals().record(&service, &request.client(), &error.text());
+        }
     }
 }
 
@@ -89,31 +109,34 @@ fn check_limits(params: &Params<'_>, limits: &ParamLimits) -> Result<(), Invalid
     }
     params.pairs().try_for_each(|(name, value)| match name {
         "namespaceId" => validate::namespace(value),
-        "serviceName" => service_name(value),
-        "groupName" => validate::group(value),
-        "clusterName" | "cluster" | "clusters" => validate::clusters(value),
+        "serviceName" => service_name(value, limits.names),
+        "groupName" => limits.names.check(validate::group, value),
+        "clusterName" | "cluster" | "clusters" => limits.names.check(validate::clusters, value),
         "ip" | "clientIP" => validate::ip(value),
         "port" => validate::port(value),
-        "metadata" => metadata(value, limits.metadata_length),
-        "beat" => validate::metadata_text(value, limits.metadata_length),
+        "metadata" => metadata(value, limits),
+        "beat" => validate::metadata_text(value, limits.names.metadata_limit(limits.metadata_length)),
         _ => Ok(()),
     })
 }
 
-fn service_name(value: &str) -> Result<(), InvalidParam> {
+fn service_name(value: &str, names: NameRules) -> Result<(), InvalidParam> {
     match split_grouped(value) {
-        Some((group, name)) => validate::group(group).and_then(|()| validate::service(name)),
-        None => validate::service(value),
+        Some((group, name)) => {
+            names.check(validate::group, group).and_then(|()| names.check(validate::service, name))
+        }
+        None => names.check(validate::service, value),
     }
 }
 
 /// Parses only values whose raw length exceeds the limit.
-fn metadata(value: &str, max: usize) -> Result<(), InvalidParam> {
+fn metadata(value: &str, limits: &ParamLimits) -> Result<(), InvalidParam> {
+    let max = limits.names.metadata_limit(limits.metadata_length);
     if value.len() <= max {
         return Ok(());
     }
     validate::metadata_text(value, max)?;
-    forms::metadata(Some(value)).map_or(Ok(()), |metadata| validate::metadata(&metadata, max))
+    forms::metadata(Some(value)).map_or(Ok(()), |metadata| limits.names.metadata(&metadata, max))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ mod v3;
 mod views;
 
 pub use gate::{NamingGate, V1_NAMING};
+pub use muster_core::naming::ParamLimits;
 
 pub(crate) use muster_protocols::http::{codes, error, params, reply};
 
@@ -33,8 +34,6 @@ use muster_base::machine::LoadSampler;
 use muster_base::status::NodeStatus;
 use muster_cluster::{MemberClient, MemberLinks, MemberRoster, RequestHandlers, RequestKind};
 use muster_core::access::ResourceKind;
-use muster_core::naming::Quotas;
-use muster_core::validate::MAX_METADATA_LEN;
 use muster_protocols::grpc::GrpcServer;
 use muster_protocols::http::HttpRouteTable;
 use muster_rollout::{RolloutHandle, VersionReporter};
@@ -54,23 +53,6 @@ pub(crate) mod router {
 pub(crate) mod call {
     /// A request with access to [`NamingApi`](super::NamingApi).
     pub(crate) type Call<'a> = muster_protocols::http::HttpCall<'a, super::NamingApi>;
-}
-
-/// Limits of naming parameters.
-#[derive(Clone, Copy, Debug)]
-pub struct ParamLimits {
-    /// Whether parameters are validated. Source: Nacos `nacos.core.param.check.enabled`.
-    pub check: bool,
-    /// Maximum metadata length in UTF-16 units. Source: Nacos `nacos.naming.service.metadata.length`.
-    pub metadata_length: usize,
-    /// Limits that apply even without `check`.
-    pub quotas: Quotas,
-}
-
-impl Default for ParamLimits {
-    fn default() -> Self {
-        Self { check: true, metadata_length: MAX_METADATA_LEN, quotas: Quotas::default() }
-    }
 }
 
 /// Shared state of the naming routes.

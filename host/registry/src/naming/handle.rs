@@ -2,6 +2,7 @@
 
 use super::edit_locks::EditLocks;
 use super::executor::{NamingWork, QueuedStep};
+use super::refusals::RefusalLog;
 use super::{NamingSender, PublishedServices};
 use arc_swap::ArcSwap;
 use arcstr::ArcStr;
@@ -105,6 +106,7 @@ pub struct NamingHandle {
     switches: Arc<ArcSwap<Switches>>,
     check_lateness: DurationHistogram,
     edit_locks: Arc<EditLocks>,
+    refusals: Arc<RefusalLog>,
 }
 
 impl std::fmt::Debug for NamingHandle {
@@ -122,12 +124,25 @@ impl NamingHandle {
         switches: Arc<ArcSwap<Switches>>,
     ) -> Self {
         let check_lateness = DurationHistogram::new(LATENESS_BOUNDS.map(Duration::from_millis));
-        Self { requests, store, published, switches, check_lateness, edit_locks: Arc::default() }
+        Self {
+            requests,
+            store,
+            published,
+            switches,
+            check_lateness,
+            edit_locks: Arc::default(),
+            refusals: Arc::default(),
+        }
     }
 
     /// Returns the histogram of how late probes started, recorded by the probe executor.
     pub fn check_lateness(&self) -> &DurationHistogram {
         &self.check_lateness
+    }
+
+    /// Returns the registrations that this node refused.
+    pub fn refusals(&self) -> &RefusalLog {
+        &self.refusals
     }
 
     /// Returns the published snapshots.

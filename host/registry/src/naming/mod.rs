@@ -9,6 +9,7 @@ mod effects;
 mod executor;
 mod handle;
 mod published;
+mod refusals;
 mod replication;
 mod sorted_keys;
 mod updates;
@@ -18,6 +19,7 @@ pub use effects::{EffectExecutors, OpinionRequest, Proposal, Pusher};
 pub use executor::NamingSender;
 pub use handle::{NamingError, NamingHandle, WriteError};
 pub use published::{PublishedService, PublishedServices};
+pub use refusals::RefusalLog;
 pub(crate) use sorted_keys::SortedKeys;
 pub use updates::{ServiceUpdates, UpdateBatch};
 

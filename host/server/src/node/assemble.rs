@@ -213,6 +213,7 @@ impl OpenedNode {
             store: store.clone(),
             access: access.clone(),
             data_file: data_dir.file(DATA_FILE),
+            limits: super::setup::param_limits(context.settings),
             naming: registry.naming.clone(),
             plugins: registry.plugins.clone(),
             rollouts: registry.rollouts.clone(),

@@ -11,6 +11,7 @@ use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, MemberList, Psk};
 use muster_core::cluster::NodeId;
+use muster_core::name_rules::NameRules;
 use muster_core::naming::{Naming, NamingOptions};
 use muster_protocols::http::{ApiCompatibility, HttpLimits};
 use muster_protocols::rate_limit::RateLimits;
@@ -164,7 +165,12 @@ pub(super) fn grpc_options(settings: &Settings) -> grpc::GrpcOptions {
 
 pub(super) fn param_limits(settings: &Settings) -> ParamLimits {
     let naming = &settings.naming;
-    ParamLimits { check: naming.param_check, metadata_length: naming.metadata_limit, quotas: naming.quotas }
+    ParamLimits {
+        check: naming.param_check,
+        names: NameRules::new(settings.compat.relaxed_names),
+        metadata_length: naming.metadata_limit,
+        quotas: naming.quotas,
+    }
 }
 
 pub(super) fn push_options(settings: &Settings) -> muster_registry::grpc::GrpcNamingOptions {
@@ -182,6 +188,7 @@ pub(super) fn config_options(settings: &Settings) -> muster_config::ConfigOption
         cache_bytes: settings.config.cache.len() as u64,
         max_listeners_per_client: settings.config.max_listeners_per_client,
         syntax: settings.config.syntax.clone(),
+        names: NameRules::new(settings.compat.relaxed_names),
     }
 }
 

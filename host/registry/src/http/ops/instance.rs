@@ -329,7 +329,8 @@ pub(crate) async fn batch_metadata(call: &Call<'_>, edit: BatchEdit) -> Result<U
     if !instances.is_empty() {
         let ids = instances.iter().map(|instance| instance.metadata_id()).collect();
         let limits = &call.app.limits;
-        let limit = if limits.check { limits.metadata_length } else { usize::MAX };
+        let limit =
+            if limits.check { limits.names.metadata_limit(limits.metadata_length) } else { usize::MAX };
         call.app.naming.batch_metadata(service, ids, edit, limit).await?;
     }
     Ok(UpdatedInstances { updated: instances.iter().map(|instance| describe(instance)).collect() })

@@ -181,8 +181,8 @@ fn check_service(service: &ServiceKey, limits: &ParamLimits) -> Result<(), Box<d
     }
     let checks = [
         validate::namespace(service.namespace()),
-        validate::group(service.group()),
-        validate::service(service.name()),
+        limits.names.check(validate::group, service.group()),
+        limits.names.check(validate::service, service.name()),
     ];
     let mut errors = checks.into_iter().filter_map(Result::err);
     let error = errors.find(|error| limits.check || matches!(error, validate::InvalidParam::TooLong { .. }));
@@ -193,10 +193,8 @@ fn check_instance(instance: &Instance, limits: &ParamLimits) -> Result<(), Box<d
     if instance.ip.is_empty() {
         return Err("ip is blank".into());
     }
+    limits.check_instance(instance)?;
     if limits.check {
-        validate::ip(&instance.ip)?;
-        validate::clusters(&instance.cluster)?;
-        validate::metadata(&instance.metadata, limits.metadata_length)?;
         validate::instance_id(instance.id.as_deref().unwrap_or_default())?;
     }
     Ok(validate::weight(instance.weight)?)
