@@ -16,6 +16,7 @@ pub mod form;
 pub mod import;
 pub mod lookup;
 pub mod members;
+pub mod migration;
 pub mod namespaces;
 pub mod naming;
 pub mod openapi;
@@ -42,4 +43,5 @@ const FAMILIES: &[(&str, &[openapi::Describe])] = &[
     ("Plugins", plugins::ROUTES),
     ("Access", access::ROUTES),
     ("Import", import::ROUTES),
+    ("Migration", migration::ROUTES),
 ];

@@ -2,6 +2,7 @@
 
 use crate::syntax::ContentSyntaxError;
 use muster_core::config::{ConfigType, InvalidConfig, QuotaExceeded};
+use muster_core::migration::ReadOnly;
 use muster_core::validate::InvalidParam;
 use muster_raft::{GetError, ProposeError};
 
@@ -31,6 +32,9 @@ pub enum PublishError {
     /// The configuration has the maximum number of gray versions.
     #[error("gray config version is over max count :{}", muster_core::config::MAX_GRAY_VERSIONS)]
     TooManyGrayVersions,
+    /// Nacos is the writable side of a migration.
+    #[error(transparent)]
+    ReadOnly(#[from] ReadOnly),
     /// A quota would be exceeded.
     #[error(transparent)]
     Quota(#[from] QuotaExceeded),

@@ -1,6 +1,7 @@
 //! In-memory index of configurations and their listeners.
 
 use crate::gauge::{ListenerCounts, ListenerGauges};
+use crate::migration_index::MigrationIndex;
 use arcstr::ArcStr;
 use dashmap::DashMap;
 use muster_core::config::{
@@ -86,6 +87,7 @@ pub struct ConfigIndex {
     listings: DashMap<String, Listing>,
     namespaces: RwLock<BTreeMap<String, Namespace>>,
     quotas: RwLock<Quotas>,
+    migration: MigrationIndex,
     listeners: DashMap<ConfigKey, ListenerMap>,
     pub(crate) gauges: Arc<ListenerGauges>,
     next_listener_id: AtomicU64,
@@ -114,6 +116,12 @@ impl RowObserver for ConfigIndex {
                 (RowKey::Namespace(id), _) => drop(self.namespaces_mut().remove(&id)),
                 (RowKey::Quota(scope), Some(Row::Quota(quota))) => self.quotas_mut().set(scope, Some(quota)),
                 (RowKey::Quota(scope), _) => self.quotas_mut().set(scope, None),
+                (RowKey::Migration, Some(Row::Migration(migration))) => self.migration.set(Some(*migration)),
+                (RowKey::Migration, _) => self.migration.set(None),
+                (RowKey::MigrationBase(key), Some(Row::MigrationBase(md5))) => {
+                    self.migration.set_base(key, Some(md5))
+                }
+                (RowKey::MigrationBase(key), _) => self.migration.set_base(key, None),
                 _ => {}
             }
         }
@@ -138,6 +146,7 @@ impl ConfigIndex {
             Some(new) => self.configs.insert(key.clone(), new.clone()),
             None => self.configs.remove(key).map(|(_, config)| config),
         };
+        self.migration.count_change();
         let exists = |config: Option<&Arc<Config>>| config.is_some_and(|config| config.formal.is_some());
         let (existed, now_exists) = (exists(before.as_ref()), exists(new.as_ref()));
         self.update_listing(key, before.as_deref(), new.as_ref().filter(|_| now_exists));
@@ -165,6 +174,16 @@ impl ConfigIndex {
         listing.extend(listed.map(|config| ((config.id, key.clone()), config.clone())));
         drop(listing);
         self.listings.remove_if(key.namespace(), |_, listing| listing.is_empty());
+    }
+
+    /// Returns the rows of a migration.
+    pub const fn migration(&self) -> &MigrationIndex {
+        &self.migration
+    }
+
+    /// Returns the keys that follow `after`, in no order.
+    pub fn keys_after(&self, after: Option<&ConfigKey>) -> Vec<ConfigKey> {
+        self.find_all(|key| Some(key) > after).into_iter().map(|(key, _)| key).collect()
     }
 
     /// Returns the configuration `key`.

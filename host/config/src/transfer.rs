@@ -155,6 +155,8 @@ impl ConfigService {
                 pending.push((key, item));
             }
         }
+        let read_only = pending.iter().find_map(|(key, _)| self.index().migration().admit(key).err());
+        problems.extend(read_only.map(|reason| reason.to_string()));
         problems.extend(self.exceeded_quota(pending.iter().map(|(key, _)| key)));
         if !problems.is_empty() {
             return Err(ImportError::Invalid(problems));

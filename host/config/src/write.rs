@@ -65,6 +65,7 @@ impl ConfigService {
     ) -> Result<Option<ContentSyntaxError>, PublishError> {
         let Publication { key, content, metadata, gray, cas_md5 } = publication;
         self.options.names.config(key.group(), key.data_id())?;
+        self.index.migration().admit(&key)?;
         check(&content, &metadata, gray.as_ref())?;
         let _reservation = self.index.reserve(&key, content.len())?;
         let (content, syntax_error) = self.check_syntax(&key, content, &metadata).await?;
@@ -105,6 +106,7 @@ impl ConfigService {
         tags: Option<Vec<Box<str>>>,
         author: Author,
     ) -> Result<bool, PublishError> {
+        self.index.migration().admit(&key)?;
         let metadata = PublishMetadata { description, tags, ..PublishMetadata::default() };
         check_metadata(&metadata)?;
         let op = ConfigOp::Annotate { description: metadata.description, tags: metadata.tags };
@@ -181,6 +183,7 @@ impl ConfigService {
         gray: Option<String>,
         author: Author,
     ) -> Result<(), PublishError> {
+        self.index.migration().admit(&key)?;
         self.history_limit.before_write(self.largest_version(&key)).await;
         let remove = self.edit(key.clone(), ConfigOp::Remove { gray: gray.clone() }, author.clone());
         let full = match self.store.execute(remove).await {

@@ -18,6 +18,7 @@ pub mod ids;
 pub mod import;
 pub mod instance;
 mod metadata;
+pub mod migration;
 pub mod name_rules;
 pub mod named_check;
 pub mod naming;

@@ -15,7 +15,6 @@ mod sql;
 pub use self::http::{Digest, Endpoint, Finding, Server, ServerOptions, Verification};
 pub use self::http::{Publishers, ServiceCache};
 pub use error::Error;
-pub use normalize::is_dubbo_metadata;
 pub use notice::{Effect, Notice, NoticeKind};
 pub use record::{
     Config, Gray, History, Instance, Namespace, Operation, Password, Permission, Record, RoleBinding,

@@ -86,17 +86,6 @@ fn is_bcrypt(hash: &str) -> bool {
     )
 }
 
-/// Returns whether Dubbo writes this configuration by itself: an interface's mapping to applications, an
-/// application's metadata under its revision hash, or a service definition. Settings and rules do not match.
-pub fn is_dubbo_metadata(key: &ConfigKey) -> bool {
-    let (group, data_id) = (key.group(), key.data_id());
-    let has_extension = ConfigType::from_extension(data_id).is_some();
-    let is_mapping = group == "mapping" && data_id.contains('.');
-    let is_revision = group.len() == 32 && group.bytes().all(|byte| byte.is_ascii_hexdigit());
-    let is_definition = matches!(data_id.split(':').nth(3), Some("provider" | "consumer"));
-    !has_extension && (is_mapping || is_revision || is_definition)
-}
-
 pub(crate) fn undeclared_namespace(id: &str) -> Namespace {
     Namespace { id: id.into(), name: id.into(), description: String::new(), declared: false }
 }

@@ -1,8 +1,8 @@
 //! Which parts of a source are read.
 
-use crate::normalize::is_dubbo_metadata;
 use crate::notice::{NoticeKind, Notices};
 use muster_core::config::{ConfigKey, canonical_namespace};
+use muster_core::migration::is_dubbo_metadata;
 use muster_core::time::Millis;
 
 /// The parts of a source to read. Namespaces are always read.

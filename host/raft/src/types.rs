@@ -62,6 +62,7 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("SetFacts" | "RemoveCluster") => 7,
         Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
         Some("PluginReview" | "ImportConfig") => 7,
+        Some("Migration" | "ForgetBases") => 8,
         _ => 0,
     }
 }

@@ -3,6 +3,7 @@
 use super::{RaftCorruption, RaftMember};
 use crate::access::AccessStatus;
 use crate::common::is_default;
+use crate::migration::MigrationSummary;
 use muster_core::cluster::lag::Lag;
 use muster_core::cluster::{MemberState, NodeId};
 use muster_core::plugin_failure::LastingFailures;
@@ -47,11 +48,14 @@ types! {
         pub warning_count: usize,
         /// The queried node first.
         pub members: Vec<MemberReport>,
+        /// Present during a migration from Nacos.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub migration: Option<MigrationSummary>,
     }
 
     /// A problem in words.
     pub struct CodedFinding {
-        /// The code of a `Problem`, or `services-unknown`.
+        /// The code of a `Problem`, `services-unknown`, or one that begins with `migration-`.
         pub code: String,
         pub what: String,
         /// How to fix it.

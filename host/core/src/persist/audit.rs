@@ -123,6 +123,8 @@ fn name(key: &RowKey) -> Option<String> {
         RowKey::Plugin(kind, name) => format!("{} {name}", kind.world()),
         RowKey::Config(config) => format!("configuration {config}"),
         RowKey::Namespace(id) => format!("namespace {id}"),
+        RowKey::Migration => "migration".into(),
+        RowKey::MigrationBase(config) => format!("what a migration may overwrite of configuration {config}"),
         RowKey::Quota(scope) => format!("quota of {scope}"),
         RowKey::Access(AccessKey::Policy) => "who administers".into(),
         RowKey::Access(AccessKey::TokenSecret) => "what tokens are signed with".into(),

@@ -11,6 +11,7 @@ mod audit_trim;
 mod config;
 mod history;
 mod memory;
+mod migration;
 mod naming;
 pub mod outcome;
 mod pieces;
@@ -25,14 +26,16 @@ use crate::access::{AccessCommand, AccessKey, AccessRow};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
 use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigImport, ConfigKey, HistoryLocator,
-    HistoryRecord, HistoryTrim, Namespace, NamespaceOp, Quota, QuotaScope,
+    HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Quota, QuotaScope,
 };
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
+use crate::migration::{Migration, MigrationChange};
 use crate::plugin::PluginKind;
 use crate::rollout::{DesiredPlugin, PluginOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::switches::Switches;
+use crate::time::Millis;
 use config::Origin;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -89,6 +92,10 @@ pub enum RowKey {
     Upload(u64),
     /// A chunk of large content: id of its upload, and its number.
     Chunk(u64, u32),
+    /// The migration that is in progress; one row.
+    Migration,
+    /// The MD5 that a configuration last had on both sides of a migration.
+    MigrationBase(ConfigKey),
 }
 
 /// Subscriber labels by network, passed to push filters.
@@ -129,7 +136,9 @@ impl RowKey {
             | Self::Namespace(_)
             | Self::Quota(_)
             | Self::Upload(_)
-            | Self::Chunk(..) => RowFamily::Config,
+            | Self::Chunk(..)
+            | Self::Migration
+            | Self::MigrationBase(_) => RowFamily::Config,
             Self::Access(_) => RowFamily::Access,
             Self::Audit(_) | Self::AuditRange | Self::HealthTransition(_) | Self::HealthTransitionRange => {
                 RowFamily::Audit
@@ -182,6 +191,10 @@ pub enum Row {
     AuditRange(AuditRange),
     /// In [`RowKey::Quota`].
     Quota(Quota),
+    /// In [`RowKey::Migration`].
+    Migration(Box<Migration>),
+    /// In [`RowKey::MigrationBase`].
+    MigrationBase(Md5),
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -396,6 +409,15 @@ pub enum Command {
     TrimAudit(AuditTrim),
     /// Copies a version or a history record of a configuration from another server.
     ImportConfig(Box<ConfigImport>),
+    /// Changes the state of a migration.
+    Migration {
+        /// The change.
+        change: Box<MigrationChange>,
+        /// Time since the Unix epoch.
+        at: Millis,
+    },
+    /// Removes bases that a migration has left behind.
+    ForgetBases(Vec<ConfigKey>),
 }
 
 impl Command {
@@ -403,6 +425,7 @@ impl Command {
     /// have level 0.
     pub const fn level(&self) -> u32 {
         match self {
+            Self::Migration { .. } | Self::ForgetBases(_) => 8,
             Self::Plugin { kind: PluginKind::EventHook, .. } | Self::PluginReview { .. } => 7,
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
             Self::SetFacts { .. } | Self::RemoveCluster { .. } => 7,
@@ -418,7 +441,7 @@ impl Command {
 }
 
 /// The highest level of a command that this release can apply.
-pub const MAX_COMMAND_LEVEL: u32 = 7;
+pub const MAX_COMMAND_LEVEL: u32 = 8;
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -546,6 +569,8 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             return config::edit(rows, edit, Origin::Local);
         }
         Command::ImportConfig(import) => return config::import(rows, import),
+        Command::Migration { change, at } => return migration::run(rows, change, *at),
+        Command::ForgetBases(keys) => return migration::forget(rows, keys),
         Command::Upload(op) => return upload::run(rows, op),
         Command::Piece { slot, number, text } => {
             vec![put(pieces::row(slot, *number), Row::Text(text.clone()))]

@@ -79,6 +79,13 @@ outcomes! {
         /// The network has no labels to remove.
         Missing,
     }
+    /// The result of changing a migration.
+    MigrationOutcome {
+        /// No migration is in progress.
+        Missing,
+        /// Another link has the lease.
+        Conflict,
+    }
     /// The result of creating the first administrator.
     CreateAdminOutcome {
         /// The user name is already in use.

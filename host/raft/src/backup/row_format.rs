@@ -72,6 +72,8 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::Quota(QuotaScope::Cluster) => (CLUSTER_QUOTA, RowOwner::Nothing, None),
         RowKey::Quota(QuotaScope::Group(group)) => (GROUP_QUOTA, RowOwner::Nothing, Some(group.into())),
         RowKey::Quota(QuotaScope::Namespace(id)) => (NAMESPACE_QUOTA, RowOwner::Nothing, Some(id.into())),
+        RowKey::Migration => (MIGRATION, RowOwner::Nothing, None),
+        RowKey::MigrationBase(config) => (MIGRATION_BASE, RowOwner::Config(config), None),
     };
     let value = match row {
         Row::Labels(value) => serde_json::value::to_raw_value(value),
@@ -97,6 +99,8 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         Row::Audit(value) => serde_json::value::to_raw_value(value),
         Row::AuditRange(value) => serde_json::value::to_raw_value(value),
         Row::Quota(value) => serde_json::value::to_raw_value(value),
+        Row::Migration(value) => serde_json::value::to_raw_value(value),
+        Row::MigrationBase(value) => serde_json::value::to_raw_value(value),
         Row::Chunked(_) | Row::Upload(_) => {
             return Err(io::Error::other("content must be joined before it is written"));
         }
@@ -137,6 +141,8 @@ const HEALTH_LOG_RANGE: &str = "turn-ends";
 const CLUSTER_QUOTA: &str = "quota";
 const GROUP_QUOTA: &str = "group-quota";
 const NAMESPACE_QUOTA: &str = "namespace-quota";
+const MIGRATION: &str = "migration";
+const MIGRATION_BASE: &str = "migration-base";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -208,6 +214,8 @@ impl ParsedLine<'_> {
             CLUSTER_QUOTA => (RowKey::Quota(QuotaScope::Cluster), Row::Quota(self.value()?)),
             GROUP_QUOTA => (RowKey::Quota(QuotaScope::Group(self.id()?)), Row::Quota(self.value()?)),
             NAMESPACE_QUOTA => (RowKey::Quota(QuotaScope::Namespace(self.id()?)), Row::Quota(self.value()?)),
+            MIGRATION => (RowKey::Migration, Row::Migration(self.value()?)),
+            MIGRATION_BASE => (RowKey::MigrationBase(self.config()?), Row::MigrationBase(self.value()?)),
             kind => {
                 let known = PluginKind::from_world(kind);
                 let kind = known.ok_or_else(|| format!("this release knows no rows of kind {kind:?}"))?;

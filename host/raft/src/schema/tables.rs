@@ -93,6 +93,8 @@ const TRANSITION_RANGE: u8 = 17;
 const QUOTA: u8 = 18;
 const UPLOAD: u8 = 19;
 const CHUNK: u8 = 20;
+const MIGRATION: u8 = 21;
+const MIGRATION_BASE: u8 = 22;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -140,6 +142,8 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Quota(QuotaScope::Namespace(id)) => with_part(vec![QUOTA, NAMESPACE_SCOPE], id),
         RowKey::Upload(id) => number_key(UPLOAD, *id),
         RowKey::Chunk(id, number) => with_number(number_key(CHUNK, *id), (*number).into()),
+        RowKey::Migration => vec![MIGRATION],
+        RowKey::MigrationBase(config) => config_key(MIGRATION_BASE, config),
     }
 }
 
@@ -149,8 +153,13 @@ pub(crate) fn sequential_tag(key: &[u8]) -> Option<u8> {
 }
 
 /// Returns the key ranges that the row observer receives.
-pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 3] {
-    [vec![CONFIG]..vec![CONFIG_CONTENT], vec![NAMESPACE]..vec![AUDIT], vec![QUOTA]..vec![QUOTA + 1]]
+pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 4] {
+    [
+        vec![CONFIG]..vec![CONFIG_CONTENT],
+        vec![NAMESPACE]..vec![AUDIT],
+        vec![QUOTA]..vec![QUOTA + 1],
+        vec![MIGRATION]..vec![MIGRATION_BASE + 1],
+    ]
 }
 
 /// Returns the range of the audit or health log entries before `number`.
@@ -197,6 +206,11 @@ pub(crate) fn since_level_6() -> RangeFrom<Vec<u8>> {
     vec![UPLOAD]..
 }
 
+/// Returns the keys written by commands of level 8.
+pub(crate) fn since_level_8() -> RangeFrom<Vec<u8>> {
+    vec![MIGRATION]..
+}
+
 /// Returns the key range of a service's instances.
 pub(crate) fn instance_range(service: &ServiceKey) -> Range<Vec<u8>> {
     prefix_range(service_key(INSTANCE, service))
@@ -232,6 +246,8 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         QUOTA => RowKey::Quota(take_scope(&mut rest)?),
         UPLOAD => RowKey::Upload(take_number(&mut rest)?),
         CHUNK => RowKey::Chunk(take_number(&mut rest)?, take_number(&mut rest)?.try_into().ok()?),
+        MIGRATION => RowKey::Migration,
+        MIGRATION_BASE => RowKey::MigrationBase(take_config(&mut rest)?),
         _ => return None,
     };
     rest.is_empty().then_some(key)
@@ -403,6 +419,8 @@ mod tests {
             part().prop_map(|id| RowKey::Quota(QuotaScope::Namespace(id))),
             any::<u64>().prop_map(RowKey::Upload),
             (0..3_u64, any::<u32>()).prop_map(|(id, number)| RowKey::Chunk(id, number)),
+            Just(RowKey::Migration),
+            config().prop_map(RowKey::MigrationBase),
         ]
     }
 

@@ -54,7 +54,15 @@ impl ChangeFeed {
     pub(crate) fn wants(&self, key: &RowKey) -> bool {
         self.observer.is_none()
             || key.family() == RowFamily::Naming
-            || matches!(key, RowKey::Config(_) | RowKey::Namespace(_) | RowKey::Quota(_) | RowKey::Access(_))
+            || matches!(
+                key,
+                RowKey::Config(_)
+                    | RowKey::Namespace(_)
+                    | RowKey::Quota(_)
+                    | RowKey::Access(_)
+                    | RowKey::Migration
+                    | RowKey::MigrationBase(_)
+            )
     }
 
     /// Like [`Self::wants`], for a row that an entry changes. New entries of the health log tell every member why

@@ -5,6 +5,7 @@ use crate::storage::rows::{LatestRows, encoded};
 use crate::types::inner_command;
 use muster_core::access::AccessCommand;
 use muster_core::config::{ConfigOp, NamespaceOp};
+use muster_core::migration::MigrationChange;
 use muster_core::persist::{CHUNK_PAGE, Command, RowChange, RowKey, UploadOp, apply};
 use muster_core::rollout::PluginOp;
 
@@ -68,6 +69,7 @@ fn removes(command: &Command) -> bool {
         Command::Config(edit) | Command::ChunkedConfig(edit) => {
             matches!(edit.op, ConfigOp::Remove { .. } | ConfigOp::Purge { .. })
         }
+        Command::Migration { change, .. } => matches!(**change, MigrationChange::End {}),
         Command::Access(op) => matches!(
             **op,
             AccessCommand::DeleteUser { .. }
@@ -79,6 +81,7 @@ fn removes(command: &Command) -> bool {
             command,
             Command::DeregisterInstance { .. }
                 | Command::DeleteService { .. }
+                | Command::ForgetBases(_)
                 | Command::TrimHistory(_)
                 | Command::SetHealth { .. }
                 | Command::SetFacts { .. }

@@ -8,12 +8,13 @@ use crate::storage::db::blocking;
 use crate::storage::write_cost::{self, WritePurpose};
 use crate::store::Store;
 use crate::types::EncodedCommand;
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// Spare bytes above which costs are not computed: more than all concurrent writes can need together.
 const AMPLE_SPACE_BYTES: u64 = 1 << 30;
+/// The command level from which all voters can purge a configuration on a full disk.
+const PURGE_LEVEL: u32 = 7;
 
 impl Store {
     /// Checks that this node can write `command`, if it leads. The result must be held until the command is applied.
@@ -49,7 +50,7 @@ impl Store {
             }
             // The caller purges the configuration instead.
             WritePurpose::Archive
-                if is_full && self.ensure_voters_support(MAX_COMMAND_LEVEL, Duration::ZERO).await.is_ok() =>
+                if is_full && self.ensure_voters_support(PURGE_LEVEL, Duration::ZERO).await.is_ok() =>
             {
                 Err(can_grow.err().unwrap_or_else(|| disk_full("its history would keep the content".into())))
             }

@@ -81,8 +81,8 @@ impl Store {
         Ok((audited.as_ref().map(encode).transpose()?, plain))
     }
 
-    /// Wraps `command` in an audit entry. Returns `None` without a context, or if the command only prepares a
-    /// publication.
+    /// Wraps `command` in an audit entry. Returns `None` without a context, or if the command is only
+    /// bookkeeping.
     async fn with_audit_entry(&self, command: &Command) -> Option<Command> {
         let context = AuditContext::current()?;
         if matches!(
@@ -93,7 +93,9 @@ impl Store {
                 | Command::TrimAudit(_)
                 | Command::Audited(_)
                 | Command::AuditedHealth(_)
-        ) {
+                | Command::ForgetBases(_)
+        ) || matches!(command, Command::Migration { change, .. } if change.is_routine())
+        {
             return None;
         }
         if !context.transitions.is_empty() {

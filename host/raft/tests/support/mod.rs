@@ -7,6 +7,7 @@ use muster_core::config::{
     ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace,
     NamespaceOp, PublishMetadata, Quota, QuotaScope,
 };
+use muster_core::migration::{KeyedMd5, MigrationChange, MigrationSide};
 use muster_core::persist::{
     AuditedCommand, Command, HealthTransition, MemoryRows, MetadataEdit, Row, RowChange, RowKey,
 };
@@ -108,6 +109,7 @@ pub(crate) fn one_of_each() -> Vec<Command> {
     let settings = ClusterSettings { check_port: 9000, ..ClusterSettings::default() };
     let selector =
         Selector::Label { expression: "CONSUMER.label.A=PROVIDER.label.A".into(), labels: vec!["A".into()] };
+    let migration = |change| Command::Migration { change: Box::new(change), at: Millis(5) };
     let tcp = r#"{"max":5001,"min":501,"factor":0.3333333333333333}"#;
     vec![
         register("orders", "10.0.0.1", 3306),
@@ -200,6 +202,17 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         edit(ConfigOp::Remove { gray: None }),
         publish("a: 4", None),
         imported(publish("a: imported", GrayRule::beta("127.0.0.3"))),
+        migration(MigrationChange::Acquire {
+            holder: "link".into(),
+            source: "http://127.0.0.1:8848".into(),
+            namespaces: vec!["dev".into()],
+            writable: MigrationSide::Nacos,
+            renewals: None,
+        }),
+        migration(MigrationChange::Record {
+            holder: "link".into(),
+            bases: vec![KeyedMd5 { key: ConfigKey::new("dev", "G", "a.yml"), md5: Some(Md5([7; 16])) }],
+        }),
     ]
 }
 

@@ -8,6 +8,7 @@ mod loader;
 mod lockouts;
 mod members;
 mod metrics;
+mod migration;
 mod openapi;
 mod overview;
 mod raft;
@@ -78,6 +79,9 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     let (configs, access) = (states.configs.configs().clone(), (*states.access).clone());
     let importer = Arc::new(import::ImportApi { configs, access, store: (*states.store).clone() });
     import::routes(&mut table.scope(&importer, ResourceKind::Users));
+    let (configs, clock) = (importer.configs.clone(), states.metrics.clock.clone());
+    let migration = Arc::new(migration::MigrationApi { configs, store: importer.store.clone(), clock });
+    migration::routes(&mut table.scope(&migration, ResourceKind::Backups));
     metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node), states.metrics.is_public);
     openapi::routes(&mut table.scope(&states.openapi, ResourceKind::Node));
     table.serve_without_data(without_data::has_route);

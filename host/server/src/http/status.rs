@@ -3,8 +3,9 @@
 use super::lockouts::reply_redacted;
 use super::overview::{self, OverviewApi};
 use crate::survey::activity::View;
-use crate::survey::health::{verdict, warn_of_unknown_services};
+use crate::survey::health::{add_migration, verdict, warn_of_unknown_services};
 use muster_api::members::{ClusterHealth, GetStatus, StatusResponse};
+use muster_api::migration::MigrationSummary;
 use muster_protocols::async_handler;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::{HttpResult, HttpRoutes};
@@ -55,6 +56,9 @@ async fn health(call: &Call<'_>) -> ClusterHealth {
     let mut health = verdict(problems, survey.reports);
     if let Err(reason) = summaries {
         warn_of_unknown_services(&mut health, reason);
+    }
+    if let Some(migration) = call.app.configs.migration().current() {
+        add_migration(&mut health, MigrationSummary::new(&migration, call.app.surveyor.clock.date()));
     }
     health
 }

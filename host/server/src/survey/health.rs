@@ -4,11 +4,14 @@ use super::cluster::ClusterSurvey;
 use super::problem::{self, Finding, Impact, Problem};
 use super::rules;
 use muster_api::members::{ClusterHealth, CodedFinding, MemberReport};
+use muster_api::migration::MigrationSummary;
 use muster_api::overview::ProblemCode;
 use serde_json::json;
 
 /// Maximum number of warnings about services and configurations.
 const MAX_NOTICES: usize = 100;
+/// The lag of a migration from which it is a warning: twice the longest `--interval`.
+const MAX_MIGRATION_LAG_SECS: u64 = 60;
 
 pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) -> ClusterHealth {
     problem::sort(&mut problems);
@@ -20,7 +23,7 @@ pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) ->
     let (well, warning_count) = (findings.is_empty(), warnings.len() + notices.len());
     let agreed = well && warnings.is_empty();
     warnings.extend(notices.into_iter().take(MAX_NOTICES));
-    ClusterHealth { well, agreed, findings, warnings, warning_count, members }
+    ClusterHealth { well, agreed, findings, warnings, warning_count, members, migration: None }
 }
 
 /// Applies this release's rules to the reports from a node whose older release sends no verdict.
@@ -47,6 +50,50 @@ pub(crate) fn warn_of_unknown_services(health: &mut ClusterHealth, reason: &str)
         advice: "ask another member".into(),
     });
     health.warning_count += 1;
+}
+
+/// Adds the state of a migration. Its problems are warnings, because the cluster itself is healthy.
+pub(crate) fn add_migration(health: &mut ClusterHealth, summary: MigrationSummary) {
+    let MigrationSummary { running, conflicts, left_out, writable, .. } = summary;
+    let lag = summary.lag_millis / 1_000;
+    let warnings = [
+        (
+            !running,
+            "stopped",
+            format!("the link to Nacos is not running, and has copied nothing for {lag} s"),
+            "start `muster import --follow --two-way` again, or run `muster migration end`",
+        ),
+        (
+            running && lag > MAX_MIGRATION_LAG_SECS,
+            "lagging",
+            format!("the link to Nacos is {lag} s behind"),
+            "see `muster migration status` for its last error",
+        ),
+        (
+            conflicts > 0,
+            "conflicts",
+            format!(
+                "configurations that were changed in {} although {writable} is the writable side: {conflicts}",
+                writable.other()
+            ),
+            "see `muster migration status`",
+        ),
+        (
+            left_out > 0,
+            "incomplete",
+            format!("items that the link to Nacos does not copy: {left_out}"),
+            "see the output of `muster import`",
+        ),
+    ];
+    let found = warnings.into_iter().filter(|(applies, ..)| *applies);
+    for (position, (_, code, what, advice)) in found.enumerate() {
+        health.warnings.insert(
+            position,
+            CodedFinding { code: format!("migration-{code}"), what, advice: advice.into() },
+        );
+        health.warning_count += 1;
+    }
+    health.migration = Some(summary);
 }
 
 fn coded_findings(problem: &Problem) -> impl Iterator<Item = CodedFinding> {

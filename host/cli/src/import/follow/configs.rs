@@ -9,7 +9,8 @@ use muster_core::Millis;
 use muster_core::config::{BETA, ConfigKey, Md5, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::import::ImportStatus;
-use muster_import::{Notice, NoticeKind, Record, Selection, Source, is_dubbo_metadata};
+use muster_core::migration::is_dubbo_metadata;
+use muster_import::{Notice, NoticeKind, Record, Selection, Source};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Reading everything takes a request or two per configuration. After that, the source is spared for this many

@@ -118,6 +118,10 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     scrape.add_single(&all::SERVICES_DOWN, health.services_down);
     write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), app.naming.check_lateness());
     write_configs(&mut scrape, &app.configs);
+    if let Some(migration) = app.configs.index().migration().current() {
+        scrape.add_single(&all::MIGRATION_LAG, migration.lag(app.clock.date()).0 as f64 / 1_000.0);
+        scrape.add_single(&all::MIGRATION_CONFLICTS, migration.report.conflict_count);
+    }
     write_raft(&mut scrape, &durable);
     scrape.add_single(&all::RAFT_FSYNCS, muster_raft::fsyncs());
     scrape.add_single(&all::RAFT_QUARANTINED, app.store.quarantined());

@@ -1,0 +1,127 @@
+//! `/v3/admin/muster/migration`: the state that a link to Nacos keeps in the cluster.
+
+use muster_api::migration::{
+    ChangeMigration, GetMigration, ListMigrationDigests, MigrationDigest, MigrationDigests, MigrationResult,
+    MigrationState, MigrationSummary,
+};
+use muster_base::clock::Clock;
+use muster_config::{ConfigService, PublishError};
+use muster_core::migration::{MAX_CHANGE_ITEMS, MigrationChange};
+use muster_core::persist::Command;
+use muster_core::persist::outcome::MigrationOutcome;
+use muster_protocols::access::AccessDenied;
+use muster_protocols::http::error::ApiError;
+use muster_protocols::http::router::{HttpResult, HttpRoutes};
+use muster_protocols::http::{HttpCall, Unchanged, V3, respond};
+use muster_protocols::{async_handler, route};
+use muster_raft::{ProposeError, Store};
+
+const MAX_CHANGE_BYTES: usize = 1 << 20;
+const DIGEST_PAGE_SIZE: usize = 10_000;
+
+/// Shared state of the migration routes.
+pub(super) struct MigrationApi {
+    pub(super) configs: ConfigService,
+    pub(super) store: Store,
+    pub(super) clock: Clock,
+}
+
+type Call<'a> = HttpCall<'a, MigrationApi>;
+
+pub(super) fn routes(table: &mut HttpRoutes<'_, MigrationApi>) {
+    route!(table, V3, GetMigration => async state);
+    route!(table, V3, ListMigrationDigests => async digests);
+    table.route::<ChangeMigration>(V3, async_handler!(change));
+}
+
+async fn state(call: &Call<'_>, _: GetMigration) -> Result<MigrationState, ApiError> {
+    call.app.catch_up().await?;
+    let migration = call.app.configs.index().migration().current();
+    let summary = migration.as_ref().map(|migration| MigrationSummary::new(migration, call.app.clock.date()));
+    Ok(MigrationState { summary, migration })
+}
+
+async fn digests(call: &Call<'_>, request: ListMigrationDigests) -> Result<MigrationDigests, ApiError> {
+    let after = request.after.as_deref().map(serde_json::from_str).transpose();
+    let after = after.map_err(|_| ApiError::illegal("after: must be the `next` of a response"))?;
+    call.app.catch_up().await?;
+    let index = call.app.configs.index().clone();
+    let revision = index.migration().revision();
+    if request.revision.as_ref() == Some(&revision) {
+        return Ok(MigrationDigests { revision, items: Vec::new(), next: None });
+    }
+    let list = move || {
+        let mut keys = index.migration().keys(after.as_ref(), DIGEST_PAGE_SIZE);
+        keys.extend(index.keys_after(after.as_ref()));
+        keys.sort_unstable();
+        keys.dedup();
+        let digest = |key| {
+            let (config, base) = (index.get(&key), index.migration().base(&key));
+            let md5 = config.as_ref().and_then(|config| Some(config.formal.as_ref()?.md5));
+            MigrationDigest { key, md5, base, beta: config.is_some_and(|config| !config.gray.is_empty()) }
+        };
+        keys.into_iter().take(DIGEST_PAGE_SIZE).map(digest).collect::<Vec<_>>()
+    };
+    let items = tokio::task::spawn_blocking(list).await.map_err(|error| ApiError::internal(&error))?;
+    let next = items.get(DIGEST_PAGE_SIZE - 1).map(|last| serde_json::json!(last.key).to_string());
+    Ok(MigrationDigests { revision, items, next })
+}
+
+async fn change(call: &Call<'_>) -> HttpResult {
+    if !call.principal.is_administrator() {
+        return Err(AccessDenied::Forbidden.into());
+    }
+    let too_large = || ApiError::illegal("the change is too large: send at most 1 MiB and 1,000 items");
+    if call.body.len() > MAX_CHANGE_BYTES {
+        return Err(too_large());
+    }
+    let ChangeMigration { change } = serde_json::from_slice(call.body)
+        .map_err(|error| ApiError::illegal(format!("the body is not a change of a migration: {error}")))?;
+    if !change.is_within_limits() {
+        return Err(too_large());
+    }
+    let is_end = matches!(change, MigrationChange::End {});
+    if matches!(change, MigrationChange::Acquire { renewals: None, .. }) {
+        // The end of an earlier migration may have been interrupted.
+        call.app.forget_bases().await?;
+    }
+    let command = Command::Migration { change: Box::new(change), at: call.app.clock.date() };
+    let result = match call.app.execute(command).await? {
+        MigrationOutcome::Done => MigrationResult::Done,
+        MigrationOutcome::Missing => MigrationResult::Missing,
+        MigrationOutcome::Conflict => MigrationResult::Held,
+    };
+    if is_end {
+        call.app.forget_bases().await?;
+    }
+    let mut response = respond::<ChangeMigration>(&result)?;
+    // The store has made the audit entry, unless the change is routine.
+    response.extensions_mut().insert(Unchanged);
+    Ok(response)
+}
+
+impl MigrationApi {
+    async fn catch_up(&self) -> Result<(), ApiError> {
+        self.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))
+    }
+
+    async fn execute(&self, command: Command) -> Result<MigrationOutcome, ApiError> {
+        self.store.execute(command).await.map_err(|error| match error {
+            ProposeError::Unstorable { reason } => {
+                ApiError::illegal(format!("upgrade all members before a migration with --two-way: {reason}"))
+            }
+            error => PublishError::from(error).into(),
+        })
+    }
+
+    /// Removes all bases, unless a migration is in progress.
+    async fn forget_bases(&self) -> Result<(), ApiError> {
+        self.catch_up().await?;
+        for keys in self.configs.index().migration().keys(None, usize::MAX).chunks(MAX_CHANGE_ITEMS) {
+            if self.execute(Command::ForgetBases(keys.to_vec())).await? != MigrationOutcome::Done {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
