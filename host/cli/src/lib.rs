@@ -16,6 +16,7 @@ mod init;
 mod local_node;
 mod log;
 mod lookup;
+mod migration;
 mod namespace;
 mod naming;
 mod node_api;
@@ -183,12 +184,17 @@ enum Command {
     /// Import the data of a Nacos, from a running server or an SQL dump
     ///
     /// Copies namespaces, configurations with their beta releases, users with their passwords, roles and
-    /// permissions. From a running server it also copies services, checks and persistent instances. It only
-    /// reads from the source.
+    /// permissions. From a running server it also copies services, checks and persistent instances. It writes
+    /// to the source only with --follow --two-way.
     ///
     /// Without --apply or --follow, it prints the plan and writes nothing. It can be interrupted and
     /// repeated: what is already there is not written again. It needs an administrator of Muster.
     Import(Box<import::ImportArgs>),
+    /// Show, switch or end a two-way migration from Nacos
+    Migration {
+        #[command(subcommand)]
+        command: migration::Command,
+    },
     /// Back up all durable data of a running node or cluster
     ///
     /// Takes a consistent snapshot of configurations with their history and beta releases, namespaces, users,
@@ -267,6 +273,7 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::Probe { command } => probe::run(command),
         Command::Plugin { command } => plugin::run(command),
         Command::Import(import) => import::run(&import),
+        Command::Migration { command } => migration::run(&command),
         Command::Backup(backup) => backup::run(&backup),
         Command::Restore(restore) => restore::run(&restore),
         Command::Raft { command } => raft::run(command),

@@ -74,6 +74,7 @@ fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
     };
     let mut lines = vec![columns::table(&rows), String::new(), verdict.to_owned()];
     lines.extend(findings.iter().map(describe));
+    lines.extend(health.migration.as_ref().map(crate::migration::describe));
     lines.extend(list("Warnings:", warnings.iter().map(describe), health.warning_count));
     lines.extend(check_warnings(statuses.iter().flatten()));
     lines.extend(refused_registrations(statuses.iter().flatten()));

@@ -1,7 +1,7 @@
 //! Reads the data of a Nacos installation, from an SQL dump or over HTTP.
 //!
 //! Open a [`Dump`] or connect to a [`Server`], wrap it in a [`Source`], and [read](Source::read) its
-//! [`Record`]s as often as needed. Contents are streamed, and nothing is ever written to the source.
+//! [`Record`]s as often as needed. Contents are streamed. Reading never writes to the source.
 
 mod error;
 mod http;
@@ -13,7 +13,7 @@ mod source;
 mod sql;
 
 pub use self::http::{Digest, Endpoint, Finding, Server, ServerOptions, Verification};
-pub use self::http::{Publishers, ServiceCache};
+pub use self::http::{Publication, Publishers, ServiceCache};
 pub use error::Error;
 pub use notice::{Effect, Notice, NoticeKind};
 pub use record::{

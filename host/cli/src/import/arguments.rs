@@ -1,6 +1,7 @@
 //! The arguments of `muster import`, and the source that they name.
 
 use super::progress::Progress;
+use crate::migration::Side;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::{Failure, identity};
@@ -36,9 +37,13 @@ pub(crate) struct ImportArgs {
     /// Apply, then keep copying changes and seeding ephemeral instances until stopped
     #[arg(long)]
     pub(super) follow: bool,
-    /// Also register Muster's ephemeral instances in Nacos. Configurations are not copied back
-    #[arg(long, requires = "follow")]
+    /// With --follow, also write to Nacos: Muster's ephemeral instances, and its configurations while Muster is the
+    /// writable side. Alone, add that to the plan
+    #[arg(long, conflicts_with = "verify")]
     pub(super) two_way: bool,
+    /// Side on which configurations are writable when --two-way begins a migration; a restart keeps the current one
+    #[arg(long, value_enum, value_name = "SIDE", default_value = "nacos", requires = "two_way")]
+    pub(super) writable: Side,
     /// Compare what clients get from the source and from Muster, instead of printing the plan or after --apply
     #[arg(long, conflicts_with = "follow")]
     pub(super) verify: bool,
@@ -110,9 +115,12 @@ fn dialect(text: &str) -> Result<Dialect, &'static str> {
 impl ImportArgs {
     /// Returns a client without credentials if the source is a server. Rejects options for the other kind of source.
     pub(super) fn source_client(&self) -> Result<Option<NodeClient>, Failure> {
+        if self.two_way && self.apply && !self.follow {
+            return Err(Failure::usage("--two-way writes only with --follow"));
+        }
         if !self.source.contains("://") {
-            if self.follow || self.verify {
-                let flag = if self.follow { "--follow" } else { "--verify" };
+            let flags = [(self.follow, "--follow"), (self.verify, "--verify"), (self.two_way, "--two-way")];
+            if let Some((_, flag)) = flags.into_iter().find(|(is_set, _)| *is_set) {
                 return Err(Failure::usage(format!(
                     "{flag} needs the URL of a running server, such as http://nacos-1:8848"
                 )));

@@ -3,9 +3,12 @@
 mod admission;
 mod arguments;
 mod copies;
+mod digests;
 mod entry;
 mod follow;
+mod lease;
 mod left_out;
+mod link;
 mod namespaces;
 mod plan;
 mod progress;
@@ -23,7 +26,9 @@ use crate::signals::Signals;
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use arguments::ConflictPolicy;
 use follow::{FollowStatus, Follower};
+use lease::Lease;
 use left_out::{Cause, LeftOut};
+use link::LinkStart;
 use muster_base::escape;
 use muster_core::import::ImportStatus;
 use muster_import::{Selection, Server, Source, Verification};
@@ -74,12 +79,18 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
         ensure_distinct().await?;
         return verify::print(arguments, &verification).and_then(|()| verify::outcome(&verification));
     }
-    let records = source.read(selection.clone());
+    let link = LinkStart::new(arguments).await?;
+    let has_first_copy = link.as_ref().is_none_or(LinkStart::has_first_copy);
+    let records = source.read(Selection { configs: has_first_copy, ..selection.clone() });
     let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;
     if let Source::Server(server) = &source {
         compare_switches(server, &arguments.server, &mut plan.report).await.map_err(unwritten)?;
     }
-    if arguments.two_way {
+    if let (Some(link), Source::Server(server)) = (&link, &source) {
+        let sides = (&arguments.server, server);
+        digests::plan(sides, &selection, link.writable, has_first_copy, &mut plan.report)
+            .await
+            .map_err(unwritten)?;
         copies::plan(&arguments.server, &selection, &mut plan.report).await.map_err(unwritten)?;
     }
     ensure_distinct().await?;
@@ -90,21 +101,57 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
             plan.report.to_text()
         ));
     }
-    let outcome = if will_apply { apply(arguments, &mut plan).await } else { Ok(()) };
-    let (left_out, failed) = (plan.report.left_out.len(), plan.report.left_out_by(Cause::Failed).count());
-    plan.baseline.left_out = if arguments.allow_partial { failed } else { left_out };
-    let partial = (will_apply && plan.baseline.left_out > 0).then(|| {
-        let hint = if failed == 0 { "; --allow-partial accepts that" } else { "" };
-        Failure::Failed(format!("the import is incomplete; items that were not imported: {left_out}{hint}"))
-    });
-    let verification = if outcome.is_ok() { verify().await } else { None };
-    print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref()), verification.as_ref())?;
-    outcome?;
-    let partial = partial.or_else(|| verify::outcome(verification.as_ref()?).err());
-    if let (Source::Server(server), Some(guard), true) = (&source, &guard, arguments.follow) {
-        follow(arguments, server, guard, selection, plan.baseline).await?;
+    // A link must come back after a restart, whatever has changed on Muster since it began.
+    let is_resumed = link.as_ref().is_some_and(|link| link.resumed.is_some());
+    let admitted = if will_apply && !is_resumed { check_conflicts(arguments, &plan) } else { Ok(()) };
+    let lease = match link.filter(|_| will_apply && admitted.is_ok()) {
+        Some(link) => Some(link.acquire(arguments, &selection.namespaces).await.map_err(unwritten)?),
+        None => None,
+    };
+    let work = async {
+        let outcome = if will_apply && admitted.is_ok() { apply(&mut plan).await } else { admitted };
+        let (left_out, failed) = (plan.report.left_out.len(), plan.report.left_out_by(Cause::Failed).count());
+        plan.baseline.left_out = if arguments.allow_partial { failed } else { left_out };
+        let partial = (will_apply && plan.baseline.left_out > 0).then(|| {
+            let hint = if failed == 0 { "; --allow-partial accepts that" } else { "" };
+            Failure::Failed(format!(
+                "the import is incomplete; items that were not imported: {left_out}{hint}"
+            ))
+        });
+        let verification = if outcome.is_ok() { verify().await } else { None };
+        print_outcome(arguments, &plan, outcome.as_ref().err().or(partial.as_ref()), verification.as_ref())?;
+        outcome?;
+        let partial = partial.or_else(|| verify::outcome(verification.as_ref()?).err());
+        if let (Source::Server(server), Some(guard), true) = (&source, &guard, arguments.follow) {
+            follow(arguments, server, guard, selection.clone(), plan.baseline, lease.as_ref()).await?;
+        }
+        partial.map_or(Ok(()), Err)
+    };
+    match &lease {
+        Some(lease) => Box::pin(hold(lease, arguments, work)).await,
+        None => work.await,
     }
-    partial.map_or(Ok(()), Err)
+}
+
+/// Runs `work` for as long as the lease can be kept.
+async fn hold(
+    lease: &Lease<'_>,
+    arguments: &ImportArgs,
+    work: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
+    tokio::select! {
+        outcome = work => {
+            lease.release().await;
+            return outcome;
+        }
+        kept = lease.keep() => kept?,
+    }
+    print_line(&if arguments.output.is_table() {
+        "the migration has ended".to_owned()
+    } else {
+        json!({ "event": "ended" }).to_string()
+    });
+    Ok(())
 }
 
 /// Switches are not copied, because they apply to all of Muster. This one decides which instances clients get.
@@ -122,7 +169,7 @@ async fn compare_switches(source: &Server, target: &NodeClient, report: &mut Rep
     Ok(())
 }
 
-async fn apply(arguments: &ImportArgs, plan: &mut Plan<'_>) -> Result<(), Failure> {
+fn check_conflicts(arguments: &ImportArgs, plan: &Plan<'_>) -> Result<(), Failure> {
     let conflicts = plan.report.conflicts.len();
     if conflicts > 0 && arguments.on_conflict == ConflictPolicy::Abort {
         return Err(Failure::Failed(format!(
@@ -130,6 +177,10 @@ async fn apply(arguments: &ImportArgs, plan: &mut Plan<'_>) -> Result<(), Failur
              has, or --on-conflict overwrite to replace it"
         )));
     }
+    Ok(())
+}
+
+async fn apply(plan: &mut Plan<'_>) -> Result<(), Failure> {
     let applied = plan.apply().await;
     for line in report::listed(plan.report.left_out_by(Cause::Failed)) {
         eprint_line(&escape::line(&format!("muster: failed: {line}")));
@@ -197,6 +248,7 @@ async fn follow(
     guard: &LoopGuard,
     selection: Selection,
     baseline: Baseline,
+    lease: Option<&Lease<'_>>,
 ) -> Result<(), Failure> {
     let mut signals =
         Signals::new().map_err(|error| Failure::Failed(format!("cannot handle signals: {error}")))?;
@@ -207,6 +259,7 @@ async fn follow(
         selection,
         interval: arguments.interval,
         is_two_way: arguments.two_way,
+        lease,
         is_text: arguments.output.is_table(),
         status: FollowStatus::new(baseline.left_out, arguments.allow_partial).into(),
     };

@@ -109,7 +109,7 @@ impl Api {
     }
 
     /// Like [`Api::tenants`], but spares the source the requests for a tenant that it does not use.
-    fn used_tenants<'a>(&self, key: &'a ConfigKey) -> Vec<&'a str> {
+    pub(super) fn used_tenants<'a>(&self, key: &'a ConfigKey) -> Vec<&'a str> {
         let mut tenants = self.tenants(key.namespace());
         if !self.has_public_tenant.load(Ordering::Relaxed) {
             tenants.truncate(1);
@@ -121,7 +121,7 @@ impl Api {
         (self.pick("tenant", "namespaceId"), tenant)
     }
 
-    fn key_query<'a>(&self, key: &'a ConfigKey, tenant: &'a str) -> Vec<(&'a str, &'a str)> {
+    pub(super) fn key_query<'a>(&self, key: &'a ConfigKey, tenant: &'a str) -> Vec<(&'a str, &'a str)> {
         let group = (self.pick("group", "groupName"), key.group());
         vec![("dataId", key.data_id()), group, self.tenant_parameter(tenant)]
     }

@@ -7,12 +7,14 @@ mod namespaces;
 mod naming;
 mod paging;
 mod pass;
+mod publications;
 mod registrations;
 mod service_cache;
 mod session;
 mod verify;
 
 pub use configs::Digest;
+pub use publications::Publication;
 pub use registrations::Publishers;
 pub use service_cache::ServiceCache;
 pub use verify::{Endpoint, Finding, Verification};
@@ -46,7 +48,7 @@ pub struct ServerOptions {
     pub cert: Option<PathBuf>,
 }
 
-/// A read-only client of a running server.
+/// A client of a running server.
 #[derive(Clone)]
 pub struct Server(Arc<Api>);
 

@@ -1,64 +1,117 @@
 //! Copies changed configurations, users, roles and permissions from the source.
+//!
+//! A round lists all configurations, which shows changed contents. Beta releases and metadata take a request or two
+//! per configuration, so only a few are read in each round.
 
+use super::two_way::ConfigLink;
 use super::{Follower, Lane, Stop};
+use crate::import::digests::{Listing, TargetDigests, list_source};
 use crate::import::entry::{Entry, EntryId};
 use crate::import::plan::{Seen, lacks_holder};
 use crate::import::target::{Batcher, Mode};
-use muster_base::clock::Clock;
 use muster_core::Millis;
-use muster_core::config::{BETA, ConfigKey, Md5, canonical_namespace};
-use muster_core::ids::PUBLIC;
+use muster_core::config::{BETA, ConfigKey, Md5};
 use muster_core::import::ImportStatus;
-use muster_core::migration::is_dubbo_metadata;
-use muster_import::{Notice, NoticeKind, Record, Selection, Source};
+use muster_core::migration::MigrationSide;
+use muster_import::{Error, Notice, NoticeKind, Record, Selection, Source};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
-/// Reading everything takes a request or two per configuration. After that, the source is spared for this many
-/// times as long, and only its lists are read.
-const FULL_READ_PAUSE_FACTOR: u64 = 4;
+/// Number of rounds after which users and namespaces are read again.
+const ACCESS_CYCLE: usize = 10;
+/// Number of rounds within which every configuration is read, unless that takes more than [`MAX_ROUTINE_READS`].
+const DETAIL_CYCLE: usize = 300;
+/// Maximum number of unchanged configurations per round, and of those with a beta release.
+const MAX_ROUTINE_READS: usize = 8;
+/// Number of configurations whose contents are held in memory together.
+const READ_BATCH_SIZE: usize = 32;
+/// The pause after a listing lasts at least this many times as long, which bounds the load on a large source.
+const LISTING_PAUSE_FACTOR: u32 = 2;
 
 /// The state of [`Lane::Configs`].
+#[derive(Default)]
 struct ConfigLane {
     entries: BTreeMap<EntryId, Seen>,
-    /// Users, roles and permissions that the previous full read lacked.
+    /// Users, roles and permissions that the previous reading lacked.
     missing: BTreeSet<EntryId>,
     /// Listed MD5s and times that differ from `entries`, but turned out to need no write.
     checked: BTreeMap<ConfigKey, (Option<Md5>, Option<Millis>)>,
-    next_full_read: Millis,
     /// Changes that the target refused. They are sent again when they change again.
     refused: BTreeMap<EntryId, String>,
-    /// What the source has, but cannot provide. Each full read replaces it.
-    losses: BTreeSet<String>,
+    /// Versions that the source has, but that are not copied.
+    losses: BTreeMap<EntryId, String>,
+    access_losses: BTreeSet<String>,
+    round: usize,
+    listing_time: Duration,
+}
+
+/// What a reading found.
+#[derive(Default)]
+struct Changes {
+    changed: Vec<Entry>,
+    deleted: Vec<EntryId>,
 }
 
 impl Follower<'_> {
     pub(super) async fn follow_configs(&self, entries: BTreeMap<EntryId, Seen>) {
-        let clock = Clock::system();
-        let mut lane = ConfigLane {
-            entries,
-            missing: BTreeSet::new(),
-            checked: BTreeMap::new(),
-            next_full_read: Millis(u64::MAX),
-            refused: BTreeMap::new(),
-            losses: BTreeSet::new(),
-        };
-        // The first copy was a full read, so catching up needs only the lists.
-        let mut outcome = self.copy_configs(&mut lane, &clock).await;
-        lane.next_full_read = clock.now();
-        while self.finish_round(Lane::Configs, outcome).await {
-            outcome = self.copy_configs(&mut lane, &clock).await;
+        let mut lane = ConfigLane { entries, ..ConfigLane::default() };
+        let mut link = self.lease.map(|lease| ConfigLink::new(lease, &lane.entries));
+        while self.finish_round(Lane::Configs, self.copy_configs(&mut lane, link.as_mut()).await).await {
+            sleep((lane.listing_time * LISTING_PAUSE_FACTOR).saturating_sub(self.interval)).await;
+            lane.round += 1;
         }
     }
 
-    async fn copy_configs(&self, lane: &mut ConfigLane, clock: &Clock) -> Result<(), Stop> {
-        let started_at = clock.now();
-        let is_full = started_at >= lane.next_full_read;
-        let read = if is_full { self.read_all(lane).await } else { self.read_lists(lane).await };
-        let (mut changed, deleted) = self.accept(read).await?;
-        if is_full {
-            let now = clock.now();
-            lane.next_full_read = now + Millis((now - started_at).0 * FULL_READ_PAUSE_FACTOR);
+    async fn copy_configs(
+        &self,
+        lane: &mut ConfigLane,
+        mut link: Option<&mut ConfigLink<'_>>,
+    ) -> Result<(), Stop> {
+        if lane.round % ACCESS_CYCLE == 1 {
+            let changes = self.accept(self.read_access(lane).await).await?;
+            self.write(lane, changes).await?;
         }
+        if let Some(link) = &mut link {
+            self.read_target(link).await?;
+        }
+        let (started, none) = (Instant::now(), TargetDigests::default());
+        let listing =
+            list_source(self.source, &self.selection, link.as_ref().map_or(&none, |link| &link.target)).await;
+        lane.listing_time = if listing.is_ok() { started.elapsed() } else { Duration::ZERO };
+        let listing = self.accept(listing).await?;
+        let mut keys = BTreeSet::new();
+        match &mut link {
+            Some(link) if self.source.has_configs() => {
+                self.reconcile(link, &listing, lane.round).await?;
+                lane.adopt(link, &listing);
+            }
+            Some(_) => {}
+            None => keys = lane.suspects(&listing),
+        }
+        let link = link.as_deref();
+        keys.extend(lane.routine_reads(&listing));
+        for keys in Vec::from_iter(keys).chunks(READ_BATCH_SIZE) {
+            let read = self.read_configs(lane, keys, &listing, link).await;
+            // The address is checked again only before a write.
+            if !read.as_ref().is_ok_and(|changes| changes.changed.is_empty() && changes.deleted.is_empty()) {
+                self.write(lane, self.accept(read).await?).await?;
+            }
+        }
+        for item in lane.refused.values().chain(lane.losses.values()).chain(&lane.access_losses) {
+            self.leave_out(Lane::Configs, item.clone());
+        }
+        if let Some(link) = link {
+            link.settle(lane.betas().next()).await?;
+        }
+        Ok(())
+    }
+
+    async fn write(
+        &self,
+        lane: &mut ConfigLane,
+        Changes { mut changed, deleted }: Changes,
+    ) -> Result<(), Stop> {
         changed.sort_by(|left, right| left.id.cmp(&right.id));
         let mut batcher = Batcher::new(self.server, Mode::Write);
         for stage in changed.chunk_by(|left, right| left.id.label().kind == right.id.label().kind) {
@@ -83,122 +136,186 @@ impl Follower<'_> {
             let refusal = self.report_change(&entry.id.label(), &result, true);
             lane.refused.extend(refusal.map(|item| (entry.id, item)));
         }
-        for item in lane.refused.values().chain(&lane.losses) {
-            self.leave_out(Lane::Configs, item.clone());
-        }
         Ok(())
     }
 
-    /// Returns the entry of a record, unless the source has two contents for it.
-    fn unambiguous_entry(&self, record: Record) -> Option<Entry> {
-        if let Some(version) = record.version().filter(|version| version.is_ambiguous) {
-            self.warn(Notice::one(NoticeKind::Ambiguous, &version.key).to_string());
-            return None;
-        }
-        Entry::from_record(record)
-    }
-
-    /// Reads everything. Returns the changed entries and the ids of the deleted ones.
-    async fn read_all(
-        &self,
-        lane: &mut ConfigLane,
-    ) -> Result<(Vec<Entry>, Vec<EntryId>), muster_import::Error> {
-        let selection = Selection { naming: false, history_since: None, ..self.selection.clone() };
+    /// Reads namespaces, users, roles and permissions.
+    async fn read_access(&self, lane: &mut ConfigLane) -> Result<Changes, Error> {
+        let selection =
+            Selection { configs: false, naming: false, history_since: None, ..self.selection.clone() };
         let mut records = Source::Server(self.source.clone()).read(selection);
-        let (mut changed, mut absent) = (Vec::new(), lane.entries.keys().cloned().collect::<BTreeSet<_>>());
-        let mut losses = BTreeSet::new();
+        let mut absent: BTreeSet<_> = lane.entries.keys().filter(|id| id.is_access()).cloned().collect();
+        let (mut changed, mut losses) = (Vec::new(), BTreeSet::new());
         while let Some(record) = records.next().await? {
             if let Record::Notice(notice) = &record
                 && notice.kind.is_loss()
             {
                 losses.insert(notice.to_string());
             }
-            if let Some(entry) = self.unambiguous_entry(record) {
+            if let Some(entry) = Entry::from_record(record) {
                 absent.remove(&entry.id);
                 changed.extend(lane.has_changed(&entry).then_some(entry));
             }
         }
-        // Paging can miss an item, so a deletion needs a direct read or a second listing.
-        let mut deleted = Vec::new();
-        for id in &absent {
-            let is_deleted = match id {
-                EntryId::Version(key, gray) if gray.is_empty() => is_gone(self.source.config(key).await)?,
-                EntryId::Version(key, gray) => gray == BETA && is_gone(self.source.beta(key).await)?,
-                _ => lane.missing.contains(id),
-            };
-            deleted.extend(is_deleted.then(|| id.clone()));
-        }
-        (lane.missing, lane.losses) = (absent, losses);
-        Ok((changed, deleted))
+        // Paging can miss an item, so a deletion needs a second listing.
+        let deleted = absent.intersection(&lane.missing).cloned().collect();
+        (lane.missing, lane.access_losses) = (absent, losses);
+        Ok(Changes { changed, deleted })
     }
 
-    /// Like [`Follower::read_all`], for the formal versions whose listed MD5 or time has changed.
-    async fn read_lists(
+    /// Reads the formal versions and the beta releases of `keys`. With a `link`, that copies the formal contents.
+    async fn read_configs(
         &self,
         lane: &mut ConfigLane,
-    ) -> Result<(Vec<Entry>, Vec<EntryId>), muster_import::Error> {
-        let Selection { namespaces: selected, skip_dubbo_metadata, .. } = &self.selection;
-        let mut namespaces: BTreeSet<String> =
-            selected.iter().map(|id| canonical_namespace(id).to_owned()).collect();
-        if selected.is_empty() {
-            namespaces.extend(self.source.namespaces().await?.into_iter().map(|namespace| namespace.id));
-            namespaces.insert(PUBLIC.to_owned());
+        keys: &[ConfigKey],
+        listing: &Listing,
+        link: Option<&ConfigLink<'_>>,
+    ) -> Result<Changes, Error> {
+        let mut changes = Changes::default();
+        for key in keys {
+            let (formal, beta) =
+                (EntryId::Version(key.clone(), String::new()), EntryId::Version(key.clone(), BETA.into()));
+            let read = self.source.beta(key).await.map(|beta| beta.map(Record::Gray));
+            if link.is_some_and(|link| link.writable == MigrationSide::Muster) {
+                lane.losses.remove(&beta);
+                if !is_gone(read)? {
+                    lane.losses.insert(
+                        beta,
+                        format!("{key} has a beta release in Nacos, although Muster is the writable side"),
+                    );
+                }
+                continue;
+            }
+            self.compare(lane, beta, read, &mut changes)?;
+            let read = self.source.config(key).await;
+            if let Some(link) = link {
+                let stored = link.target.items.get(key).and_then(|item| item.md5);
+                let has_same_content = |config: &muster_import::Config| Some(config.version.md5) == stored;
+                let config = if matches!(read, Err(Error::Unusable(_))) { None } else { read? };
+                let entry = config.filter(has_same_content).map(Record::Config).and_then(Entry::from_record);
+                changes.changed.extend(entry.filter(|entry| lane.has_changed(entry)));
+                continue;
+            }
+            lane.checked.remove(key);
+            if !self.compare(lane, formal, read.map(|config| config.map(Record::Config)), &mut changes)? {
+                lane.checked
+                    .extend(listing.get(key).map(|digest| (key.clone(), (digest.md5, digest.modified))));
+            }
         }
-        let formal = lane.entries.keys().filter_map(|id| match id {
-            EntryId::Version(key, gray) if gray.is_empty() => Some((key.clone(), None)),
-            _ => None,
-        });
-        let mut suspects: BTreeMap<_, _> = formal.collect();
-        for namespace in &namespaces {
-            for digest in self.source.digests(namespace).await? {
-                let seen = lane.entries.get(&EntryId::Version(digest.key.clone(), String::new()));
-                let is_same = seen.is_some_and(|seen| match digest.md5 {
-                    Some(_) => digest.md5 == seen.md5,
-                    None => digest.modified.is_none() || digest.modified == seen.modified,
-                });
-                let listed = (digest.md5, digest.modified);
-                let is_same = is_same || lane.checked.get(&digest.key) == Some(&listed);
-                if is_same || (*skip_dubbo_metadata && is_dubbo_metadata(&digest.key)) {
-                    suspects.remove(&digest.key);
-                } else {
-                    suspects.insert(digest.key, Some(listed));
+        Ok(changes)
+    }
+
+    /// Adds a version to `changes` unless it is known or cannot be copied. Returns whether it did.
+    fn compare(
+        &self,
+        lane: &mut ConfigLane,
+        id: EntryId,
+        read: Result<Option<Record>, Error>,
+        changes: &mut Changes,
+    ) -> Result<bool, Error> {
+        match read {
+            Err(Error::Unusable(notice)) => drop(lane.losses.insert(id, notice.to_string())),
+            Err(error) => return Err(error),
+            Ok(record) => {
+                lane.losses.remove(&id);
+                let Some(record) = record else {
+                    changes.deleted.extend(lane.entries.contains_key(&id).then_some(id));
+                    return Ok(true);
+                };
+                if let Some(version) = record.version().filter(|version| version.is_ambiguous) {
+                    self.warn(Notice::one(NoticeKind::Ambiguous, &version.key).to_string());
+                } else if let Some(entry) = Entry::from_record(record).filter(|entry| lane.has_changed(entry))
+                {
+                    changes.changed.push(entry);
+                    return Ok(true);
                 }
             }
         }
-        let (mut changed, mut deleted) = (Vec::new(), Vec::new());
-        for (key, listed) in suspects {
-            lane.checked.remove(&key);
-            let entry = match self.source.config(&key).await {
-                Ok(None) => {
-                    deleted.push(EntryId::Version(key, String::new()));
-                    continue;
-                }
-                Ok(Some(config)) => self.unambiguous_entry(Record::Config(config)),
-                Err(muster_import::Error::Unusable(notice)) => {
-                    lane.losses.insert(notice.to_string());
-                    None
-                }
-                Err(error) => return Err(error),
-            };
-            match entry.filter(|entry| lane.has_changed(entry)) {
-                Some(entry) => changed.push(entry),
-                None => lane.checked.extend(listed.map(|listed| (key, listed))),
-            }
-        }
-        Ok((changed, deleted))
+        Ok(false)
     }
 }
 
 /// Returns whether a direct read says that the item does not exist.
-fn is_gone<T>(read: Result<Option<T>, muster_import::Error>) -> Result<bool, muster_import::Error> {
+fn is_gone<T>(read: Result<Option<T>, Error>) -> Result<bool, Error> {
     match read {
-        Err(muster_import::Error::Unusable(_)) => Ok(false),
+        Err(Error::Unusable(_)) => Ok(false),
         read => Ok(read?.is_none()),
     }
+}
+
+/// Returns the `count` items whose turn it is in `round`.
+fn in_turn<T>(
+    items: impl ExactSizeIterator<Item = T> + Clone,
+    count: usize,
+    round: usize,
+) -> impl Iterator<Item = T> {
+    let len = items.len();
+    items.cycle().skip((round * count).checked_rem(len).unwrap_or(0)).take(count.min(len))
 }
 
 impl ConfigLane {
     fn has_changed(&self, entry: &Entry) -> bool {
         self.entries.get(&entry.id).is_none_or(|seen| seen.fingerprint != entry.fingerprint())
+    }
+
+    /// Returns the configurations that are known to have a beta release in the source.
+    fn betas(&self) -> impl Iterator<Item = &ConfigKey> {
+        self.entries.keys().chain(self.losses.keys()).filter_map(|id| match id {
+            EntryId::Version(key, gray) if gray == BETA => Some(key),
+            _ => None,
+        })
+    }
+
+    /// Returns the configurations that are read in this round although the listing shows no change.
+    fn routine_reads(&self, listing: &Listing) -> Vec<ConfigKey> {
+        let (count, betas) =
+            (listing.len().div_ceil(DETAIL_CYCLE).min(MAX_ROUTINE_READS), Vec::from_iter(self.betas()));
+        let betas = in_turn(betas.iter().copied(), MAX_ROUTINE_READS, self.round);
+        in_turn(listing.keys(), count, self.round).chain(betas).cloned().collect()
+    }
+
+    /// Returns the configurations whose listed MD5 or time has changed, or that are no longer listed.
+    fn suspects(&mut self, listing: &Listing) -> BTreeSet<ConfigKey> {
+        self.checked.retain(|key, _| listing.contains_key(key));
+        let unlisted = self.entries.keys().chain(self.losses.keys()).filter_map(|id| match id {
+            EntryId::Version(key, gray) if gray.is_empty() && !listing.contains_key(key) => Some(key),
+            _ => None,
+        });
+        let changed = listing.values().filter(|digest| {
+            let seen = self.entries.get(&EntryId::Version(digest.key.clone(), String::new()));
+            let is_same = seen.is_some_and(|seen| match digest.md5 {
+                Some(_) => digest.md5 == seen.md5,
+                None => digest.modified.is_none() || digest.modified == seen.modified,
+            });
+            !is_same && self.checked.get(&digest.key) != Some(&(digest.md5, digest.modified))
+        });
+        unlisted.chain(changed.map(|digest| &digest.key)).cloned().collect()
+    }
+
+    /// Forgets the versions that this lane no longer copies, and takes over the beta releases of an earlier link.
+    fn adopt(&mut self, link: &ConfigLink<'_>, listing: &Listing) {
+        let is_following = link.writable == MigrationSide::Nacos;
+        let is_needed = |id: &EntryId| match id {
+            EntryId::Version(key, gray) => is_following && (!gray.is_empty() || listing.contains_key(key)),
+            _ => true,
+        };
+        self.entries.retain(|id, _| is_needed(id));
+        self.refused.retain(|id, _| is_needed(id));
+        for item in link.target.items.values().filter(|item| item.beta && is_following) {
+            let unknown = Seen { fingerprint: 0, md5: None, modified: None, is_copied: true };
+            self.entries.entry(EntryId::Version(item.key.clone(), BETA.into())).or_insert(unknown);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_item_gets_its_turn() {
+        let turns: Vec<Vec<_>> = (0..3).map(|round| in_turn(0..5, 2, round).collect()).collect();
+        assert_eq!(turns, [[0, 1], [2, 3], [4, 0]]);
+        assert_eq!((in_turn(0..1, 8, 3).count(), in_turn(0..0, 8, 3).count()), (1, 0));
     }
 }

@@ -1,13 +1,15 @@
 //! `--follow`: copies what changes in the source.
 //!
 //! Only entries that differ from the previous reading are sent, and never with the right to overwrite. So a source
-//! that clients have left cannot undo what they do on Muster.
+//! that clients have left cannot undo what they do on Muster. With `--two-way`, `two_way` decides on configurations.
 
 mod configs;
 mod instances;
 mod services;
+mod two_way;
 
 use super::entry::Label;
+use super::lease::Lease;
 use super::plan::Baseline;
 use super::report::reason;
 use super::target::LoopGuard;
@@ -22,9 +24,12 @@ use serde_json::json;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// A warning that has not recurred for this long is forgotten.
 const WARNING_MEMORY: Millis = Millis::from_secs(3_600);
+/// Maximum length of the error in a report to the cluster.
+const MAX_REPORTED_CHARS: usize = 500;
 
 /// Why a round ended early.
 enum Stop {
@@ -49,6 +54,11 @@ enum Lane {
 pub(super) struct FollowStatus {
     clock: Clock,
     is_current: [bool; 2],
+    /// When the running round of each lane began, and when its last complete one did.
+    started: [Instant; 2],
+    completed: [Option<Instant>; 2],
+    /// The number of configurations that were changed on the side that follows. No flag accepts them.
+    conflicts: usize,
     last_failure: [String; 2],
     /// When each printed warning last occurred, so that it appears once.
     warnings: BTreeMap<String, Millis>,
@@ -70,6 +80,9 @@ impl FollowStatus {
         Self {
             clock: Clock::system(),
             is_current: [false; 2],
+            started: [Instant::now(); 2],
+            completed: [None; 2],
+            conflicts: 0,
             last_failure: Default::default(),
             warnings: BTreeMap::new(),
             gathered: Default::default(),
@@ -90,6 +103,9 @@ impl FollowStatus {
             items.iter().take(MAX_NAMED).map(|item| escape::line(item).to_string()).collect();
         if items.len() > MAX_NAMED {
             parts.push(format!("{} more in the warnings", items.len() - MAX_NAMED));
+        }
+        if self.conflicts > 0 {
+            parts.push(format!("conflicts: {} (see `muster migration status`)", self.conflicts));
         }
         if self.first_left_out > 0 {
             parts.push(format!("items of the first copy: {} (see the plan)", self.first_left_out));
@@ -115,6 +131,8 @@ pub(super) struct Follower<'a> {
     pub interval: Duration,
     /// Whether the source may be written to.
     pub is_two_way: bool,
+    /// Present with `--two-way`.
+    pub lease: Option<&'a Lease<'a>>,
     pub is_text: bool,
     pub status: RefCell<FollowStatus>,
 }
@@ -136,6 +154,7 @@ impl Follower<'_> {
             Ok(()) => self.report_round(lane, None),
         }
         tokio::time::sleep(self.interval).await;
+        self.status.borrow_mut().started[lane as usize] = Instant::now();
         true
     }
 
@@ -150,9 +169,23 @@ impl Follower<'_> {
         let (gathered, now) = (std::mem::take(&mut status.gathered[index]), status.clock.now());
         if failure.is_none() {
             status.left_out[index] = gathered;
+            status.completed[index] = Some(status.started[index]);
         }
         status.warnings.retain(|_, last| now.since(*last) < WARNING_MEMORY);
         status.last_failure[index] = failure.unwrap_or_default();
+        if let Some(lease) = self.lease {
+            status.completed[0]
+                .min(status.completed[1])
+                .into_iter()
+                .for_each(|time| lease.report_progress(time));
+            let error = status.last_failure.iter().find(|failure| !failure.is_empty());
+            let left_out =
+                if status.allows_partial { 0 } else { status.left_out.iter().map(BTreeSet::len).sum() };
+            lease.report(|report| {
+                report.error = error.map(|error| error.chars().take(MAX_REPORTED_CHARS).collect());
+                report.left_out = status.first_left_out + left_out;
+            });
+        }
         let shortfall = status.shortfall();
         let verdict = Some(shortfall.is_none());
         if status.is_current == [true; 2] && (status.announced != verdict || status.changes > 0) {
@@ -184,16 +217,17 @@ impl Follower<'_> {
         self.warn(item);
     }
 
+    fn count_change(&self, action: &str) {
+        self.status.borrow_mut().changes += 1;
+        eprint_line(&escape::line(action));
+    }
+
     /// Reports the result of a write. Returns the description of a refused one.
     fn report_change(&self, label: &Label, result: &ImportResult, is_deletion: bool) -> Option<String> {
         let not_copied = || format!("{label} changed in the source, but was not copied: {}", reason(result));
         match result.status {
             ImportStatus::New | ImportStatus::Changed => {
-                self.status.borrow_mut().changes += 1;
-                eprint_line(&escape::line(&format!(
-                    "{} {label}",
-                    if is_deletion { "deleted" } else { "copied" }
-                )));
+                self.count_change(&format!("{} {label}", if is_deletion { "deleted" } else { "copied" }));
                 if !result.code.is_empty() {
                     self.warn(format!("{label}: {}", reason(result)));
                 }
