@@ -113,6 +113,8 @@ struct State {
     responses: HashMap<String, (u16, String)>,
     /// By path, and the query parameters that they require.
     overrides: HashMap<(String, String), (u16, String)>,
+    /// The path at which writes succeed, without any effect.
+    writable: Option<String>,
     logins: usize,
     /// The path whose next request finds the token expired.
     expires_at: Option<String>,
@@ -146,6 +148,7 @@ impl MockNacos {
             responses: recording.lines.lines().map(response).chain(unrecorded).collect(),
             recording,
             overrides: HashMap::new(),
+            writable: None,
             logins: 0,
             expires_at: None,
             is_expired: false,
@@ -178,6 +181,11 @@ impl MockNacos {
     pub fn respond(&self, target: &str, status: u16, body: &str) {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         self.state().overrides.insert((path.to_owned(), query.to_owned()), (status, body.to_owned()));
+    }
+
+    /// Lets writes at `path` succeed without any effect. They count as requests `METHOD TARGET BODY`.
+    pub fn accept_writes(&self, path: &str) {
+        self.state().writable = Some(path.to_owned());
     }
 
     /// Lets the token expire just before the next request for `path`.
@@ -222,6 +230,10 @@ impl State {
         let login: Value = serde_json::from_str(&self.responses[recording.login].1).expect("JSON");
         let is_valid =
             !self.is_expired && authorization.strip_prefix("Bearer ") == login["accessToken"].as_str();
+        if method != "GET" && is_valid && self.writable.as_deref() == Some(path) {
+            self.requests.push(format!("{method} {target} {body}"));
+            return (200, "true".into());
+        }
         let has = |pair: &str| pair.is_empty() || query.split('&').any(|given| given == pair);
         let route = recording.routes.iter().find(|route| route.0 == path && route.1.split('&').all(has));
         let replaced =

@@ -9,6 +9,7 @@ mod import;
 mod import_instances;
 mod import_losses;
 mod import_sources;
+mod migration;
 mod namespaces;
 mod naming;
 mod output;

@@ -1,0 +1,215 @@
+//! Configurations and the lease under `muster import --follow --two-way`. A second node or the mock stands for Nacos.
+
+use super::DEADLINE;
+use super::import::{import, start};
+use muster_tests::grpc::SETUP;
+use muster_tests::nacos::{MockNacos, NACOS_2, PASSWORD};
+use muster_tests::node::binary;
+use muster_tests::process::{Process, wait_for_line};
+use muster_tests::wait::ensure;
+use muster_tests::{Grpc, Node, eventually};
+use serde_json::json;
+use std::process::Command;
+
+const CONFIGS: &str = "/nacos/v1/cs/configs";
+
+fn line(nacos: &Node) -> String {
+    format!("http://127.0.0.1:{} --follow --two-way --skip-users --interval 100ms", nacos.port())
+}
+
+fn link(node: &Node, line: &str) -> Process {
+    let link = start(node, line);
+    wait_for_line(&link.log, "caught up", DEADLINE);
+    link
+}
+
+fn try_muster(node: &Node, line: &str) -> (Option<i32>, String) {
+    let mut command = Command::new(binary());
+    command.args(line.split(' ')).args(["--server", &format!("http://127.0.0.1:{}", node.port())]);
+    let (status, output) = Process::start(&mut command, None).finish(DEADLINE);
+    (status.code(), output)
+}
+
+/// Waits until a command prints `text` and exits with `code`.
+#[track_caller]
+fn muster(node: &Node, code: i32, line: &str, text: &str) {
+    eventually(DEADLINE, || {
+        let (found, output) = try_muster(node, line);
+        ensure(found == Some(code) && output.contains(text), || format!("{line}: {found:?} {output}"))
+    });
+}
+
+fn publish(node: &Node, name: &str, content: &str) {
+    node.post(format!("{CONFIGS}?group=G&dataId={name}&content={content}")).is(200, "true");
+}
+
+fn content(node: &Node, name: &str) -> Option<String> {
+    let reply = node.get(format!("{CONFIGS}?group=G&dataId={name}"));
+    assert!(matches!(reply.status, 200 | 404), "{}", reply.body);
+    (reply.status == 200).then_some(reply.body)
+}
+
+#[track_caller]
+fn wait_for(node: &Node, name: &str, expected: Option<&str>) {
+    eventually(DEADLINE, || ensure(content(node, name).as_deref() == expected, || name.to_owned()));
+}
+
+#[test]
+fn one_side_is_writable_and_a_switch_loses_no_change() {
+    const FIX: &str = "muster migration switch muster";
+    const DUBBO: &str = "shop.Orders:::provider:orders";
+    let (nacos, node) = (Node::start(), Node::start());
+    publish(&nacos, "a", "1");
+    publish(&nacos, "gone", "1");
+    publish(&node, "own", "1");
+    let plan = import(&node, 0, &format!("http://127.0.0.1:{} --two-way --skip-users", nacos.port()));
+    assert!(plan.contains("will be published in Nacos once Muster is writable: public/G/own"), "{plan}");
+    muster(&node, 0, "migration status", "No migration is in progress");
+
+    let mut link = link(&node, &line(&nacos));
+    node.post(format!("{CONFIGS}?group=G&dataId=a&content=2")).has(400, FIX);
+    node.post(format!("{CONFIGS}?group=G&dataId=a&content=2&betaIps=127.0.0.9")).has(400, FIX);
+    node.delete(format!("{CONFIGS}?group=G&dataId=a")).has(400, FIX);
+    node.post("/nacos/v2/cs/config?group=G&dataId=new&content=2").has(400, FIX);
+    node.put("/nacos/v3/admin/cs/config/metadata?groupName=G&dataId=a&desc=x").has(400, FIX);
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
+    for request in ["ConfigPublishRequest", "ConfigRemoveRequest"] {
+        let reply = client.call(request, &json!({"dataId": "a", "group": "G", "content": "2"}).to_string());
+        assert!(format!("{reply:?}").contains(FIX), "{reply:?}");
+    }
+    publish(&node, DUBBO, "definition");
+    wait_for(&nacos, DUBBO, Some("definition"));
+
+    publish(&nacos, "a", "last-in-nacos");
+    muster(&node, 0, "migration switch muster", "writable in Muster");
+    assert_eq!(content(&node, "a").as_deref(), Some("last-in-nacos"));
+    publish(&node, "a", "last-in-muster");
+    node.delete(format!("{CONFIGS}?group=G&dataId=gone")).is(200, "true");
+    muster(&node, 0, "migration switch nacos", "writable in Nacos");
+    let contents = ["a", "own", "gone"].map(|name| content(&nacos, name));
+    assert_eq!(json!(contents), json!(["last-in-muster", "1", null]));
+    publish(&nacos, "a", "back");
+    wait_for(&node, "a", Some("back"));
+
+    muster(&node, 0, "status", "writable in Nacos; the link is running, lag ");
+    node.get("/nacos/metrics").has(200, "\nmuster_migration_lag_seconds ");
+    muster(&node, 0, "migration end", "Ended");
+    let (status, output) = link.finish(DEADLINE);
+    assert!(status.success() && output.contains("the migration has ended"), "{output}");
+    publish(&node, "a", "free");
+    let digests = node.get("/nacos/v3/admin/muster/migration/digests").data();
+    assert!(
+        digests["items"].as_array().expect("items").iter().all(|item| item["base"].is_null()),
+        "{digests}"
+    );
+}
+
+#[test]
+fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
+    let (nacos, mut node) = (Node::start(), Node::start());
+    ["both", "there", "here"].iter().for_each(|name| publish(&nacos, name, "1"));
+    let mut first = link(&node, &line(&nacos));
+    muster(&node, 0, "migration switch muster", "writable in Muster");
+    first.terminate();
+    assert!(first.wait(DEADLINE).success(), "{}", first.log.text());
+    node.stop();
+    node.start_again();
+    muster(&node, 0, "status", "the link to Nacos is not running");
+    muster(&node, 1, "migration switch nacos", "the link is not running");
+    assert!(import(&node, 1, &line(&nacos).replace(" --two-way", "")).contains("add --two-way"));
+    let other = line(&nacos).replace("127.0.0.1", "localhost");
+    assert!(import(&node, 1, &other).contains("name that URL"));
+
+    ["both", "there"].iter().for_each(|name| publish(&nacos, name, "nacos"));
+    ["both", "here"].iter().for_each(|name| publish(&node, name, "muster"));
+    let second = start(&node, &line(&nacos));
+    assert!(
+        wait_for_line(&second.log, "incomplete", DEADLINE).contains("conflicts: 2"),
+        "{}",
+        second.log.text()
+    );
+    let contents = |side| json!(["both", "there", "here"].map(|name| content(side, name)));
+    assert_eq!(contents(&nacos), json!(["nacos", "nacos", "muster"]));
+    assert_eq!(contents(&node), json!(["muster", "1", "muster"]));
+    muster(&node, 0, "status", "changed in Nacos although Muster is the writable side: 2");
+    muster(&node, 1, "migration switch nacos", "Muster stays writable: public/G/both differs");
+
+    publish(&node, "there", "nacos");
+    muster(&node, 1, "migration overwrite public/G/here", "lists no conflict");
+    muster(&node, 0, "migration overwrite public/G/both", "will copy public/G/both from Muster");
+    wait_for_line(&second.log, "caught up", DEADLINE);
+    assert_eq!(contents(&nacos), json!(["muster", "nacos", "muster"]));
+}
+
+#[test]
+fn a_second_link_is_refused_and_a_silent_one_is_replaced() {
+    let (nacos, node) = (Node::start(), Node::start());
+    let mut first = link(&node, &line(&nacos));
+    assert!(import(&node, 1, &line(&nacos)).contains("stop it first"));
+    first.signal("STOP");
+    // A renewal that was already sent may refuse one more attempt.
+    let _second = eventually(DEADLINE, || {
+        let mut second = start(&node, &line(&nacos));
+        let has_started = eventually(DEADLINE, || {
+            let has_started = second.log.line("caught up").is_some();
+            ensure(has_started || second.exit_status().is_some(), || second.log.text()).map(|()| has_started)
+        });
+        ensure(has_started, || second.log.text()).map(|()| second)
+    });
+    first.signal("CONT");
+    let (status, output) = first.finish(DEADLINE);
+    assert!(status.code() == Some(1) && output.contains("has taken over the link"), "{output}");
+}
+
+fn link_mock(node: &Node, nacos: &MockNacos, flags: &str) -> Process {
+    std::fs::write(node.directory().join("password"), PASSWORD).expect("written");
+    let login = "--source-user nacos --source-password-file password --skip-users";
+    start(node, &format!("{} {login} --follow --two-way --interval 100ms{flags}", nacos.url()))
+}
+
+/// Returns a Nacos 2 without services, with `count` configurations that all have the content `1`.
+fn mock(count: usize) -> MockNacos {
+    let nacos = MockNacos::start(NACOS_2);
+    let items: Vec<_> =
+        (0..count).map(|id| json!({"dataId": format!("c{id}"), "group": "G", "content": "1"})).collect();
+    let page = |items: &[_]| json!({"totalCount": items.len(), "pageItems": items}).to_string();
+    nacos.respond("/v1/console/namespaces", 200, r#"{"code":200,"data":[]}"#);
+    nacos.respond("/v1/cs/configs?search=accurate&tenant=", 200, &page(&items));
+    nacos.respond("/v1/cs/configs?search=blur", 200, &page(&items));
+    nacos.respond("/v1/cs/configs?show=all", 200, r#"{"content":"1"}"#);
+    nacos.respond("/v1/ns/catalog/services?withInstances=false", 200, r#"{"count":0,"serviceList":[]}"#);
+    nacos.respond("/v1/ns/catalog/services?withInstances=true", 200, "[]");
+    nacos
+}
+
+#[test]
+fn idle_rounds_read_one_configuration_each() {
+    let (nacos, node) = (mock(100), Node::start());
+    let link = link_mock(&node, &nacos, "");
+    wait_for_line(&link.log, "caught up", DEADLINE);
+    let rounds = || nacos.requests("search=accurate&dataId=&group=&tenant=&");
+    let (rounds_before, reads_before) = (rounds(), nacos.requests("dataId=c"));
+    eventually(DEADLINE, || ensure(rounds() >= rounds_before + 12, || link.log.text()));
+    let reads = nacos.requests("dataId=c") - reads_before;
+    assert!((2..=2 * (rounds() - rounds_before + 1)).contains(&reads), "{reads}");
+}
+
+#[test]
+fn a_write_that_nacos_2_does_not_store_is_left_out() {
+    let (nacos, node) = (mock(1), Node::start());
+    nacos.accept_writes("/v1/cs/configs");
+    publish(&node, "c0", "1");
+    let link = link_mock(&node, &nacos, " --writable muster");
+    wait_for_line(&link.log, "caught up", DEADLINE);
+    publish(&node, "c0", "a%2Bb&type=yaml&config_tags=x");
+    assert!(
+        wait_for_line(&link.log, "incomplete", DEADLINE)
+            .contains("Nacos accepted it, but has another content")
+    );
+    assert!(
+        nacos.requests(
+            "POST /nacos/v1/cs/configs?dataId=c0&group=G&tenant= content=a%2Bb&type=yaml&config_tags=x"
+        ) > 0
+    );
+    muster(&node, 1, "migration switch nacos", "public/G/c0 differs");
+}
