@@ -7,10 +7,13 @@ use super::values::FromSetting;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// Leaves room below the domain for the longest name that the node generates.
 const MAX_DOMAIN_LENGTH: usize = 128;
+/// From what every client accepts (RFC 1035) to what an IPv4 datagram holds.
+const UDP_SIZES: RangeInclusive<u16> = 512..=65_507;
 
 /// `[dns]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +26,8 @@ pub struct DnsSettings {
     pub namespaces: Option<BTreeSet<String>>,
     /// How long resolvers may cache an answer.
     pub ttl: Duration,
+    /// Maximum size of a UDP response in bytes, whatever the client offers.
+    pub max_udp_size: u16,
     /// Maximum number of TCP connections.
     pub max_connections: NonZeroUsize,
     /// Time for a TCP client to send a query and read the answer.
@@ -36,6 +41,8 @@ impl Default for DnsSettings {
             domain: "nacos".into(),
             namespaces: None,
             ttl: Duration::from_secs(5),
+            // The most that HAProxy recommends for UDP.
+            max_udp_size: 8_192,
             max_connections: NonZeroUsize::MIN.saturating_add(511),
             idle_timeout: Duration::from_secs(10),
         }
@@ -52,6 +59,7 @@ impl DnsSettings {
             domain: section.get("domain", default.domain).trim_end_matches('.').to_ascii_lowercase(),
             namespaces: section.optional("namespaces").map(|NamespaceIds(ids)| ids),
             ttl: section.within("ttl", default.ttl, &(Duration::ZERO..=hour)),
+            max_udp_size: section.within("max-udp-size", default.max_udp_size, &UDP_SIZES),
             max_connections: section.get("max-connections", default.max_connections),
             idle_timeout: section.within("idle-timeout", default.idle_timeout, &timeouts),
         };
@@ -111,7 +119,13 @@ mod tests {
 
     #[test]
     fn invalid_values_are_refused() {
-        for line in ["domain = \".\"", "domain = \"a..b\"", "ttl = \"500ms\"", "namespaces = [\"*\"]"] {
+        for line in [
+            "domain = \".\"",
+            "domain = \"a..b\"",
+            "ttl = \"500ms\"",
+            "max-udp-size = 511",
+            "namespaces = [\"*\"]",
+        ] {
             assert!(Settings::parse("f", &format!("[dns]\n{line}"), []).is_err(), "{line}");
         }
     }

@@ -32,6 +32,9 @@ types! {
         pub protect_threshold: f64,
         pub metadata: Pairs,
         pub selector: ServiceSelector,
+        /// A name that is valid in URLs, if this node serves the service over DNS.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub dns_name: Option<String>,
         /// One for each service cluster that has instances or stored settings.
         pub checks: Vec<CheckState>,
         pub instances: I,

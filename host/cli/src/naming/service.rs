@@ -210,7 +210,9 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
         ("protect-threshold", state.protect_threshold.to_string()),
         ("metadata", format_pairs(&state.metadata)),
     ];
-    print_line(&format!("{}\n", table(&summary.map(|(name, text)| vec![name.into(), text]))));
+    let summary = summary.into_iter().chain(state.dns_name.clone().map(|name| ("dns-name", name)));
+    let summary: Vec<_> = summary.map(|(name, text)| vec![name.into(), text]).collect();
+    print_line(&format!("{}\n", table(&summary)));
     let checks = state.checks.iter().map(|check| check_cells(check, state.ephemeral));
     rows(["CLUSTER", "CHECK", "PORT", "FACTS", "METRICS", "SOURCE", "SETTINGS"], checks);
     print_line("");

@@ -22,6 +22,8 @@ use tokio_util::sync::CancellationToken;
 const MAX_QUERY_SIZE: usize = 4_096;
 /// Maximum number of tasks that answer datagrams.
 const MAX_UDP_TASKS: usize = 4;
+/// Maximum number of datagrams per task that wait for host names. Further ones get what is known.
+const MAX_WAITING_QUERIES: usize = 256;
 /// Attempts to find a port that is free for both protocols, if the configured one is 0.
 const MAX_BIND_ATTEMPTS: usize = 50;
 /// Pause after a socket error, such as running out of file descriptors.
@@ -64,6 +66,11 @@ impl DnsSockets {
                 Ok(())
             });
         }
+        let resolver = Arc::clone(responder);
+        tasks.spawn("dns-hosts", |stop| async move {
+            stop.run_until_cancelled(resolver.resolve_hosts()).await;
+            Ok(())
+        });
         let (tcp, responder, settings) = (self.tcp, Arc::clone(responder), settings.clone());
         tasks.spawn("dns-tcp", |stop| async move {
             stop.run_until_cancelled(serve_tcp(&tcp, &responder, &settings)).await;
@@ -75,15 +82,33 @@ impl DnsSockets {
 
 async fn serve_udp(socket: &UdpSocket, responder: &DnsResponder) {
     let mut query = vec![0; MAX_QUERY_SIZE];
+    let mut waiting = FuturesUnordered::new();
     loop {
-        match socket.recv_from(&mut query).await {
-            Ok((size, client)) => {
-                if let Some(response) = responder.respond(&query[..size], Transport::Udp) {
-                    // The client repeats a query that gets no response.
-                    let _ = socket.send_to(&response, client).await;
+        let (response, client) = tokio::select! {
+            biased;
+            Some(finished) = waiting.next() => finished,
+            received = socket.recv_from(&mut query) => match received {
+                Ok((size, client)) => {
+                    match responder.respond(&query[..size], Transport::Udp, waiting.len() < MAX_WAITING_QUERIES) {
+                        Ok(response) => (response, client),
+                        Err(lookups) => {
+                            let query = query[..size].to_vec();
+                            waiting.push(async move {
+                                (responder.respond_after(lookups, &query, Transport::Udp).await, client)
+                            });
+                            continue;
+                        }
+                    }
                 }
-            }
-            Err(error) => pause_after(&error).await,
+                Err(error) => {
+                    pause_after(&error).await;
+                    continue;
+                }
+            },
+        };
+        if let Some(response) = response {
+            // The client repeats a query that gets no response.
+            let _ = socket.send_to(&response, client).await;
         }
     }
 }
@@ -130,7 +155,10 @@ async fn exchange(stream: &mut TcpStream, responder: &DnsResponder) -> Option<()
     let size = stream.read_u16().await.ok().map(usize::from).filter(|size| *size <= MAX_QUERY_SIZE)?;
     let mut query = vec![0; size];
     stream.read_exact(&mut query).await.ok()?;
-    let response = responder.respond(&query, Transport::Tcp)?;
+    let response = match responder.respond(&query, Transport::Tcp, true) {
+        Ok(response) => response?,
+        Err(lookups) => responder.respond_after(lookups, &query, Transport::Tcp).await?,
+    };
     let size = u16::try_from(response.len()).ok()?;
     stream.write_all(&[&size.to_be_bytes()[..], &response].concat()).await.ok()
 }

@@ -1,11 +1,15 @@
 //! The DNS interface: A, AAAA and SRV records of healthy instances, for programs without an SDK.
 
+mod host_cache;
 mod listener;
 mod query;
 mod records;
 mod responder;
+mod roles;
+mod sources;
 mod zone;
 
 pub use listener::DnsSockets;
 pub use responder::DnsResponder;
-pub use zone::{Lookup, Outcome, Sources, Transport, Zone};
+pub use sources::{HostAddresses, Lookup, Sources};
+pub use zone::{Outcome, Transport, Zone};

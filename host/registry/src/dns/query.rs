@@ -25,6 +25,8 @@ pub(super) struct Query<'a> {
 pub(super) struct Edns {
     pub(super) version: u8,
     pub(super) udp_size: u16,
+    /// Whether it has flags or options, such as for DNSSEC or cookies.
+    pub(super) has_extensions: bool,
 }
 
 struct Reader<'a>(&'a [u8]);
@@ -76,8 +78,9 @@ pub(super) fn parse(message: &[u8]) -> Option<Query<'_>> {
         if !reader.name()?.is_empty() || reader.u16()? != OPT {
             return None;
         }
-        query.edns = Some(Edns { udp_size: reader.u16()?, version: reader.bytes(4)?[1] });
-        let options = reader.u16()?;
+        let (udp_size, version, flags, options) =
+            (reader.u16()?, reader.bytes(2)?[1], reader.u16()?, reader.u16()?);
+        query.edns = Some(Edns { version, udp_size, has_extensions: flags != 0 || options != 0 });
         reader.bytes(options.into())?;
     }
     Some(query)

@@ -1,36 +1,130 @@
-//! Turns instances into records.
+//! Turns instances into records, and chooses those that fit a response.
 
 use muster_core::Instance;
-use simple_dns::rdata::{CNAME, RData, SRV};
+use simple_dns::rdata::{RData, SRV};
 use simple_dns::{Label, Name};
-use std::collections::{BinaryHeap, HashSet};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
-use std::sync::Arc;
 
 pub(super) const A: u16 = 1;
 pub(super) const AAAA: u16 = 28;
 pub(super) const SERVICE: u16 = 33;
 /// SRV targets are host names, so an address gets the name `HEX.addr.ZONE`.
 pub(super) const ADDRESS_LABEL: &str = "addr";
-/// SRV weights are integers, and the smallest weight of an instance is 0.01.
-const WEIGHT_SCALE: f64 = 100.0;
+/// Size of a record without its name and data.
+pub(super) const RECORD_SIZE: usize = 10;
+/// Size of a compression pointer.
+const POINTER_SIZE: usize = 2;
+/// Size of the priority, weight and port of an SRV record.
+const SERVICE_FIELDS_SIZE: usize = 6;
 
-/// The data of an answer.
-pub(super) struct Record {
-    pub(super) data: RData<'static>,
-    /// Size of the data, without compression.
-    pub(super) size: usize,
-    /// For the additional section: the name and address of an SRV target.
-    pub(super) target: Option<(Name<'static>, IpAddr)>,
+/// Where an instance runs.
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq)]
+pub(super) enum Host<'a> {
+    Address(IpAddr),
+    /// A valid host name, without the final dot.
+    Name(&'a str),
 }
 
-impl Record {
-    pub(super) fn address(ip: IpAddr) -> Self {
-        match ip {
-            IpAddr::V4(ip) => Self { data: RData::A(ip.into()), size: 4, target: None },
-            IpAddr::V6(ip) => Self { data: RData::AAAA(ip.into()), size: 16, target: None },
+impl<'a> Host<'a> {
+    /// Returns `None` if the instance has neither an address nor a valid host name.
+    pub(super) fn of(instance: &'a Instance) -> Option<Self> {
+        if let Ok(ip) = instance.ip.trim_matches(['[', ']']).parse::<IpAddr>() {
+            return Some(Self::Address(ip.to_canonical()));
+        }
+        let name = instance.ip.strip_suffix('.').unwrap_or(&instance.ip);
+        let is_label = |label: &str| {
+            (1..64).contains(&label.len())
+                && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'))
+        };
+        (name.len() <= 253 && name.split('.').all(is_label)).then_some(Self::Name(name))
+    }
+
+    /// Returns its name as the target of an SRV record.
+    pub(super) fn target(self, domain: &str) -> Name<'static> {
+        let text = match self {
+            Self::Address(IpAddr::V4(ip)) => format!("{:08x}.{ADDRESS_LABEL}.{domain}", ip.to_bits()),
+            Self::Address(IpAddr::V6(ip)) => format!("{:032x}.{ADDRESS_LABEL}.{domain}", ip.to_bits()),
+            Self::Name(name) => name.to_owned(),
+        };
+        let labels: Vec<_> =
+            text.split('.').map(|label| Label::new_unchecked(label.as_bytes().to_vec())).collect();
+        Name::new_with_labels(&labels)
+    }
+
+    /// Returns the size of [`Self::target`], without building it.
+    fn target_size(self, domain: &str) -> usize {
+        match self {
+            Self::Address(ip) => 2 * address_size(ip) + ADDRESS_LABEL.len() + domain.len() + 4,
+            Self::Name(name) => name.len() + 2,
         }
     }
+}
+
+/// What a record says.
+#[derive(Clone, Copy, Debug, Hash, PartialEq, Eq)]
+pub(super) enum Content<'a> {
+    Address(IpAddr),
+    Service(Host<'a>, u16),
+}
+
+/// A record of an answer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Record<'a> {
+    pub(super) content: Content<'a>,
+    weight: f64,
+    /// A hash of the content, which is the same on every member.
+    rank: u64,
+}
+
+impl<'a> Record<'a> {
+    pub(super) fn new(content: Content<'a>, weight: f64) -> Self {
+        Self { content, weight, rank: BuildHasherDefault::<DefaultHasher>::default().hash_one(content) }
+    }
+
+    /// Returns its size in the answer section.
+    pub(super) fn size(&self, domain: &str) -> usize {
+        let data = match self.content {
+            Content::Address(ip) => address_size(ip),
+            Content::Service(host, _) => SERVICE_FIELDS_SIZE + host.target_size(domain),
+        };
+        POINTER_SIZE + RECORD_SIZE + data
+    }
+
+    pub(super) fn data(&self, domain: &str) -> RData<'static> {
+        match self.content {
+            Content::Address(ip) => address_data(ip),
+            Content::Service(host, port) => {
+                #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "scaled to fit")]
+                let weight = (self.weight.round() as u16).max(1);
+                RData::SRV(SRV { priority: 1, weight, port, target: host.target(domain) })
+            }
+        }
+    }
+}
+
+/// Merges equal records, and sorts them so that any prefix changes as little as possible when instances come
+/// and go (rendezvous hashing). Scales the heaviest to 65,535, because HAProxy divides SRV weights by 256.
+pub(super) fn normalize(records: &mut Vec<Record<'_>>) {
+    records.sort_unstable_by_key(|record| record.rank);
+    records.dedup_by(|duplicate, kept| {
+        let is_equal = duplicate.content == kept.content;
+        if is_equal {
+            kept.weight += duplicate.weight;
+        }
+        is_equal
+    });
+    let heaviest = records.iter().map(|record| record.weight).fold(0.0, f64::max);
+    for record in records {
+        record.weight = record.weight / heaviest * f64::from(u16::MAX);
+    }
+}
+
+/// Puts records in random order, in which each comes first in proportion to its weight (Efraimidis and
+/// Spirakis). `random` yields numbers from 0 to 1.
+pub(super) fn shuffle(records: &mut [Record<'_>], random: &mut dyn FnMut() -> f64) {
+    // The bits of positive floats are ordered like the floats.
+    records.sort_by_cached_key(|record| (random().ln() / record.weight).abs().to_bits());
 }
 
 /// Returns the size of a name without compression.
@@ -42,91 +136,25 @@ pub(super) const fn record_type_of(ip: IpAddr) -> u16 {
     if ip.is_ipv4() { A } else { AAAA }
 }
 
-/// Parses the first label of `HEX.addr.ZONE`.
-pub(super) fn parse_address_label(label: &str) -> Option<IpAddr> {
-    match label.bytes().all(|byte| byte.is_ascii_hexdigit()).then_some(label.len())? {
-        8 => Some(Ipv4Addr::from_bits(u32::from_str_radix(label, 16).ok()?).into()),
-        32 => Some(Ipv6Addr::from_bits(u128::from_str_radix(label, 16).ok()?).into()),
+pub(super) const fn address_size(ip: IpAddr) -> usize {
+    if ip.is_ipv4() { 4 } else { 16 }
+}
+
+pub(super) fn address_data(ip: IpAddr) -> RData<'static> {
+    match ip {
+        IpAddr::V4(ip) => RData::A(ip.into()),
+        IpAddr::V6(ip) => RData::AAAA(ip.into()),
+    }
+}
+
+/// Parses the labels `HEX.addr`.
+pub(super) fn parse_address_name(labels: &[String]) -> Option<IpAddr> {
+    let [hex, parent] = labels else { return None };
+    match (parent == ADDRESS_LABEL && hex.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        .then_some(hex.len())?
+    {
+        8 => Some(Ipv4Addr::from_bits(u32::from_str_radix(hex, 16).ok()?).into()),
+        32 => Some(Ipv6Addr::from_bits(u128::from_str_radix(hex, 16).ok()?).into()),
         _ => None,
     }
-}
-
-fn address_name(ip: IpAddr, domain: &str) -> Option<Name<'static>> {
-    let label = match ip {
-        IpAddr::V4(ip) => format!("{:08x}", ip.to_bits()),
-        IpAddr::V6(ip) => format!("{:032x}", ip.to_bits()),
-    };
-    host_name(&format!("{label}.{ADDRESS_LABEL}.{domain}"))
-}
-
-fn address_of(instance: &Instance) -> Option<IpAddr> {
-    instance.ip.trim_matches(['[', ']']).parse().ok().map(|ip: IpAddr| ip.to_canonical())
-}
-
-/// Returns `None` if `text` is not a valid host name.
-fn host_name(text: &str) -> Option<Name<'static>> {
-    let text = text.strip_suffix('.').unwrap_or(text);
-    let label = |label: &str| {
-        let is_valid = label.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_'));
-        (is_valid && (1..64).contains(&label.len())).then(|| Label::new_unchecked(label.as_bytes().to_vec()))
-    };
-    let labels: Vec<Label<'static>> = text.split('.').map(label).collect::<Option<_>>()?;
-    (text.len() <= 253).then(|| Name::new_with_labels(&labels))
-}
-
-/// Returns the instances in random order, in which each comes first in proportion to its weight (Efraimidis
-/// and Spirakis). Only those that are consumed get sorted.
-fn shuffle<'a>(
-    instances: &'a [Arc<Instance>],
-    random: &mut dyn FnMut() -> f64,
-) -> impl Iterator<Item = &'a Instance> + use<'a> {
-    // The bits of positive floats are ordered like the floats.
-    let rank = |instance: &Instance, random: f64| (instance.weight / random.ln()).abs().to_bits();
-    let mut heap: BinaryHeap<_> =
-        instances.iter().enumerate().map(|(index, instance)| (rank(instance, random()), index)).collect();
-    std::iter::from_fn(move || heap.pop().map(|(_, index)| &*instances[index]))
-}
-
-/// Returns the distinct records of a type. `random` yields numbers from 0 to 1.
-pub(super) fn for_instances<'a>(
-    instances: &'a [Arc<Instance>],
-    record_type: u16,
-    domain: &'a str,
-    random: &mut dyn FnMut() -> f64,
-) -> Box<dyn Iterator<Item = Record> + 'a> {
-    let mut shuffled = shuffle(instances, random);
-    match record_type {
-        A | AAAA if instances.iter().all(|instance| address_of(instance).is_none()) => {
-            // A name has at most one CNAME, and then no addresses.
-            let alias = shuffled.find_map(|instance| host_name(&instance.ip));
-            let record =
-                |name| Record { size: name_size(&name), data: RData::CNAME(CNAME(name)), target: None };
-            Box::new(alias.map(record).into_iter())
-        }
-        A | AAAA => {
-            let mut seen = HashSet::new();
-            let is_wanted = move |ip: &IpAddr| record_type_of(*ip) == record_type && seen.insert(*ip);
-            Box::new(shuffled.filter_map(address_of).filter(is_wanted).map(Record::address))
-        }
-        SERVICE => {
-            let heaviest = instances.iter().map(|instance| instance.weight).fold(0.0, f64::max);
-            let scale = WEIGHT_SCALE.min(f64::from(u16::MAX) / heaviest);
-            let mut seen = HashSet::new();
-            let distinct = shuffled.filter(move |instance| seen.insert((instance.ip.clone(), instance.port)));
-            Box::new(distinct.filter_map(move |instance| service_record(instance, scale, domain)))
-        }
-        _ => Box::new(std::iter::empty()),
-    }
-}
-
-fn service_record(instance: &Instance, scale: f64, domain: &str) -> Option<Record> {
-    let ip = address_of(instance);
-    let name = ip.map_or_else(|| host_name(&instance.ip), |ip| address_name(ip, domain))?;
-    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "scaled to fit")]
-    let weight = ((instance.weight * scale).round() as u16).max(1);
-    Some(Record {
-        size: 6 + name_size(&name),
-        target: ip.map(|ip| (name.clone(), ip)),
-        data: RData::SRV(SRV { priority: 1, weight, port: instance.port, target: name }),
-    })
 }

@@ -1,6 +1,9 @@
 //! Answers queries from the published snapshots, and counts them.
 
-use super::zone::{Lookup, Outcome, Sources, Transport, Zone};
+use super::host_cache::{HostCache, MAX_WAIT};
+use super::roles;
+use super::sources::{Lookup, Sources};
+use super::zone::{Outcome, Transport, Zone};
 use crate::lists::ListBuilder;
 use crate::naming::{NameMatch, PublishedServices};
 use muster_base::clock::Clock;
@@ -8,13 +11,20 @@ use muster_base::status::NodeStatus;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::{Instance, Millis};
 use muster_settings::Settings;
+use std::cell::RefCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// The lookups of host names that a response should wait for.
+pub(super) struct PendingLookups(Vec<CancellationToken>);
 
 /// The state of the DNS interface.
 #[derive(Debug)]
 pub struct DnsResponder {
     zone: Zone,
+    hosts: HostCache,
     published: Arc<PublishedServices>,
     lists: ListBuilder,
     status: Arc<NodeStatus>,
@@ -36,9 +46,14 @@ impl DnsResponder {
         clock: Clock,
     ) -> Self {
         let dns = &settings.dns;
-        published.index_dns_names(dns.namespaces.clone());
+        published.index_dns_names(dns.domain.clone(), dns.namespaces.clone());
         Self {
-            zone: Zone { domain: dns.domain.clone(), ttl: dns.ttl.as_secs().try_into().unwrap_or(u32::MAX) },
+            zone: Zone {
+                domain: dns.domain.clone(),
+                ttl: dns.ttl.as_secs().try_into().unwrap_or(u32::MAX),
+                max_udp_size: dns.max_udp_size,
+            },
+            hosts: HostCache::new(Millis::from_secs(dns.ttl.as_secs())),
             held_until: clock.now() + settings.naming.options().restart_hold,
             published,
             lists,
@@ -67,27 +82,88 @@ impl DnsResponder {
         &self.queries[transport as usize][outcome as usize]
     }
 
-    pub(super) fn respond(&self, message: &[u8], transport: Transport) -> Option<Vec<u8>> {
-        let sources = Sources { find: &|labels| self.find(labels), random: &mut rand::random };
+    /// Resolves the host names that queries need. Never returns.
+    pub(super) async fn resolve_hosts(&self) {
+        self.hosts.run(&self.clock).await;
+    }
+
+    /// Returns the response to `message`, if it gets one.
+    ///
+    /// # Errors
+    /// If `may_wait` and host names are being resolved. Continue with [`Self::respond_after`].
+    pub(super) fn respond(
+        &self,
+        message: &[u8],
+        transport: Transport,
+        may_wait: bool,
+    ) -> Result<Option<Vec<u8>>, PendingLookups> {
+        let pending = RefCell::new(Vec::new());
+        let resolve = |name: &str| {
+            let (addresses, lookup) = self.hosts.get(name, self.clock.now());
+            pending.borrow_mut().extend(lookup.filter(|_| may_wait));
+            addresses
+        };
+        let sources =
+            Sources { find: &|labels| self.find(labels), resolve: &resolve, random: &mut rand::random };
         let (response, outcome) = self.zone.respond(message, transport, sources);
+        if !pending.borrow().is_empty() {
+            return Err(PendingLookups(pending.take()));
+        }
         self.counter(transport, outcome).fetch_add(1, Ordering::Relaxed);
-        response
+        Ok(response)
+    }
+
+    /// Waits a short time for the lookups, and responds with what is known then.
+    pub(super) async fn respond_after(
+        &self,
+        PendingLookups(lookups): PendingLookups,
+        message: &[u8],
+        transport: Transport,
+    ) -> Option<Vec<u8>> {
+        let all = async {
+            for lookup in lookups {
+                lookup.cancelled().await;
+            }
+        };
+        let _ = tokio::time::timeout(Duration::from_millis(MAX_WAIT.0), all).await;
+        self.respond(message, transport, false).ok()?
     }
 
     fn find(&self, labels: &[String]) -> Lookup {
         // Read this first: data that becomes complete after the lookup must not confirm an absence.
         let is_complete = self.status.data_current.failure().is_none() && self.clock.now() >= self.held_until;
-        let absent = match self.published.find_dns_name(labels) {
+        let (name, role) = match (self.published.find_dns_name(labels), labels) {
+            (NameMatch::Missing, [role, name @ ..]) if !name.is_empty() => {
+                (self.published.find_dns_name(name), Some(role.as_str()))
+            }
+            (name, _) => (name, None),
+        };
+        let mut exists = role.is_none_or(roles::is_standard);
+        let absent = match name {
             NameMatch::Service(key) if self.lists.ensure_current(&key).is_err() => return Lookup::NotKnown,
             NameMatch::Service(key) => match self.published.get(&key) {
-                Some(service) => return Lookup::Found(self.select(&service.snapshot)),
+                Some(service) => {
+                    let mut instances = self.select(&service.snapshot);
+                    let Some(role) = role else { return Lookup::Found(instances) };
+                    roles::retain(&mut instances, role);
+                    if !instances.is_empty() {
+                        return Lookup::Found(instances);
+                    }
+                    exists |=
+                        service.snapshot.instances.iter().any(|instance| roles::has_role(instance, role));
+                    Lookup::Found(instances)
+                }
                 None => Lookup::Missing,
             },
             NameMatch::Ambiguous => Lookup::Ambiguous,
             NameMatch::Empty => Lookup::Found(Vec::new()),
             NameMatch::Missing => Lookup::Missing,
         };
-        if is_complete { absent } else { Lookup::NotKnown }
+        match (is_complete, exists) {
+            (false, _) => Lookup::NotKnown,
+            (true, false) => Lookup::Missing,
+            (true, true) => absent,
+        }
     }
 
     /// Returns the instances that an SDK would choose from.

@@ -1,26 +1,30 @@
 //! The rules of the DNS interface: one query in, one response out, without I/O.
 
 use super::query::{self, Header, Query};
-use super::records::{self, ADDRESS_LABEL, Record, SERVICE, name_size};
+use super::records::{self, A, AAAA, ADDRESS_LABEL, Content, Host, RECORD_SIZE, Record, SERVICE, name_size};
+use super::sources::{AddressSearch, Lookup, Sources};
 use muster_core::Instance;
 use simple_dns::rdata::{OPT, RData, SOA};
 use simple_dns::{
     CLASS, Label, Name, Packet, PacketFlag, QCLASS, QTYPE, Question, RCODE, ResourceRecord, TYPE,
 };
 use std::collections::HashSet;
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// Size of a UDP response without EDNS, and the largest that avoids fragmentation.
-const UDP_SIZES: RangeInclusive<u16> = 512..=1232;
+/// Size of a UDP response that every client accepts.
+const MIN_UDP_SIZE: u16 = 512;
+/// Size of a UDP query that the node offers to receive: the largest that avoids fragmentation.
+const OFFERED_UDP_SIZE: u16 = 1_232;
+/// The EDNS sizes of stub resolvers, which repeat a truncated query over TCP. HAProxy does not, and discards
+/// truncated addresses. It uses no EDNS extension, and offers 512 bytes or, as its manual recommends, 4,096 and more.
+const RESOLVER_UDP_SIZES: RangeInclusive<u16> = 513..=4_095;
 /// Compression pointers reach only this far into a message.
 const POINTER_RANGE: usize = 0x3FFF;
-/// Sizes of the header, of a question without its name, of a record without its name and data, and of a
-/// compression pointer.
+/// Sizes of the header, and of a question without its name.
 const HEADER_SIZE: usize = 12;
 const QUESTION_SIZE: usize = 4;
-const RECORD_SIZE: usize = 10;
-const POINTER_SIZE: usize = 2;
 /// Maximum seconds for which a resolver caches the absence of a name or record.
 const MAX_NEGATIVE_TTL: u32 = 5;
 const START_OF_AUTHORITY: u16 = 6;
@@ -34,19 +38,6 @@ pub enum Transport {
     Udp,
     /// On a connection.
     Tcp,
-}
-
-/// Result of looking up a name.
-#[derive(Clone, Debug)]
-pub enum Lookup {
-    /// The name exists, with these instances to serve.
-    Found(Vec<Arc<Instance>>),
-    /// Several services have this name.
-    Ambiguous,
-    /// The name does not exist.
-    Missing,
-    /// The node cannot tell yet.
-    NotKnown,
 }
 
 /// The kind of a response.
@@ -91,20 +82,8 @@ pub struct Zone {
     pub domain: String,
     /// In seconds.
     pub ttl: u32,
-}
-
-/// The inputs that change between queries.
-pub struct Sources<'a> {
-    /// Looks up the lower-case labels below the zone.
-    pub find: &'a dyn Fn(&[String]) -> Lookup,
-    /// Yields numbers from 0 to 1.
-    pub random: &'a mut dyn FnMut() -> f64,
-}
-
-impl std::fmt::Debug for Sources<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Sources").finish_non_exhaustive()
-    }
+    /// Maximum size of a UDP response, in bytes.
+    pub max_udp_size: u16,
 }
 
 impl Zone {
@@ -139,7 +118,8 @@ impl Zone {
         // Resolvers vary the case of a name, and expect their own spelling back.
         let spelled: Vec<Label<'a>> = query.labels.iter().map(|label| Label::new_unchecked(*label)).collect();
         let Ok(class) = QCLASS::try_from(query.class) else { return Outcome::Refused };
-        response.echo(Name::new_with_labels(&spelled), query, class, transport);
+        response.echo(Name::new_with_labels(&spelled), query, class);
+        response.limit(query, transport, self.max_udp_size);
         let labels: Vec<String> =
             query.labels.iter().map(|label| String::from_utf8_lossy(label).to_ascii_lowercase()).collect();
         let depth = labels.len().saturating_sub(self.domain.split('.').count());
@@ -167,12 +147,10 @@ impl Zone {
         sources: Sources<'_>,
         response: &mut Response<'_>,
     ) -> Outcome {
-        if let [hex, parent] = labels
-            && parent == ADDRESS_LABEL
-            && let Some(ip) = records::parse_address_label(hex)
-        {
-            let record = (records::record_type_of(ip) == record_type).then(|| Record::address(ip));
-            return response.add(&mut record.into_iter(), self.ttl);
+        if let Some(ip) = records::parse_address_name(labels) {
+            let record =
+                (records::record_type_of(ip) == record_type).then(|| Record::new(Content::Address(ip), 1.0));
+            return response.add(&mut Vec::from_iter(record), self, sources.random);
         }
         let is_protocol = |label: &String| label == "_tcp" || label == "_udp";
         let (name, has_records) = match labels {
@@ -187,17 +165,66 @@ impl Zone {
             name => (name, true),
         };
         match (sources.find)(name) {
-            Lookup::Found(instances) if has_records => {
-                let mut records =
-                    records::for_instances(&instances, record_type, &self.domain, sources.random);
-                response.add(&mut records, self.ttl)
-            }
+            Lookup::Found(instances) if has_records => match record_type {
+                A | AAAA => self.add_addresses(&instances, record_type, sources, response),
+                SERVICE => self.add_services(&instances, sources, response),
+                _ => Outcome::Empty,
+            },
             Lookup::Found(_) => Outcome::Empty,
             Lookup::Missing if labels == [ADDRESS_LABEL] => Outcome::Empty,
             Lookup::Missing => Outcome::Missing,
             Lookup::Ambiguous => Outcome::Ambiguous,
             Lookup::NotKnown => Outcome::NotKnown,
         }
+    }
+
+    /// Never answers with a CNAME: a forwarder would cache that its target has no address.
+    fn add_addresses(
+        &self,
+        instances: &[Arc<Instance>],
+        record_type: u16,
+        sources: Sources<'_>,
+        response: &mut Response<'_>,
+    ) -> Outcome {
+        let mut search = AddressSearch::new(&sources, &self.domain);
+        let (mut records, mut has_address) = (Vec::new(), false);
+        for instance in instances {
+            let mut addresses = Host::of(instance).map(|host| search.addresses(host)).unwrap_or_default();
+            has_address |= !addresses.is_empty();
+            addresses.retain(|ip| records::record_type_of(*ip) == record_type);
+            #[allow(clippy::cast_precision_loss, reason = "a host has few addresses")]
+            let weight = instance.weight / addresses.len() as f64;
+            records.extend(addresses.into_iter().map(|ip| Record::new(Content::Address(ip), weight)));
+        }
+        // Many clients fail if either family does, so one host must not hide the others' addresses.
+        if search.is_incomplete && !has_address {
+            return Outcome::NotKnown;
+        }
+        response.add(&mut records, self, sources.random)
+    }
+
+    /// Adds SRV records, then the addresses of their targets while there is room.
+    fn add_services(
+        &self,
+        instances: &[Arc<Instance>],
+        sources: Sources<'_>,
+        response: &mut Response<'_>,
+    ) -> Outcome {
+        let mut records = Vec::from_iter(instances.iter().filter_map(|instance| {
+            Some(Record::new(Content::Service(Host::of(instance)?, instance.port), instance.weight))
+        }));
+        let mut search = AddressSearch::new(&sources, &self.domain);
+        let outcome = response.add(&mut records, self, sources.random);
+        let mut seen = HashSet::new();
+        for record in records {
+            if let Content::Service(host, _) = record.content
+                && seen.insert(host)
+                && !response.add_target(&host.target(&self.domain), &search.addresses(host), self.ttl)
+            {
+                break;
+            }
+        }
+        outcome
     }
 
     fn start_of_authority<'a>(&self, apex: &[Label<'a>]) -> ResourceRecord<'a> {
@@ -222,6 +249,8 @@ struct Response<'a> {
     packet: Packet<'a>,
     size: usize,
     max_size: usize,
+    /// Whether a response that lacks records says so. Otherwise the client uses it as it is.
+    flags_truncation: bool,
     has_bad_version: bool,
 }
 
@@ -231,18 +260,18 @@ impl<'a> Response<'a> {
         if header.recursion_desired {
             packet.set_flags(PacketFlag::RECURSION_DESIRED);
         }
-        Self { packet, size: HEADER_SIZE, max_size: HEADER_SIZE, has_bad_version: false }
+        Self {
+            packet,
+            size: HEADER_SIZE,
+            max_size: HEADER_SIZE,
+            flags_truncation: true,
+            has_bad_version: false,
+        }
     }
 
     /// Adds the question and, for a client that uses EDNS, the OPT record.
-    fn echo(&mut self, name: Name<'a>, query: &Query<'_>, class: QCLASS, transport: Transport) {
+    fn echo(&mut self, name: Name<'a>, query: &Query<'_>, class: QCLASS) {
         self.size += name_size(&name) + QUESTION_SIZE;
-        self.max_size = usize::from(match transport {
-            Transport::Udp => {
-                query.edns.map_or(0, |edns| edns.udp_size).clamp(*UDP_SIZES.start(), *UDP_SIZES.end())
-            }
-            Transport::Tcp => u16::MAX,
-        });
         self.packet.questions.push(Question::new(
             name,
             QTYPE::TYPE(TYPE::from(query.record_type)),
@@ -253,35 +282,87 @@ impl<'a> Response<'a> {
             self.has_bad_version = edns.version != 0;
             // The first byte of the TTL extends the response code: 1 is BADVERS.
             let ttl = u32::from(self.has_bad_version) << 24;
-            let opt = OPT { opt_codes: Vec::new(), udp_packet_size: *UDP_SIZES.end(), version: 0 };
+            let opt = OPT { opt_codes: Vec::new(), udp_packet_size: OFFERED_UDP_SIZE, version: 0 };
             let root = Name::new_with_labels(&[]);
             self.packet.additional_records.push(ResourceRecord::new(root, CLASS::IN, ttl, RData::OPT(opt)));
             self.size += 1 + RECORD_SIZE;
         }
     }
 
-    /// Adds answers until the response is full, then the addresses of their targets if there is room.
-    fn add(&mut self, records: &mut dyn Iterator<Item = Record>, ttl: u32) -> Outcome {
-        let mut targets = Vec::new();
-        for Record { data, size, target } in records {
-            self.size += POINTER_SIZE + RECORD_SIZE + size;
-            if self.size > self.max_size {
-                return Outcome::Truncated;
-            }
+    /// Sets how large the response may be, and what happens if the records need more.
+    fn limit(&mut self, query: &Query<'_>, transport: Transport, max_udp_size: u16) {
+        let (max_size, is_repeated) = match transport {
+            Transport::Udp => (
+                query.edns.map_or(0, |edns| edns.udp_size).min(max_udp_size).max(MIN_UDP_SIZE),
+                query
+                    .edns
+                    .is_none_or(|edns| edns.has_extensions || RESOLVER_UDP_SIZES.contains(&edns.udp_size)),
+            ),
+            Transport::Tcp => (u16::MAX, false),
+        };
+        self.max_size = max_size.into();
+        self.flags_truncation = is_repeated || query.record_type == SERVICE;
+    }
+
+    /// Adds the records that fit, in random order, and leaves only those in `records`.
+    fn add(
+        &mut self,
+        records: &mut Vec<Record<'_>>,
+        zone: &Zone,
+        random: &mut dyn FnMut() -> f64,
+    ) -> Outcome {
+        records::normalize(records);
+        // A load balancer needs the same part every time. Addresses that are flagged as truncated reach only
+        // simple clients, which should spread over all instances.
+        let is_stable = !self.flags_truncation || self.packet.questions[0].qtype == QTYPE::TYPE(TYPE::SRV);
+        if !is_stable {
+            records::shuffle(records, random);
+        }
+        let total = records.len();
+        let count = records
+            .iter()
+            .take_while(|record| self.reserve(record.size(&zone.domain), self.max_size))
+            .count();
+        records.truncate(count);
+        let mut answers = records.clone();
+        if is_stable {
+            records::shuffle(&mut answers, random);
+        }
+        for record in answers {
             let name = self.packet.questions[0].qname.clone();
-            self.packet.answers.push(ResourceRecord::new(name, CLASS::IN, ttl, data));
-            targets.extend(target);
+            self.packet.answers.push(ResourceRecord::new(
+                name,
+                CLASS::IN,
+                zone.ttl,
+                record.data(&zone.domain),
+            ));
         }
-        let mut seen = HashSet::new();
-        for (name, ip) in targets.into_iter().filter(|(_, ip)| seen.insert(*ip)) {
-            let Record { data, size, .. } = Record::address(ip);
-            self.size += name_size(&name) + RECORD_SIZE + size;
-            if self.size > self.max_size.min(POINTER_RANGE) {
-                break;
-            }
-            self.packet.additional_records.push(ResourceRecord::new(name, CLASS::IN, ttl, data));
+        match total {
+            0 => Outcome::Empty,
+            _ if count < total => Outcome::Truncated,
+            _ => Outcome::Answered,
         }
-        if self.packet.answers.is_empty() { Outcome::Empty } else { Outcome::Answered }
+    }
+
+    /// Adds all addresses of an SRV target to the additional section, or returns `false`.
+    fn add_target(&mut self, name: &Name<'a>, addresses: &[IpAddr], ttl: u32) -> bool {
+        let size =
+            addresses.iter().map(|ip| name_size(name) + RECORD_SIZE + records::address_size(*ip)).sum();
+        let fits = self.reserve(size, self.max_size.min(POINTER_RANGE));
+        if fits {
+            let record =
+                |ip: &IpAddr| ResourceRecord::new(name.clone(), CLASS::IN, ttl, records::address_data(*ip));
+            self.packet.additional_records.extend(addresses.iter().map(record));
+        }
+        fits
+    }
+
+    const fn reserve(&mut self, size: usize, max_size: usize) -> bool {
+        let fits = self.size + size <= max_size;
+        if fits {
+            self.size += size;
+        }
+        fits
     }
 
     fn finish(mut self, outcome: Outcome) -> Option<Vec<u8>> {
@@ -296,7 +377,7 @@ impl<'a> Response<'a> {
         if !matches!(outcome, Outcome::NotKnown | Outcome::Refused | Outcome::Malformed) {
             self.packet.set_flags(PacketFlag::AUTHORITATIVE_ANSWER);
         }
-        if outcome == Outcome::Truncated {
+        if outcome == Outcome::Truncated && self.flags_truncation {
             self.packet.set_flags(PacketFlag::TRUNCATION);
         }
         self.packet.build_bytes_vec_compressed().ok()
@@ -304,55 +385,4 @@ impl<'a> Response<'a> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
-
-    /// Asks for `orders.nacos` without EDNS, and returns the response.
-    fn ask(instances: &[Instance], record_type: u8, transport: Transport, rng: &mut StdRng) -> Vec<u8> {
-        let query =
-            [&b"\0\x07\0\0\0\x01\0\0\0\0\0\0\x06orders\x05nacos\0\0"[..], &[record_type, 0, 1]].concat();
-        let find = |_: &[String]| Lookup::Found(instances.iter().cloned().map(Arc::new).collect());
-        let sources = Sources { find: &find, random: &mut || rng.random() };
-        Zone { domain: "nacos".into(), ttl: 5 }.respond(&query, transport, sources).0.unwrap()
-    }
-
-    fn weighted(ip: &str, weight: f64) -> Instance {
-        Instance { weight, ..Instance::new(ip, 80) }
-    }
-
-    #[test]
-    fn first_address_follows_the_weights() {
-        let (instances, mut rng) =
-            ([weighted("127.0.0.1", 1.0), weighted("127.0.0.2", 3.0)], StdRng::seed_from_u64(1));
-        let last_is_light = |_: &u32| ask(&instances, 1, Transport::Udp, &mut rng).ends_with(&[127, 0, 0, 1]);
-        let count = (0..1_000).filter(last_is_light).count();
-        assert!((700..800).contains(&count), "{count}");
-    }
-
-    #[test]
-    fn large_weights_keep_their_ratio() {
-        let instances =
-            [weighted("127.0.0.1", 10_000.0), weighted("127.0.0.2", 2_000.0), weighted("h", 0.01)];
-        let response = ask(&instances, 33, Transport::Udp, &mut StdRng::seed_from_u64(1));
-        let weight =
-            |record: &ResourceRecord<'_>| if let RData::SRV(srv) = &record.rdata { srv.weight } else { 0 };
-        let mut weights: Vec<u16> = Packet::parse(&response).unwrap().answers.iter().map(weight).collect();
-        weights.sort_unstable();
-        assert_eq!(weights, [1, 13_107, 65_535]);
-    }
-
-    #[test]
-    fn huge_service_fills_the_response_and_no_more() {
-        let instances: Vec<_> =
-            (0..5_000).map(|n| weighted(&format!("127.0.{}.{}", n / 250, n % 250), 1.0)).collect();
-        for (transport, limit) in [(Transport::Udp, 512), (Transport::Tcp, 65_535)] {
-            for record_type in [1, 33] {
-                let response = ask(&instances, record_type, transport, &mut StdRng::seed_from_u64(1));
-                assert!((limit - 40..=limit).contains(&response.len()), "{}", response.len());
-                assert!(Packet::parse(&response).unwrap().has_flags(PacketFlag::TRUNCATION));
-            }
-        }
-    }
-}
+mod tests;

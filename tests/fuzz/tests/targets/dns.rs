@@ -21,9 +21,9 @@ fn respond(message: &[u8], instances: &[Arc<Instance>]) -> Outcome {
         [_] | [_, _] => Lookup::Found(instances.to_vec()),
         _ => Lookup::Missing,
     };
-    let sources = Sources { find: &find, random: &mut || 0.5 };
+    let sources = Sources { find: &find, resolve: &|_| None, random: &mut || 0.5 };
     let (response, outcome) =
-        Zone { domain: "nacos".into(), ttl: 5 }.respond(message, Transport::Udp, sources);
+        Zone { domain: "nacos".into(), ttl: 5, max_udp_size: 1232 }.respond(message, Transport::Udp, sources);
     let is_query = message.len() >= 12 && message[2] & 0x80 == 0;
     assert_eq!(response.is_some(), is_query, "only queries get a response");
     if let Some(response) = response {

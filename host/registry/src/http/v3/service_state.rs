@@ -80,6 +80,7 @@ async fn state(call: &Call<'_>) -> HttpResult {
         protect_threshold: service::decimal(stored.protect_threshold),
         metadata: pairs(&stored.metadata),
         selector: (&stored.selector).into(),
+        dns_name: call.app.published().dns_name(&key),
         checks: checks(call, &snapshot),
         instances: Instances { snapshot, registered, overridden },
     };
