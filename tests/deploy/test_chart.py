@@ -29,6 +29,7 @@ class Values(unittest.TestCase):
             "image.repository=": "set image.repository",
             "service.type=NodePort": "set service.nodePort",
             "metrics.serviceMonitor.enabled=true": "tokenSecret",
+            "dns.enabled=true": "set dns.namespaces",
             "maintenance.args={restore}": "member",
             "replicaCount=2,persistence.enabled=false": "lose their quorum",
         }.items():
@@ -57,6 +58,7 @@ class Installed(unittest.TestCase):
         eventually(lambda: "servicemonitors" in self.api.request("GET", "/apis/monitoring.coreos.com/v1")[1], str)
         options = [
             "service.type=NodePort,service.nodePort=30848,service.externalTrafficPolicy=Local,nacosService.enabled=true",
+            "dns.enabled=true,dns.namespaces={public,dev}",
             "ingress.enabled=true,ingress.className=web,ingress.hosts={muster.example},ingress.tls[0].secretName=tls",
             "metrics.serviceMonitor.enabled=true,metrics.serviceMonitor.tokenSecret=key,metrics.serviceMonitor.labels.team=a",
             "metrics.serviceMonitor.scheme=https,metrics.serviceMonitor.tlsConfig.serverName=muster",
@@ -73,6 +75,7 @@ class Installed(unittest.TestCase):
             return [port[key] for port in self.api.call("GET", f"{CORE}/services/{service}")["spec"]["ports"]]
 
         self.assertEqual(ports("full-muster", "nodePort"), [30848, 31848])
+        self.assertEqual(ports("full-muster-dns", "protocol"), ["UDP", "TCP"])
         self.assertEqual(ports("nacos-cs", "port"), [8848, 9848])
         self.assertEqual(self.api.call("GET", f"{BUDGETS}/full-muster")["spec"]["maxUnavailable"], 1)
         self.assertEqual(self.api.request("GET", f"{BUDGETS}/plain-muster")[0], 404)

@@ -55,6 +55,14 @@ nacosService:
   enabled: false
   name: nacos-cs
 
+# The DNS interface, as the Service NAME-dns on port 53, UDP and TCP. See host/docs/operations/dns.md.
+dns:
+  enabled: false
+  # Ids of the namespaces to serve. Default: all. Required unless access.clients is "open", because DNS has no logins.
+  namespaces: []
+  # A fixed address from the cluster's service range, for the Corefile. Default: Kubernetes chooses one.
+  clusterIP: ""
+
 # For the console and the HTTP APIs. 2.x and 3.x SDKs also need the gRPC port, so give them a Service.
 ingress:
   enabled: false

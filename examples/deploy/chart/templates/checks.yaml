@@ -11,6 +11,9 @@
 {{- if and .Values.nacosService.enabled (has .Values.nacosService.name (list $name (printf "%s-headless" $name))) }}
 {{- fail (printf "the release already has a Service named %s: turn nacosService off" .Values.nacosService.name) }}
 {{- end }}
+{{- if and (.Values.dns).enabled (eq .Values.access.clients "login") (not (.Values.dns).namespaces) }}
+{{- fail "set dns.namespaces to those whose addresses every pod may see, such as {public}: DNS has no logins" }}
+{{- end }}
 {{- if and .Values.ingress.enabled (not .Values.ingress.hosts) }}
 {{- fail "set ingress.hosts" }}
 {{- end }}

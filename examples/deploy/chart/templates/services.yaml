@@ -48,6 +48,23 @@ spec:
       {{- with $service.nodePort }}
       nodePort: {{ add . 1000 }}
       {{- end }}
+{{- if (.Values.dns).enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "muster.fullname" . }}-dns
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "muster.labels" . | nindent 4 }}
+spec:
+  {{- with .Values.dns.clusterIP }}
+  clusterIP: {{ quote . }}
+  {{- end }}
+  selector: {{- include "muster.selectorLabels" . | nindent 4 }}
+  ports:
+    - {name: dns, port: 53, protocol: UDP, targetPort: dns}
+    - {name: dns-tcp, port: 53, protocol: TCP, targetPort: dns-tcp}
+{{- end }}
 {{- if .Values.nacosService.enabled }}
 ---
 apiVersion: v1

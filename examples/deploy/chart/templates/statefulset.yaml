@@ -63,6 +63,12 @@ spec:
             - {name: MUSTER_ACCESS__CLIENTS, value: {{ .Values.access.clients }}}
             - {name: MUSTER_ACCESS__BOOTSTRAP_PASSWORD, value: "secret:admin"}
             - {name: MUSTER_SECRETS__ADMIN__FILE, value: /run/secrets/muster/admin-password}
+            {{- if (.Values.dns).enabled }}
+            - {name: MUSTER_DNS__BIND, value: "0.0.0.0:8600"}
+            {{- with .Values.dns.namespaces }}
+            - {name: MUSTER_DNS__NAMESPACES, value: {{ join "," . | quote }}}
+            {{- end }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -73,6 +79,10 @@ spec:
             - {name: http, containerPort: 8848}
             - {name: grpc, containerPort: 9848}
             - {name: members, containerPort: 9849}
+            {{- if (.Values.dns).enabled }}
+            - {name: dns, containerPort: 8600, protocol: UDP}
+            - {name: dns-tcp, containerPort: 8600, protocol: TCP}
+            {{- end }}
           {{- /* The command follows the context path and TLS of the settings. */}}
           startupProbe:
             exec: {command: [muster, health, --live]}
