@@ -165,7 +165,7 @@ EXTENDED = [
         Lane.COMPUTING,
         tools=(
             *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy"),
-            *("dns", "dnsmasq", "nginx", "python-3", "kubernetes", "prometheus"),
+            *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "kubernetes", "prometheus"),
         ),
         tests=("servers::*",),
     ),

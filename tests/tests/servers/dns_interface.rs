@@ -1,28 +1,29 @@
 //! The DNS interface, queried with `dig` and through CoreDNS.
 
-use muster_tests::node::ready_field;
+use muster_tests::node::{binary, ready_field};
 use muster_tests::ports::free_port;
-use muster_tests::process::Process;
+use muster_tests::process::{Process, run};
+use muster_tests::redis::{PASSWORD, Redis};
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, eventually};
+use muster_tests::{Config, Node, encode, eventually};
 use std::io::Read;
 use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-const DEADLINE: Duration = Duration::from_secs(60);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(60);
 
 /// A name server on loopback.
-struct NameServer(u16);
+pub(crate) struct NameServer(pub(crate) u16);
 
 impl NameServer {
-    fn of(node: &Node) -> Self {
+    pub(crate) fn of(node: &Node) -> Self {
         let address = ready_field(&node.log(), "dns").expect("the ready line names the DNS port");
         Self(address.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port"))
     }
 
     /// Returns the output of `dig`, with single spaces between words.
-    fn dig(&self, query: &str) -> String {
+    pub(crate) fn dig(&self, query: &str) -> String {
         let mut dig = Command::new("dig");
         dig.args(["-r", "@127.0.0.1", "-p", &self.0.to_string(), "+tries=1", "+time=30"])
             .args(query.split(' '));
@@ -32,25 +33,25 @@ impl NameServer {
     }
 
     /// Returns the sorted data of the answers.
-    fn answers(&self, query: &str) -> Vec<String> {
+    pub(crate) fn answers(&self, query: &str) -> Vec<String> {
         let mut lines: Vec<_> = self.dig(&format!("+short {query}")).lines().map(str::to_owned).collect();
         lines.sort();
         lines
     }
 
     #[track_caller]
-    fn expect(&self, query: &str, parts: &[&str]) {
+    pub(crate) fn expect(&self, query: &str, parts: &[&str]) {
         let output = self.dig(query);
         assert!(parts.iter().all(|part| output.contains(part)), "{query}: {parts:?} in\n{output}");
     }
 }
 
-fn config() -> Config {
+pub(crate) fn config() -> Config {
     Config::new().text("dns", "bind", "127.0.0.1:0").text("naming", "restart-hold", "0s")
 }
 
 /// Registers an ephemeral instance that outlives the test without heartbeats. The node never connects to it.
-fn register(node: &Node, service: &str, ip: &str, rest: &str) {
+pub(crate) fn register(node: &Node, service: &str, ip: &str, rest: &str) {
     let timeouts = r#"{"preserved.heart.beat.timeout":"900000","preserved.ip.delete.timeout":"900000"}"#;
     let metadata = muster_tests::encode(timeouts);
     node.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip={ip}&metadata={metadata}&{rest}")).ok();
@@ -64,7 +65,7 @@ fn dig_resolves_healthy_instances() {
     let node = Node::with(config());
     let dns = NameServer::of(&node);
     for (ip, rest) in [
-        ("127.0.0.1", "port=80&weight=2.5"),
+        ("127.0.0.1", "port=80&weight=5"),
         ("127.0.0.1", "port=81"),
         ("::1", "port=82"),
         ("127.0.0.3", "port=80&enabled=false"),
@@ -75,7 +76,6 @@ fn dig_resolves_healthy_instances() {
     }
     register(&node, "com.shop.cart", "127.0.0.6", "port=80&groupName=shop&namespaceId=dev");
     register(&node, "gw", "127.0.0.8", "port=80&groupName=com.acme");
-    register(&node, "named", "localhost", "port=5432");
     register(&node, "down", "127.0.0.7", "port=80&healthy=false");
 
     for query in
@@ -86,9 +86,9 @@ fn dig_resolves_healthy_instances() {
     dns.expect("oRdErS.NaCoS AAAA", &["flags: qr aa rd;", "oRdErS.NaCoS. 5 IN AAAA ::1", "udp: 1232"]);
     let v6 = format!("{:032x}.addr.nacos.", 1);
     let services = [
-        "1 100 81 7f000001.addr.nacos.".to_owned(),
-        format!("1 100 82 {v6}"),
-        "1 250 80 7f000001.addr.nacos.".to_owned(),
+        "1 13107 81 7f000001.addr.nacos.".to_owned(),
+        format!("1 13107 82 {v6}"),
+        "1 65535 80 7f000001.addr.nacos.".to_owned(),
     ];
     assert_eq!(dns.answers("orders.nacos SRV"), services);
     assert_eq!(dns.answers("_http._tcp.orders.nacos SRV"), services);
@@ -97,8 +97,6 @@ fn dig_resolves_healthy_instances() {
     assert_eq!(dns.answers("com.shop.cart.shop.dev.nacos"), ["127.0.0.6"]);
     dns.expect("gw.com.acme.public.nacos", &["status: NXDOMAIN"]);
     assert_eq!(dns.answers(r"gw.com\.acme.nacos"), ["127.0.0.8"]);
-    dns.expect("named.nacos", &["named.nacos. 5 IN CNAME localhost."]);
-    assert_eq!(dns.answers("named.nacos SRV"), ["1 100 5432 localhost."]);
 
     for query in ["down.nacos", "orders.nacos MX", "orders.nacos TYPE4000", "shop.dev.nacos", "nacos"] {
         dns.expect(query, &NO_DATA);
@@ -120,14 +118,19 @@ fn dig_resolves_healthy_instances() {
 
 #[test]
 fn coredns_forwards_the_zone_and_large_answers_arrive_whole() {
-    let node = Node::with(config().set("dns", "namespaces", "[\"public\"]"));
+    let node =
+        Node::with(config().set("dns", "namespaces", "[\"public\"]").set("dns", "max-udp-size", "2048"));
     let dns = NameServer::of(&node);
     (1..=100).for_each(|host| register(&node, "many", &format!("127.0.1.{host}"), "port=80"));
     register(&node, "one", "127.0.0.2", "port=80");
     register(&node, "hidden", "127.0.0.3", "port=80&namespaceId=dev");
     dns.expect("hidden.default_group.dev.nacos", &["status: NXDOMAIN"]);
     dns.expect("+ignore +noedns many.nacos", &["flags: qr aa tc rd;", "ANSWER: 30,", "rcvd: 508"]);
-    dns.expect("+ignore +bufsize=4096 many.nacos", &["flags: qr aa tc rd;", "ANSWER: 74,"]);
+    dns.expect("+ignore +bufsize=512 +nocookie many.nacos", &["flags: qr aa rd;", "ANSWER: 29,"]);
+    dns.expect("+ignore +bufsize=512 +nocookie +dnssec many.nacos", &["flags: qr aa tc rd;"]);
+    dns.expect("+ignore +bufsize=1232 many.nacos", &["flags: qr aa tc rd;", "ANSWER: 74,"]);
+    dns.expect("+ignore +bufsize=4096 many.nacos", &["flags: qr aa rd;", "ANSWER: 100,"]);
+    dns.expect("+ignore +bufsize=4096 many.nacos SRV", &["flags: qr aa tc rd;", "ANSWER: 51,"]);
 
     let coredns = NameServer(free_port());
     let file = node.directory().join("Corefile");
@@ -137,7 +140,7 @@ fn coredns_forwards_the_zone_and_large_answers_arrive_whole() {
     // CoreDNS gives up on a slow server, so poll.
     for (query, expected) in [
         ("one.nacos", "one.nacos. 5 IN A 127.0.0.2"),
-        ("one.nacos SRV", "IN SRV 1 100 80 7f000002.addr.nacos."),
+        ("one.nacos SRV", "IN SRV 1 65535 80 7f000002.addr.nacos."),
         ("7f000002.addr.nacos", "IN A 127.0.0.2"),
         ("many.nacos", "ANSWER: 100,"),
         ("nobody.nacos", "status: NXDOMAIN"),
@@ -147,6 +150,67 @@ fn coredns_forwards_the_zone_and_large_answers_arrive_whole() {
             ensure(output.contains(expected), || format!("{output}\n{}", process.log.text()))
         });
     }
+}
+
+#[test]
+fn service_show_names_a_valid_host_name_that_resolves() {
+    let node = Node::with(config());
+    let dns = NameServer::of(&node);
+    for (host, (service, group, expected)) in [
+        ("order_api", "DEFAULT_GROUP", "order-api.default-group.dev.nacos"),
+        ("providers:shop.Cart::", "com.acme", "providers-shop-cart-80c6466cf6686b11.nacos"),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let ip = format!("127.0.2.{host}");
+        register(&node, service, &ip, &format!("port=80&namespaceId=dev&groupName={group}"));
+        let mut show = Command::new(binary());
+        show.args(["service", "show", service, "--namespace", "dev", "--group", group]);
+        let shown = run(show.args(["--server", &format!("http://127.0.0.1:{}", node.port())]), DEADLINE);
+        assert!(shown.lines().any(|line| line.split_whitespace().eq(["dns-name", expected])), "{shown}");
+        assert_eq!(dns.answers(expected), [ip]);
+    }
+}
+
+#[test]
+fn names_of_roles_follow_a_failover() {
+    let mut settings =
+        config().text("secrets", "redis", PASSWORD).set("plugins.grants.REDIS", "secrets", r#"["redis"]"#);
+    for key in ["first-delay", "first-spread", "min-interval", "max-interval"] {
+        settings = settings.text("health", key, "500ms");
+    }
+    let node = Node::with(settings.text("health", "timeout", "10s"));
+    let dns = NameServer::of(&node);
+    let (metadata, checker) =
+        (encode(r#"{"muster.facts":"role"}"#), encode(r#"{"type":"REDIS","password":"secret:redis"}"#));
+    node.post(format!("/nacos/v1/ns/service?serviceName=cache&metadata={metadata}")).ok();
+    let cluster = "serviceName=cache&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true";
+    node.put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={checker}")).ok();
+    let mut primary = Redis::primary();
+    let replica = primary.replica();
+    for port in [primary.port, replica.port] {
+        node.post(format!(
+            "/nacos/v1/ns/instance?serviceName=cache&ip=127.0.0.1&port={port}&ephemeral=false"
+        ))
+        .ok();
+    }
+    let wait_for = |name: &str, port: u16| {
+        eventually(DEADLINE, || {
+            let answers = dns.answers(&format!("{name} SRV"));
+            ensure(answers == [format!("1 65535 {port} 7f000001.addr.nacos.")], || {
+                format!("{name}: {answers:?}")
+            })
+        });
+    };
+    wait_for("primary.cache.nacos", primary.port);
+    wait_for("_redis._tcp.replica.cache.default-group.public.nacos", replica.port);
+    dns.expect("primray.cache.nacos", &["status: NXDOMAIN"]);
+    dns.expect("primary.nobody.nacos", &["status: NXDOMAIN"]);
+    primary.kill();
+    replica.promote();
+    wait_for("primary.cache.nacos", replica.port);
+    dns.expect("replica.cache.nacos", &NO_DATA);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! A node that runs health checks against the servers.
 
-use muster_tests::process::Process;
+use muster_tests::process::{Process, run};
 use muster_tests::tls::TlsFiles;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually, name, postgres, redis};
@@ -126,6 +126,27 @@ pub(crate) fn assert_verdicts<const N: usize>(cases: [(CheckedInstance, &str, &s
     for (instance, outcome, code) in cases {
         instance.wait_for(outcome, code);
     }
+}
+
+/// Runs this test again in a mount namespace and a network namespace whose only interface is loopback, after
+/// the shell commands `setup`. Returns `false` inside them.
+pub(crate) fn ran_in_network_namespace(setup: &str) -> bool {
+    const IN_NAMESPACE: &str = "TEST_IN_NETWORK_NAMESPACE";
+    if std::env::var_os(IN_NAMESPACE).is_some() {
+        return false;
+    }
+    let script = format!("ip link set lo up\n{setup}\nexec \"$@\"");
+    let path = format!("{}:/usr/sbin:/sbin", std::env::var_os("PATH").unwrap_or_default().to_string_lossy());
+    let mut command = Command::new("unshare");
+    command
+        .args(["--map-root-user", "--net", "--mount", "sh", "-ec", &script, "sh"])
+        .env(IN_NAMESPACE, "1")
+        .env("PATH", path);
+    command.arg(std::env::current_exe().expect("the test program"));
+    command.args(["--exact", std::thread::current().name().expect("the test's name")]);
+    let output = run(&mut command, Duration::from_secs(900));
+    assert!(output.contains("1 passed"), "{output}");
+    true
 }
 
 /// Locates a server that Debian installs in `/usr/sbin`, which may not be in `PATH`.

@@ -1,5 +1,6 @@
 //! The `kubernetes` lookup against a real API server, with a private CA, RBAC and tokens of service accounts.
 
+use crate::fixture::ran_in_network_namespace;
 use muster_tests::observe::listed_members;
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, run};
@@ -13,7 +14,6 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(180);
 /// Reserved for documentation (RFC 5737).
 const POD_NETWORK: &str = "192.0.2.1/24";
-const IN_NAMESPACE: &str = "TEST_IN_NETWORK_NAMESPACE";
 const ADMIN_TOKEN: &str = "Marked-Secret-of-the-admin";
 const SLICES: &str = "/apis/discovery.k8s.io/v1/namespaces/infra/endpointslices";
 const ACCOUNTS: &str = "/api/v1/namespaces/infra/serviceaccounts";
@@ -96,31 +96,10 @@ impl ApiServer {
     }
 }
 
-/// Runs this test again in a network namespace whose only interface is loopback, with [`POD_NETWORK`] on it.
-/// Returns `false` inside that namespace.
-///
-/// The API server rejects loopback addresses in a slice, and members connect to every address that it lists.
-fn ran_in_network_namespace() -> bool {
-    if std::env::var_os(IN_NAMESPACE).is_some() {
-        return false;
-    }
-    let script = format!("ip link set lo up && ip address add {POD_NETWORK} dev lo && exec \"$@\"");
-    let path = format!("{}:/usr/sbin:/sbin", std::env::var_os("PATH").unwrap_or_default().to_string_lossy());
-    let mut command = Command::new("unshare");
-    command
-        .args(["--map-root-user", "--net", "sh", "-c", &script, "sh"])
-        .env(IN_NAMESPACE, "1")
-        .env("PATH", path);
-    command.arg(std::env::current_exe().expect("the test program"));
-    command.args(["--exact", std::thread::current().name().expect("the test's name")]);
-    let output = run(&mut command, 5 * TIMEOUT);
-    assert!(output.contains("1 passed"), "{output}");
-    true
-}
-
 #[test]
 fn members_form_a_cluster_from_endpoint_slices_and_follow_a_rotated_token() {
-    if ran_in_network_namespace() {
+    // The API server rejects loopback addresses in a slice, and members connect to every address that it lists.
+    if ran_in_network_namespace(&format!("ip address add {POD_NETWORK} dev lo")) {
         return;
     }
     let (api, port) = (ApiServer::start(), free_port());

@@ -1,5 +1,7 @@
 //! The node and its bundled plugins against real third-party servers, which each test starts on loopback.
 
+mod dns_forwarders;
+mod dns_haproxy;
 mod dns_interface;
 mod dnsmasq;
 mod failover;
