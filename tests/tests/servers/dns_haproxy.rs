@@ -40,7 +40,7 @@ impl Haproxy {
 
     fn servers(&self, backend: &str) -> Servers {
         let server = |line: &str| match line.split(' ').collect::<Vec<_>>()[..] {
-            [_, _, _, _, address, "2", "0", weight, ..] if address != "-" => {
+            [_, _, _, _, address, "2", _, weight, ..] if address != "-" => {
                 Some((address.to_owned(), weight.parse().ok()?))
             }
             _ => None,

@@ -20,8 +20,6 @@ const OFFERED_UDP_SIZE: u16 = 1_232;
 /// The EDNS sizes of stub resolvers, which repeat a truncated query over TCP. HAProxy does not, and discards
 /// truncated addresses. It uses no EDNS extension, and offers 512 bytes or, as its manual recommends, 4,096 and more.
 const RESOLVER_UDP_SIZES: RangeInclusive<u16> = 513..=4_095;
-/// Compression pointers reach only this far into a message.
-const POINTER_RANGE: usize = 0x3FFF;
 /// Sizes of the header, and of a question without its name.
 const HEADER_SIZE: usize = 12;
 const QUESTION_SIZE: usize = 4;
@@ -319,10 +317,7 @@ impl<'a> Response<'a> {
             records::shuffle(records, random);
         }
         let total = records.len();
-        let count = records
-            .iter()
-            .take_while(|record| self.reserve(record.size(&zone.domain), self.max_size))
-            .count();
+        let count = records.iter().take_while(|record| self.reserve(record.size(&zone.domain))).count();
         records.truncate(count);
         let mut answers = records.clone();
         if is_stable {
@@ -348,7 +343,7 @@ impl<'a> Response<'a> {
     fn add_target(&mut self, name: &Name<'a>, addresses: &[IpAddr], ttl: u32) -> bool {
         let size =
             addresses.iter().map(|ip| name_size(name) + RECORD_SIZE + records::address_size(*ip)).sum();
-        let fits = self.reserve(size, self.max_size.min(POINTER_RANGE));
+        let fits = self.reserve(size);
         if fits {
             let record =
                 |ip: &IpAddr| ResourceRecord::new(name.clone(), CLASS::IN, ttl, records::address_data(*ip));
@@ -357,8 +352,8 @@ impl<'a> Response<'a> {
         fits
     }
 
-    const fn reserve(&mut self, size: usize, max_size: usize) -> bool {
-        let fits = self.size + size <= max_size;
+    const fn reserve(&mut self, size: usize) -> bool {
+        let fits = self.size + size <= self.max_size;
         if fits {
             self.size += size;
         }

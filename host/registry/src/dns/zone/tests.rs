@@ -92,6 +92,18 @@ fn huge_service_fills_the_response_and_only_resolvers_get_truncated_addresses() 
 }
 
 #[test]
+fn large_response_has_the_address_of_every_target() {
+    let response = ask(&many(800), SERVICE, Transport::Tcp, None, 1);
+    let packet = Packet::parse(&response).unwrap();
+    let targets: BTreeSet<_> =
+        packet.additional_records.iter().map(|record| record.name.to_string()).collect();
+    assert_eq!((packet.answers.len(), targets.len()), (800, 800));
+    for record in packet.answers {
+        assert!(matches!(record.rdata, RData::SRV(srv) if targets.contains(&srv.target.to_string())));
+    }
+}
+
+#[test]
 fn part_that_fits_is_stable() {
     let part = |count, record_type, edns, seed| -> BTreeSet<String> {
         let response = ask(&many(count), record_type, Transport::Udp, edns, seed);
