@@ -5,7 +5,7 @@ use super::import::start;
 use muster_tests::grpc::SETUP;
 use muster_tests::process::{Process, wait_for_line};
 use muster_tests::wait::ensure;
-use muster_tests::{Grpc, Node, encode, eventually};
+use muster_tests::{Config, Grpc, Node, encode, eventually};
 use serde_json::{Value, json};
 
 fn follow(node: &Node, source: &Node, flags: &str) -> Process {
@@ -83,7 +83,8 @@ fn values_of_operators_survive_the_move_and_those_of_clients_stay_theirs() {
 
 #[test]
 fn restart_of_the_command_takes_nothing_from_any_list() {
-    let (source, node) = (Node::start(), Node::start());
+    // The restart hold would hide a shrinking list from subscribers.
+    let [source, node] = [(); 2].map(|()| Node::with(Config::new().text("naming", "restart-hold", "0s")));
     let _providers = [provider(&source, 1, 1.0), provider(&node, 2, 2.0)];
     let stopping = provider(&node, 3, 3.0);
     let mut first = follow(&node, &source, " --two-way");
