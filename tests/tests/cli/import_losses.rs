@@ -169,6 +169,7 @@ fn health_checks_that_are_off_only_in_the_source_keep_follow_from_catching_up() 
         "{output}"
     );
 
-    node.put("/nacos/v3/admin/ns/ops/switches?entry=healthCheckEnabled&value=false").has(200, "ok");
+    let remedy = output.split_whitespace().skip_while(|word| *word != "PUT").nth(1).expect("a request");
+    node.put(remedy).has(200, "ok");
     import(&node, 0, &format!("{line} --apply"));
 }

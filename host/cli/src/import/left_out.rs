@@ -69,7 +69,7 @@ impl LeftOut {
             reason: "Muster would check instances that the source does not, and may find them unhealthy"
                 .into(),
             remedy: "Turn the checks on in the source, or off on Muster with \
-                     PUT /nacos/v3/admin/ns/ops/switches?entry=healthCheckEnabled&value=false",
+                     PUT /nacos/v3/admin/ns/ops/switches?entry=check&value=false",
         }
     }
 
