@@ -44,6 +44,8 @@ const ROUTES_2: &[Route] = &[
     ("/v1/cs/history", "dataId=shop.yaml", "v1.history.detail.unknown"),
     ("/v1/ns/service/names", "", "v1.service.names"),
     ("/v1/ns/catalog/services", "withInstances=false&pageNo=1", "v1.catalog.services"),
+    // Not a list of instances, so --follow reads each service.
+    ("/v1/ns/catalog/services", "withInstances=true", "empty-page"),
     (
         "/v1/ns/catalog/service",
         "namespaceId=public&serviceName=DEFAULT_GROUP%40%40billing",
