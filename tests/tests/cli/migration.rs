@@ -183,6 +183,27 @@ fn mock(count: usize) -> MockNacos {
 }
 
 #[test]
+fn a_change_goes_to_the_tenant_that_has_the_configuration_and_a_new_one_to_both() {
+    let (nacos, node) = (mock(0), Node::start());
+    let page = r#"{"totalCount":1,"pageItems":[{"dataId":"old","group":"G","content":"1"}]}"#;
+    nacos.respond("/v1/cs/configs?search=accurate&tenant=public", 200, page);
+    nacos.respond("/v1/cs/configs?show=all", 200, "");
+    nacos.respond("/v1/cs/configs?show=all&dataId=old&tenant=public", 200, r#"{"content":"1"}"#);
+    nacos.accept_writes("/v1/cs/configs");
+    publish(&node, "old", "1");
+    let link = link_mock(&node, &nacos, " --writable muster");
+    wait_for_line(&link.log, "caught up", DEADLINE);
+    publish(&node, "old", "2");
+    publish(&node, "new", "2");
+    let is_written = |(name, tenant)| {
+        nacos.requests(&format!("POST {CONFIGS}?dataId={name}&group=G&tenant={tenant} ")) > 0
+    };
+    let expected = [("old", "public"), ("new", ""), ("new", "public")];
+    eventually(DEADLINE, || ensure(expected.into_iter().all(is_written), || link.log.text()));
+    assert!(!is_written(("old", "")));
+}
+
+#[test]
 fn idle_rounds_read_one_configuration_each() {
     let (nacos, node) = (mock(100), Node::start());
     let link = link_mock(&node, &nacos, "");

@@ -109,12 +109,24 @@ impl Api {
     }
 
     /// Like [`Api::tenants`], but spares the source the requests for a tenant that it does not use.
-    pub(super) fn used_tenants<'a>(&self, key: &'a ConfigKey) -> Vec<&'a str> {
+    fn used_tenants<'a>(&self, key: &'a ConfigKey) -> Vec<&'a str> {
         let mut tenants = self.tenants(key.namespace());
         if !self.has_public_tenant.load(Ordering::Relaxed) {
             tenants.truncate(1);
         }
         tenants
+    }
+
+    /// Returns the tenants that have a configuration, or all that are in use if it is new. A twin that nobody edits
+    /// would soon differ from its original.
+    pub(super) async fn tenants_to_write<'a>(&self, key: &'a ConfigKey) -> Result<Vec<&'a str>, Error> {
+        let (used, mut owners) = (self.used_tenants(key), Vec::new());
+        for &tenant in used.iter().filter(|_| used.len() > 1) {
+            if !matches!(self.config_in(key, tenant).await?, Fetched::Missing) {
+                owners.push(tenant);
+            }
+        }
+        Ok(if owners.is_empty() { used } else { owners })
     }
 
     fn tenant_parameter<'a>(&self, tenant: &'a str) -> (&'static str, &'a str) {

@@ -26,7 +26,7 @@ pub struct Publication<'a> {
 
 impl Server {
     /// Publishes a configuration, or deletes it if there is no `publication`. In the default namespace, it writes to
-    /// each tenant that the server uses for it.
+    /// each tenant that has it, and a new one to each that is in use.
     ///
     /// # Errors
     /// Returns an error if a request fails or is refused.
@@ -52,7 +52,7 @@ impl Server {
             form.retain(|(_, value)| !value.is_empty());
             replaces = publication.replaces.map(|md5| md5.to_string());
         }
-        let tenants = api.used_tenants(key);
+        let tenants = api.tenants_to_write(key).await?;
         // Some versions take both tenants for one, so that the second comparison would fail.
         let replaces = replaces.filter(|_| tenants.len() == 1);
         let headers = replaces.as_deref().map(|md5| ("casMd5", md5));
