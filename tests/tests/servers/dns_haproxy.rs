@@ -21,7 +21,7 @@ impl Haproxy {
     fn start(sections: &str) -> Self {
         let port = free_port();
         let text = format!(
-            "global\n stats socket ipv4@127.0.0.1:{port}\n stats timeout 1m\n maxconn 100\n nbthread 1\n\
+            "global\n stats socket ipv4@127.0.0.1:{port}\n stats timeout 1m\n maxconn 400\n nbthread 1\n\
              defaults\n timeout connect 1m\n timeout server 1m\n{sections}\n"
         );
         Self {
@@ -94,6 +94,8 @@ fn section_of_the_manual_keeps_200_servers_with_their_weights() {
     node.delete("/nacos/v1/ns/instance?serviceName=orders&ip=127.0.1.200&port=80").ok();
     servers.remove("127.0.1.200");
     assert_eq!(haproxy.steady_servers("orders", 199, queries), servers);
+    // It has taken the targets' addresses from the SRV responses; asking for them starts with AAAA.
+    assert_eq!(node.metric(r#"muster_dns_queries_total{transport="tcp",result="empty"}"#), 0.0);
 }
 
 #[test]

@@ -245,6 +245,7 @@ impl Zone {
 /// A response that stays within the size that the client accepts.
 struct Response<'a> {
     packet: Packet<'a>,
+    opt: Option<ResourceRecord<'a>>,
     size: usize,
     max_size: usize,
     /// Whether a response that lacks records says so. Otherwise the client uses it as it is.
@@ -260,6 +261,7 @@ impl<'a> Response<'a> {
         }
         Self {
             packet,
+            opt: None,
             size: HEADER_SIZE,
             max_size: HEADER_SIZE,
             flags_truncation: true,
@@ -282,7 +284,7 @@ impl<'a> Response<'a> {
             let ttl = u32::from(self.has_bad_version) << 24;
             let opt = OPT { opt_codes: Vec::new(), udp_packet_size: OFFERED_UDP_SIZE, version: 0 };
             let root = Name::new_with_labels(&[]);
-            self.packet.additional_records.push(ResourceRecord::new(root, CLASS::IN, ttl, RData::OPT(opt)));
+            self.opt = Some(ResourceRecord::new(root, CLASS::IN, ttl, RData::OPT(opt)));
             self.size += 1 + RECORD_SIZE;
         }
     }
@@ -375,6 +377,8 @@ impl<'a> Response<'a> {
         if outcome == Outcome::Truncated && self.flags_truncation {
             self.packet.set_flags(PacketFlag::TRUNCATION);
         }
+        // HAProxy ignores what follows the OPT record, and would ask for each target's address.
+        self.packet.additional_records.extend(self.opt);
         self.packet.build_bytes_vec_compressed().ok()
     }
 }
