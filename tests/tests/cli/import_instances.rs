@@ -8,6 +8,11 @@ use muster_tests::wait::ensure;
 use muster_tests::{Config, Grpc, Node, encode, eventually};
 use serde_json::{Value, json};
 
+/// Starts a node without the restart hold, during which it hides shrinking lists and does not know who has left.
+fn start_node() -> Node {
+    Node::with(Config::new().text("naming", "restart-hold", "0s"))
+}
+
 fn follow(node: &Node, source: &Node, flags: &str) -> Process {
     let line = format!("http://127.0.0.1:{} --follow --skip-users --interval 100ms{flags}", source.port());
     let follower = start(node, &line);
@@ -50,7 +55,7 @@ fn wait_for(node: &Node, expected: &Value) {
 
 #[test]
 fn providers_show_on_both_sides_move_back_and_leave() {
-    let (source, node) = (Node::start(), Node::start());
+    let (source, node) = (start_node(), start_node());
     let (_there, moving, stopping) =
         (provider(&source, 1, 1.0), provider(&node, 2, 2.0), provider(&node, 3, 3.0));
     node.post("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port=9&ephemeral=false").ok();
@@ -70,7 +75,7 @@ fn providers_show_on_both_sides_move_back_and_leave() {
 
 #[test]
 fn values_of_operators_survive_the_move_and_those_of_clients_stay_theirs() {
-    let (source, node) = (Node::start(), Node::start());
+    let (source, node) = (start_node(), start_node());
     let _providers = [provider(&source, 1, 1.0), provider(&source, 2, 0.5)];
     let (instance, lane) =
         ("serviceName=web&ip=127.0.0.1&port=1&clusterName=east", encode(r#"{"lane":"gray"}"#));
@@ -83,8 +88,7 @@ fn values_of_operators_survive_the_move_and_those_of_clients_stay_theirs() {
 
 #[test]
 fn restart_of_the_command_takes_nothing_from_any_list() {
-    // The restart hold would hide a shrinking list from subscribers.
-    let [source, node] = [(); 2].map(|()| Node::with(Config::new().text("naming", "restart-hold", "0s")));
+    let (source, node) = (start_node(), start_node());
     let _providers = [provider(&source, 1, 1.0), provider(&node, 2, 2.0)];
     let stopping = provider(&node, 3, 3.0);
     let mut first = follow(&node, &source, " --two-way");
@@ -113,7 +117,7 @@ fn restart_of_the_command_takes_nothing_from_any_list() {
 
 #[test]
 fn provider_that_returns_to_an_edited_copy_is_not_taken_for_one() {
-    let (source, node) = (Node::start(), Node::start());
+    let (source, node) = (start_node(), start_node());
     let moving = provider(&node, 1, 1.0);
     let _follower = follow(&node, &source, " --two-way");
     // As Nacos's console does, send back all the metadata that is shown.

@@ -189,6 +189,8 @@ fn drained() -> Instance {
 #[test]
 fn values_that_only_the_seed_has_become_overrides_even_if_the_first_proposal_fails() {
     let mut node = node();
+    // The first tick starts the periodic sweep.
+    node.step(Naming::tick);
     try_seed(&mut node, vec![drained()]).unwrap();
     node.drops_proposals = true;
     assert_eq!(register(&mut node, with(80, &[("version", "1")])), drained());
