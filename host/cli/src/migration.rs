@@ -140,7 +140,7 @@ async fn status(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> 
     }
     if report.conflict_count > 0 {
         lines.push(format!(
-            "Changed in {}: {}. Make the same change in {writable}, or discard it with `muster migration overwrite`:",
+            "With a version of their own in {}: {}. Make the same change in {writable}, or discard it with `muster migration overwrite`:",
             writable.other(),
             report.conflict_count
         ));

@@ -266,7 +266,8 @@ async fn follow(
     tokio::select! {
         () = signals.stop() => {}
         () = follower.run(baseline) => print_line(&if follower.is_text {
-            "the source is now this cluster, so there is nothing left to follow".to_owned()
+            let hint = if follower.is_two_way { "; run `muster migration end`" } else { "" };
+            format!("the source is now this cluster, so there is nothing left to follow{hint}")
         } else {
             json!({ "event": "repointed" }).to_string()
         }),

@@ -163,7 +163,7 @@ impl Follower<'_> {
                 }
                 Outcome::Conflict(md5) => {
                     self.warn(format!(
-                        "configuration {key} was changed in {following}, although {writable} is the writable side. Make \
+                        "configuration {key} has a version of its own in {following}, although {writable} is writable. Make \
                          the same change in {writable}, or discard it with `muster migration overwrite {key}`"
                     ));
                     conflicts.push(KeyedMd5 { key: key.clone(), md5: *md5 });
