@@ -213,7 +213,10 @@ async fn overwrite(server: &NodeClient, names: &[String]) -> Result<(), Failure>
     }
     change(server, MigrationChange::Overwrite { conflicts: conflicts.clone() }).await?;
     for KeyedMd5 { key, .. } in &conflicts {
-        print_line(&escape::line(&format!("The link will copy {key} from {writable}.")));
+        print_line(&escape::line(&format!(
+            "The link will copy {key} from {writable}, or delete it in {} if {writable} does not have it.",
+            writable.other()
+        )));
     }
     server.print(&format!("Other conflicts: {}.", report.conflict_count.saturating_sub(conflicts.len())));
     Ok(())

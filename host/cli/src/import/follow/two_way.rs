@@ -22,6 +22,8 @@ use std::collections::BTreeMap;
 const RETRY_ROUNDS: usize = 30;
 /// Bases are stored in batches of this size at most, which keeps a request below its limit.
 const MAX_UNSAVED_BASES: usize = MAX_CHANGE_ITEMS / 2;
+/// Content up to this size fits Nacos's default limit on forms, even if every byte is escaped.
+const SAFE_CONTENT_BYTES: usize = 650_000;
 
 /// What became of a configuration whose listed MD5s differ.
 #[derive(Clone)]
@@ -287,6 +289,12 @@ impl Follower<'_> {
         Ok(match written {
             _ if is_stored => Ok(()),
             Ok(()) => Err("Nacos accepted it, but has another content".into()),
+            Err(error) if config.is_some_and(|config| config.content.len() > SAFE_CONTENT_BYTES) => {
+                Err(format!(
+                    "{error}. If it is too large: Nacos takes 2 MB after URL encoding, unless you raise \
+                 server.tomcat.max-http-form-post-size"
+                ))
+            }
             Err(error) => Err(error.to_string()),
         })
     }
