@@ -30,12 +30,19 @@ fn try_muster(node: &Node, line: &str) -> (Option<i32>, String) {
     (status.code(), output)
 }
 
-/// Waits until a command prints `text` and exits with `code`.
+/// Asserts that a command prints `text` and exits with `code`.
 #[track_caller]
 fn muster(node: &Node, code: i32, line: &str, text: &str) {
+    let (found, output) = try_muster(node, line);
+    assert!(found == Some(code) && output.contains(text), "{line}: {found:?} {output}");
+}
+
+/// Waits until `muster status` prints `text` and succeeds.
+#[track_caller]
+fn wait_for_status(node: &Node, text: &str) {
     eventually(DEADLINE, || {
-        let (found, output) = try_muster(node, line);
-        ensure(found == Some(code) && output.contains(text), || format!("{line}: {found:?} {output}"))
+        let (code, output) = try_muster(node, "status");
+        ensure(code == Some(0) && output.contains(text), || output)
     });
 }
 
@@ -91,7 +98,7 @@ fn one_side_is_writable_and_a_switch_loses_no_change() {
     publish(&nacos, "a", "back");
     wait_for(&node, "a", Some("back"));
 
-    muster(&node, 0, "status", "writable in Nacos; the link is running, lag ");
+    wait_for_status(&node, "writable in Nacos; the link is running, lag ");
     node.get("/nacos/metrics").has(200, "\nmuster_migration_lag_seconds ");
     muster(&node, 0, "migration end", "Ended");
     let (status, output) = link.finish(DEADLINE);
@@ -114,7 +121,7 @@ fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
     assert!(first.wait(DEADLINE).success(), "{}", first.log.text());
     node.stop();
     node.start_again();
-    muster(&node, 0, "status", "the link to Nacos is not running");
+    wait_for_status(&node, "the link to Nacos is not running");
     muster(&node, 1, "migration switch nacos", "the link is not running");
     assert!(import(&node, 1, &line(&nacos).replace(" --two-way", "")).contains("add --two-way"));
     let other = line(&nacos).replace("127.0.0.1", "localhost");
@@ -131,7 +138,7 @@ fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
     let contents = |side| json!(["both", "there", "here"].map(|name| content(side, name)));
     assert_eq!(contents(&nacos), json!(["nacos", "nacos", "muster"]));
     assert_eq!(contents(&node), json!(["muster", "1", "muster"]));
-    muster(&node, 0, "status", "changed in Nacos although Muster is the writable side: 2");
+    wait_for_status(&node, "changed in Nacos although Muster is the writable side: 2");
     muster(&node, 1, "migration switch nacos", "Muster stays writable: public/G/both differs");
 
     publish(&node, "there", "nacos");
