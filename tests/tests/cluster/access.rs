@@ -20,11 +20,11 @@ const SWITCHES: &str = "/nacos/v3/admin/ns/ops/switches?entry=pushEnabled&value=
 #[test]
 fn member_that_has_not_joined_refuses_remote_administration() {
     let cluster = Cluster::start_first_of(2);
-    let outsider =
-        Node::with(cluster.invite(1).text("cluster", "secret", "Marked-Secret of another cluster"));
-    let plugins = "/nacos/v3/admin/muster/plugins";
-    assert_eq!(send_as_remote(&outsider, "GET", plugins), 403);
-    assert_eq!(outsider.get(plugins).status, 200);
+    let config = cluster.invite(1).text("access", "clients", "login");
+    let outsider = Node::with(config.text("cluster", "secret", "Marked-Secret of another cluster"));
+    let members = "/nacos/v3/admin/core/cluster/node/list";
+    assert_eq!(send_as_remote(&outsider, "GET", members), 403);
+    assert_eq!(outsider.get(members).status, 200);
 }
 
 #[test]
