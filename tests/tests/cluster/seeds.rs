@@ -19,7 +19,8 @@ fn put(node: &Node, body: &Value) -> Reply {
 
 #[test]
 fn every_member_serves_seeds_until_their_providers_move() {
-    let mut cluster = Cluster::start(3);
+    // During the restart hold, a member may also list what it knew before its restart.
+    let mut cluster = Cluster::start_with(3, |config| config.text("naming", "restart-hold", "0s"));
     wait_all_up(&cluster);
     wait_for_leader(&cluster, 3);
     let seed =

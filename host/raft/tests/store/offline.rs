@@ -112,9 +112,11 @@ async fn export_has_one_line_per_row() {
         "turn-ends",
         "labels",
         "group-quota",
+        "migration",
+        "migration-base",
     ];
-    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 23 + 11);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 23 + 13);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
@@ -183,7 +185,7 @@ async fn inconsistent_file_is_reported() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
-    assert_finding(&row, FindingKind::Damage, &["row Quota", "Sidecar"]);
+    assert_finding(&row, FindingKind::Damage, &["row MigrationBase", "Sidecar"]);
     assert_finding(&row, FindingKind::Damage, &["the snapshot and the rows contain the same entries"]);
 }
 
