@@ -9,7 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// How long a link counts as running after a renewal. Its copies in Nacos last 120 s, so a successor finds them.
+/// Lease duration of a link. Its copies in Nacos last 120 s, so a successor finds them.
 pub const LEASE: Millis = Millis::from_secs(15);
 /// Maximum number of conflicts that a report names.
 pub const MAX_LISTED_CONFLICTS: usize = 100;
@@ -197,7 +197,7 @@ pub struct ThreeWay {
     pub base: Option<Md5>,
 }
 
-/// What a link does with a configuration.
+/// The action that a link takes for a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     /// Both sides are equal.

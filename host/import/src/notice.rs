@@ -15,7 +15,7 @@ pub struct Notice {
     pub example: String,
 }
 
-/// What a notice means for the import.
+/// The effect of a notice on the import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Nothing is lost.

@@ -56,7 +56,7 @@ pub(super) async fn check(
                 metadata: source.metadata.iter().collect(),
                 ..Instance::new(&source.ip, source.port)
             };
-            // What no setting accepts comes first, so that the remedy is sufficient.
+            // Check the fixed rules first, so that a setting is suggested only if it would help.
             let result = validate::instance(&instance.cluster, &instance.metadata)
                 .map_err(|error| ImportResult::refused("admission", error))
                 .and_then(|()| service.clone())

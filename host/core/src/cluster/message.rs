@@ -29,7 +29,7 @@ pub struct LivenessInquiry {
     pub silent: Vec<(PublicationKey, Millis)>,
 }
 
-/// Where the provider of a seed, an instance of another registry, is registered.
+/// Registration state of the provider behind a seed, which is an instance of another registry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum SeedStanding {
@@ -53,7 +53,7 @@ pub struct SeedRecord {
     pub instance: Arc<Instance>,
     /// Time until it expires.
     pub remaining: Millis,
-    /// Where its provider is registered.
+    /// Registration state of its provider.
     pub standing: SeedStanding,
 }
 

@@ -179,7 +179,7 @@ impl Naming {
         let addresses: Vec<_> =
             instances.iter().map(|instance| (instance.ip.clone(), instance.port)).collect();
         let seeded = last_known.seeds.refresh(now, service, instances, lifetime, &registered)?;
-        // What was stored before the restart must not outlast its seed.
+        // A last-known instance must not outlast its seed.
         for (ip, port) in addresses {
             last_known.take(service, &ip, port);
         }

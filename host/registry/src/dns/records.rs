@@ -18,7 +18,7 @@ const POINTER_SIZE: usize = 2;
 /// Size of the priority, weight and port of an SRV record.
 const SERVICE_FIELDS_SIZE: usize = 6;
 
-/// Where an instance runs.
+/// The host of an instance.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq)]
 pub(super) enum Host<'a> {
     Address(IpAddr),
@@ -61,7 +61,7 @@ impl<'a> Host<'a> {
     }
 }
 
-/// What a record says.
+/// The data of a record.
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq)]
 pub(super) enum Content<'a> {
     Address(IpAddr),

@@ -1,6 +1,6 @@
 //! Decides what to write to Nacos for one address of one service. No I/O.
 //!
-//! What Nacos does shapes the rules:
+//! The rules follow from Nacos's behaviour:
 //! - It lists a gRPC registration and an HTTP one side by side, so a copy must go when its provider arrives.
 //! - All HTTP registrations of an address are one, so a write for the copy would hit a 1.x provider that has replaced it.
 //! - Its console stores all metadata of an edited copy as an operator's, so the provider has the mark when it returns.
@@ -19,13 +19,13 @@ const RENEWAL_INTERVAL: Millis = Millis::from_secs(30);
 const LIST_LAG: Millis = Millis::from_secs(1);
 /// Maximum wait for a pause in the requests of an HTTP client, which may serve many services.
 const MAX_PAUSE_WAIT: Millis = Millis::from_secs(3);
-/// How long a provider that both sides list is watched closely. Nacos notices within 20 s that one has left.
+/// Duration of close polling for a provider that both sides list. Nacos detects a departure within 20 s.
 const HANDOVER_TIME: Millis = Millis::from_secs(20);
 /// A heartbeat that is this late will not come.
 const BEAT_TOLERANCE: Millis = Millis::from_secs(3);
 const RETRY_DELAY: Millis = Millis::from_secs(5);
 
-/// What Muster has at the address.
+/// Muster's state for one address.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::import) enum Presence {
     Registered(Instance),
@@ -37,7 +37,7 @@ pub(in crate::import) enum Presence {
     Unknown,
 }
 
-/// What Nacos lists at the address.
+/// Nacos's state for one address.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(in crate::import) struct Listed {
     /// The copy that this cluster has made.

@@ -46,7 +46,7 @@ struct ConfigLane {
     listing_time: Duration,
 }
 
-/// What a reading found.
+/// The result of one read.
 #[derive(Default)]
 struct Changes {
     changed: Vec<Entry>,

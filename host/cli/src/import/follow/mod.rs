@@ -62,9 +62,9 @@ pub(super) struct FollowStatus {
     last_failure: [String; 2],
     /// When each printed warning last occurred, so that it appears once.
     warnings: BTreeMap<String, Millis>,
-    /// What the running round of each lane has left out so far.
+    /// Items left out so far in the current round, per lane.
     gathered: [BTreeSet<String>; 2],
-    /// What the last complete round of each lane has left out.
+    /// Items left out in the last complete round, per lane.
     left_out: [BTreeSet<String>; 2],
     /// The number of items that the first copy left out, and that no flag accepts.
     first_left_out: usize,

@@ -25,7 +25,7 @@ const MAX_UNSAVED_BASES: usize = MAX_CHANGE_ITEMS / 2;
 /// Content up to this size fits Nacos's default limit on forms, even if every byte is escaped.
 const SAFE_CONTENT_BYTES: usize = 650_000;
 
-/// What became of a configuration whose listed MD5s differ.
+/// The result of reconciling a configuration whose listed MD5s differ.
 #[derive(Clone)]
 enum Outcome {
     /// Both sides have this MD5.
