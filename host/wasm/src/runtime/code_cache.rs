@@ -68,6 +68,11 @@ impl CodeCache {
             _ => {}
         }
         check_private(dir, fs::symlink_metadata(dir)?.is_dir())?;
+        // Processes that start together must agree on the key, or they would discard each other's code.
+        let lock = fs::File::open(dir)?;
+        if let Err(error) = lock.lock() {
+            tracing::debug!(%error, "failed to lock the code cache");
+        }
         let key = key(&dir.join("key"))?;
         Ok(Self { dir: dir.to_owned(), key, grew: AtomicBool::new(false) })
     }
@@ -108,7 +113,7 @@ impl CodeCache {
     }
 
     /// If the cache has grown, evicts least recently used code until at most [`MAX_UNUSED_BYTES`] remain
-    /// besides the digests `lock_failure`.
+    /// besides the digests `in_use`.
     ///
     /// Files that cannot be read or deleted are skipped: another process may be evicting concurrently.
     pub(crate) fn evict(&self, engine: &Engine, in_use: impl FnOnce() -> Vec<String>) {
@@ -235,4 +240,24 @@ fn key(path: &Path) -> Result<[u8; 32], CodeCacheError> {
         .map_err(|_| CodeCacheError::NoRandom)?;
     atomic_file::write(path, &key, PRIVATE, Fsync::File)?;
     Ok(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Barrier;
+
+    #[test]
+    fn caches_that_are_opened_together_share_one_key() {
+        let parent = tempfile::tempdir().unwrap();
+        let start = Barrier::new(8);
+        let open = || {
+            start.wait();
+            CodeCache::open(&parent.path().join("cache")).unwrap().key
+        };
+        let keys: HashSet<_> = std::thread::scope(|scope| {
+            [(); 8].map(|()| scope.spawn(open)).into_iter().map(|thread| thread.join().unwrap()).collect()
+        });
+        assert_eq!(keys.len(), 1);
+    }
 }
