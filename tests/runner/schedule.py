@@ -10,7 +10,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from typing import TypeVar
 
-from . import programs, suites
+from . import plugin_cache, programs, suites
 from .commands import CheckError
 from .programs import Program, Totals
 from .suites import Lane, Step, Suite
@@ -58,6 +58,7 @@ def run_suites(chosen: Sequence[Suite]) -> list[SuiteResult]:
     end_to_end: list[Program] = []
     if any(suite.needs_node for suite in chosen):
         timed("build the node", programs.build_node)
+        timed("compile the bundled plugins", plugin_cache.fill)
     names = programs.end_to_end_names()
     if needed := [name for name in names if any(suites.needs_program(suite, name) for suite in chosen)]:
         end_to_end = timed("build the end-to-end tests", lambda: programs.build_end_to_end(needed))

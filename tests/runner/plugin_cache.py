@@ -1,0 +1,45 @@
+"""Fills the cache of compiled plugins that all test nodes share."""
+
+import json
+import subprocess
+import tempfile
+import threading
+from pathlib import Path
+
+from .commands import ENVIRONMENT, MUSTER, TARGET, CheckError
+
+# The same directory as in tests/src/node.rs.
+CACHE = TARGET / "tmp" / "muster" / "plugin-cache"
+TIMEOUT_SECONDS = 10 * 60
+
+# With second opinions a node compiles all health checks before it is ready.
+SETTINGS = """\
+filter = [{{ plugin = "same-cluster-first" }}, {{ plugin = "canary" }}, {{ plugin = "version-match" }}]
+node = {{ address = "127.0.0.1", data-dir = "data" }}
+http = {{ bind = "127.0.0.1:0" }}
+grpc = {{ enabled = false }}
+health = {{ second-opinions = 1, targets = ["loopback"] }}
+plugins = {{ cache-dir = {cache} }}
+"""
+
+
+def fill() -> None:
+    """Compiles the common bundled plugins once. Otherwise dozens of nodes compile them at once, and their requests time out."""
+    with tempfile.TemporaryDirectory() as directory:
+        Path(directory, "muster.toml").write_text(SETTINGS.format(cache=json.dumps(str(CACHE))))
+        command = [str(MUSTER), "serve", "--config", "muster.toml"]
+        with subprocess.Popen(
+            command, cwd=directory, env=ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+        ) as node:
+            watchdog = threading.Timer(TIMEOUT_SECONDS, node.kill)
+            watchdog.start()
+            try:
+                log = ""
+                for line in node.stdout or ():
+                    if line.startswith("muster ready "):
+                        return
+                    log += line
+                raise CheckError(f"the node that compiles the bundled plugins did not start:\n{log}")
+            finally:
+                watchdog.cancel()
+                node.kill()
