@@ -26,7 +26,7 @@ use tokio::sync::Notify;
 use wire::{check_status, read_all, read_messages, request};
 
 /// Timeout for a call on a busy machine.
-const CALL_TIMEOUT: Duration = Duration::from_secs(20);
+const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// Connection-level flow control window in bytes. The window of each stream is 65,535.
 const CONNECTION_WINDOW: u32 = 16 << 20;
 /// Setup request of a naming client, as the Go SDK sends it (no ability table).

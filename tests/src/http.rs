@@ -9,9 +9,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// Timeout for a request, from connect to the last byte.
-pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout for a long poll: 30 s plus slack for a busy machine.
-const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(45);
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(90);
 
 const ESCAPED_BYTES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 

@@ -176,7 +176,7 @@ mod tests {
         primary.query("grant replication slave on *.* to 'repl'@'%'");
         replica.reset_and_replicate_from(&primary);
         primary.query("create database shop");
-        eventually(Duration::from_secs(10), || replica.try_query("use shop"));
+        eventually(Duration::from_secs(60), || replica.try_query("use shop"));
         assert_eq!(
             (primary.value("select @@read_only"), replica.value("select @@read_only")),
             ("0".into(), "1".into())

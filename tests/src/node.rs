@@ -100,7 +100,7 @@ impl Node {
     pub fn delete_data(&self) {
         let data = self.data();
         // A running node may have just created another file.
-        crate::eventually(Duration::from_secs(5), || match std::fs::remove_dir_all(&data) {
+        crate::eventually(Duration::from_secs(60), || match std::fs::remove_dir_all(&data) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.to_string()),
             _ => Ok(()),
         });

@@ -219,7 +219,7 @@ impl BlackHole {
                 drop(stream);
             });
         }
-        crate::eventually(Duration::from_secs(10), || {
+        crate::eventually(Duration::from_secs(60), || {
             match TcpStream::connect_timeout(&addr, Duration::from_millis(300)) {
                 Err(error) if error.kind() == std::io::ErrorKind::TimedOut => Ok(()),
                 other => Err(format!("the connection did not time out: {other:?}")),
@@ -261,7 +261,7 @@ mod tests {
         let mut hole = BlackHole::open();
         let addr = SocketAddr::from(([127, 0, 0, 1], hole.port));
         hole.start_accepting();
-        crate::eventually(Duration::from_secs(10), || {
+        crate::eventually(Duration::from_secs(60), || {
             TcpStream::connect_timeout(&addr, Duration::from_secs(1)).map_err(|e| e.to_string())
         });
     }

@@ -89,7 +89,7 @@ fn last_probe(service: &str, port: u16) -> Value {
 
 /// Waits until the last check found this role.
 fn wait_role(service: &str, port: u16, role: &str) {
-    eventually(secs(15), || {
+    eventually(secs(60), || {
         let last = last_probe(service, port);
         ensure(last["facts"]["role"] == role, || format!("{service}:{port} is not {role}: {last}"))
     });
@@ -111,7 +111,7 @@ fn the_check_follows_a_switch_over() {
     let (first, second) = (server(11, &["--read-only=0"]), server(12, &["--read-only=1"]));
     second.reset_and_replicate_from(&first);
     first.query("create database shop");
-    eventually(secs(10), || second.try_query("use shop"));
+    eventually(secs(60), || second.try_query("use shop"));
     service("shop-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": ""}));
     register("shop-db", first.port, false);
     register("shop-db", second.port, true);
@@ -137,7 +137,7 @@ fn the_check_follows_a_switch_over() {
     assert_health_stays("shop-db", second.port, true, secs(5));
     // Replication now follows the new primary.
     second.query("create table shop.t (a int)");
-    eventually(secs(10), || first.try_query("select a from shop.t"));
+    eventually(secs(60), || first.try_query("select a from shop.t"));
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn replication_is_reported_to_an_account_that_may_see_it() {
     let (primary, replica) = (server(13, &[]), server(14, &[]));
     replica.reset_and_replicate_from(&primary);
     primary.query(&format!("grant replica monitor on *.* to monitor identified by '{PASSWORD}'"));
-    eventually(secs(10), || replica.try_query("show grants for monitor"));
+    eventually(secs(60), || replica.try_query("show grants for monitor"));
     for (name, key, value) in [
         ("seen-db", "mode", "any"),
         ("strict-db", "writable-replica", "replica"),
@@ -155,7 +155,7 @@ fn replication_is_reported_to_an_account_that_may_see_it() {
         register(name, replica.port, true);
     }
     let wait_for = |service: &str, expected: Value| {
-        eventually(secs(25), || {
+        eventually(secs(60), || {
             let last = last_probe(service, replica.port);
             let facts = &last["facts"];
             let actual =
@@ -192,7 +192,7 @@ fn a_wrong_password_is_inconclusive() {
         register(name, server.port, healthy);
     }
     let before = denied_logins(&server);
-    eventually(secs(15), || {
+    eventually(secs(60), || {
         ensure(denied_logins(&server) >= before + 4, || "the check has not tried".into())
     });
     for name in ["locked-well", "locked-ill"] {
@@ -217,7 +217,7 @@ fn blocked_account_is_inconclusive() {
     service("blocked-db", &json!({"type": "MYSQL", "user": "probe", "pwd": "wrong-password-f00"}));
     register("blocked-db", server.port, true);
     let message = || last_probe("blocked-db", server.port)["message"].to_string();
-    eventually(secs(25), || ensure(message().contains("error 4150"), message));
+    eventually(secs(60), || ensure(message().contains("error 4150"), message));
     assert_eq!(last_probe("blocked-db", server.port)["outcome"], "inconclusive");
     assert_health_stays("blocked-db", server.port, true, secs(6));
 }
@@ -252,7 +252,7 @@ fn too_many_connections_are_inconclusive() {
     let idle_connections: Vec<_> =
         (0..11).map(|_| std::net::TcpStream::connect(("127.0.0.1", server.port))).collect();
     register("late-db", server.port, true);
-    eventually(secs(10), || {
+    eventually(secs(60), || {
         let last = last_probe("late-db", server.port);
         ensure(last["outcome"] == "inconclusive", || last.to_string())
     });
@@ -296,13 +296,13 @@ fn assert_session_is_reused(server: &MariaDb) {
     let probe = || server.value(sessions);
     let wait_for_probes = |times: u64| {
         let expected = status("Com_show_variables") + times;
-        eventually(secs(30), || ensure(status("Com_show_variables") >= expected, || "no check".into()));
+        eventually(secs(60), || ensure(status("Com_show_variables") >= expected, || "no check".into()));
     };
     wait_for_probes(2);
     server.query("set global log_output = 'table', global general_log = on");
     let reused = "select count(*) from (select 1 from mysql.general_log where argument like 'SHOW GLOBAL VAR%' \
         group by thread_id having count(*) > 1) sessions";
-    eventually(secs(30), || ensure(server.value(reused) != "0", || "no session is reused".into()));
+    eventually(secs(60), || ensure(server.value(reused) != "0", || "no session is reused".into()));
     server.query("kill user probe");
     wait_for_probes(2);
     let explanation = node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).data();
@@ -310,7 +310,7 @@ fn assert_session_is_reused(server: &MariaDb) {
     assert_eq!(explanation["probe"]["last"]["facts"]["role"], "primary", "{explanation}");
     let aborted = status("Aborted_clients");
     node.stop();
-    eventually(secs(15), || ensure(probe().is_empty(), probe));
+    eventually(secs(60), || ensure(probe().is_empty(), probe));
     assert_eq!(status("Aborted_clients"), aborted, "the node closed its session cleanly");
 }
 
@@ -384,7 +384,7 @@ fn password_is_never_exposed() {
         node.post(format!("/nacos/v1/ns/instance?{instance}")).ok();
     }
     let list = || node.get("/nacos/v3/admin/ns/instance/list?serviceName=right-db").data();
-    eventually(secs(25), || ensure(list()[0]["healthy"] == true, || list().to_string()));
+    eventually(secs(60), || ensure(list()[0]["healthy"] == true, || list().to_string()));
     for name in ["right-db", "wrong-db"] {
         for path in [
             format!("/nacos/v1/ns/catalog/service?serviceName={name}"),

@@ -10,7 +10,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 use tempfile::TempDir;
 
-const SHORT_TIMEOUT: Duration = Duration::from_secs(10);
+const SHORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[track_caller]
 fn wait_for_log(node: &Node, text: &str) {

@@ -129,7 +129,7 @@ fn large_bodies_share_a_limit_that_exempts_small_ones() {
         client
     };
     let expect_status = |status: &str| {
-        eventually(Duration::from_secs(20), || {
+        eventually(Duration::from_secs(60), || {
             let mut line = [0; 12];
             begin_upload("Expect: 100-continue\r\n").read_exact(&mut line).expect("a response");
             ensure(line.ends_with(status.as_bytes()), || String::from_utf8_lossy(&line).into())

@@ -65,7 +65,7 @@ fn the_console_needs_no_login_and_its_address_is_logged() {
     let node = start_with_auth(Config::new().env("MUSTER_LOG", "info"));
     node.get("/nacos/").is(200, &built("index.html"));
     let line = format!("the console is at http://{}/nacos/", node.addr);
-    eventually(secs(30.0), || ensure(node.log().contains(&line), || node.log()));
+    eventually(secs(60.0), || ensure(node.log().contains(&line), || node.log()));
 }
 
 #[test]

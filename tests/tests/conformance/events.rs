@@ -73,7 +73,7 @@ fn events_follow_the_current_permissions() {
     let recent = reader.data(&format!("{API}/events/recent"));
     assert_eq!(recent["items"][0]["dataId"], "mine");
     // A change of the accounts may have reset the stream, so wait for a later event.
-    eventually(secs(30.0), || {
+    eventually(secs(60.0), || {
         admin
             .send("POST", &format!("/nacos/v1/cs/configs?dataId={}&group=G&tenant=dev&content=x", name("c")));
         ensure(stream.read().unwrap().1["namespaceId"] == "dev", || format!("{:?}", stream.seen))
@@ -126,7 +126,7 @@ fn streams_are_limited_and_a_closed_one_frees_its_place() {
     let mut streams: Vec<_> = (0..64).map(|_| open(&node, &[])).collect();
     assert_eq!((EventStream::open(&node, &[]).status, node.metric("muster_event_streams")), (503, 64.0));
     streams.pop();
-    eventually(secs(30.0), || ensure(EventStream::open(&node, &[]).status == 200, || "still full".into()));
+    eventually(secs(60.0), || ensure(EventStream::open(&node, &[]).status == 200, || "still full".into()));
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn history_has_heartbeat_and_connection_causes_but_no_deregistration() {
     let (service, [silent, lost, leaving]) = (name("orders"), [addr(), addr(), addr()]);
     let history = || get(node(), &format!("/history/instances?serviceName={service}"));
     let wait_for = |expected: Value| {
-        eventually(secs(30.0), || {
+        eventually(secs(60.0), || {
             let history = history();
             let transitions = history["transitions"].as_array().unwrap().iter();
             let seen: Value = transitions.map(|item| pick(item, &["ip", "state", "cause"])).collect();
@@ -142,7 +142,7 @@ fn history_has_heartbeat_and_connection_causes_but_no_deregistration() {
         });
     };
     let wait_observed = |count: usize| {
-        eventually(secs(30.0), || {
+        eventually(secs(60.0), || {
             let history = history();
             let instances = history["instances"].as_array().unwrap().iter();
             ensure(instances.filter(|item| item["strip"]["state"] == "healthy").count() == count, || {

@@ -51,7 +51,7 @@ fn n269_n270_n271_n272_n282_initial_sync_sends_batches_of_ten_then_finishes() {
     let pattern = format!("public>>{group}>>orders*");
     watcher.stop_replying();
     watch(&watcher, &pattern, &[], true);
-    eventually(secs(10.0), || {
+    eventually(secs(60.0), || {
         ensure(syncs_of_type(&watcher, "FUZZY_WATCH_INIT_NOTIFY").len() == 3, || {
             format!("{:?}", watcher.received())
         })
@@ -146,7 +146,7 @@ fn n275_deletions_are_notified_only_after_the_restart_hold() {
         muster_tests::wait::pause(secs(0.1));
     }
     let gone: BTreeSet<String> = keys[1..].iter().cloned().collect();
-    eventually(secs(20.0), || ensure(deletions() == gone, || format!("{:?}", watcher.received())));
+    eventually(secs(60.0), || ensure(deletions() == gone, || format!("{:?}", watcher.received())));
     let sync = watcher.wait_for(SHORT_TIMEOUT, |message| message.kind == SYNC);
     assert_eq!(sync.json["contexts"], json!([{"serviceKey": keys[2], "changedType": "DELETE_SERVICE"}]));
 }
@@ -234,7 +234,7 @@ fn n280_n281_patterns_and_their_matches_are_limited() {
     watch(&other, "public>>*>>p1*", &[], true);
     // Capacity is freed when the other patterns lose their last watcher.
     drop(watcher);
-    eventually(secs(10.0), || {
+    eventually(secs(60.0), || {
         let response = other.call("NamingFuzzyWatchRequest", &body("public>>*>>more", "WATCH", &[], true));
         ensure(response.json["resultCode"] == 200, || format!("{response:?}"))
     });

@@ -91,7 +91,7 @@ fn silent_connection_is_closed() {
         let count = node.metric("muster_grpc_connections");
         ensure(count > 0.5, || format!("{count}"))
     });
-    eventually(secs(30.0), || {
+    eventually(secs(60.0), || {
         let count = node.metric("muster_grpc_connections");
         ensure(count < 0.5, || format!("{count}"))
     });

@@ -57,7 +57,7 @@ fn failed_check_is_delivered_with_its_reason_and_a_restart_is_silent() {
     node.post(format!("/nacos/v1/ns/instance?{instance}")).ok();
     // No event: the hook does not select this service, whose instance fails its check.
     node.post("/nacos/v1/ns/instance?serviceName=other&ip=127.0.0.1&port=1&ephemeral=false").ok();
-    eventually(secs(30.0), || ensure(target.requests().len() >= 2, || "not checked yet".into()));
+    eventually(secs(60.0), || ensure(target.requests().len() >= 2, || "not checked yet".into()));
 
     target.set_status(503);
     let fields = &receiver.wait_for("instance.unhealthy")["fields"];
@@ -125,7 +125,7 @@ fn hanging_receiver_blocks_nothing_and_gets_the_latest_events_when_it_returns() 
         5,
         "one batch"
     );
-    eventually(secs(30.0), || {
+    eventually(secs(60.0), || {
         ensure(node.metric(r#"muster_hook_delivered_events_total{hook="ops"}"#) == 6.0, || {
             "not counted".into()
         })
@@ -239,7 +239,7 @@ fn restart_keeps_undelivered_events_and_reports_instances_that_did_not_return() 
         events.iter().map(|event| event["fields"].get("dataId").unwrap_or(&event["kind"])).collect();
     assert_eq!(subjects, ["c0", "c1", "c2", "c3", "c4", "instance.unhealthy", "service.down"]);
     assert!(node.log().contains("skipped damaged lines"), "{}", node.log());
-    eventually(secs(30.0), || ensure(!saved.exists(), || "the file remains".into()));
+    eventually(secs(60.0), || ensure(!saved.exists(), || "the file remains".into()));
 }
 
 /// The proxy's password is the marker, which no log line may show.

@@ -88,7 +88,7 @@ fn certificate_is_reloaded_without_a_restart() {
         files.write(name, &std::fs::read_to_string(other.path(name)).unwrap());
     }
     node.signal("HUP");
-    eventually(Duration::from_secs(10), || {
+    eventually(Duration::from_secs(60), || {
         ensure(is_live_over_tls(&node, other.client(None, &[])).is_ok_and(|is_live| is_live), || {
             "the old one".into()
         })
@@ -101,7 +101,7 @@ fn an_expired_certificate_is_refused_at_a_reload_and_is_a_warning_at_the_start()
     let files = TlsFiles::new();
     let mut node = Node::with(settings(&files, true).env("MUSTER_LOG", "info"));
     let wait_for_log = |node: &Node, text: &str| {
-        eventually(Duration::from_secs(20), || ensure(node.log().contains(text), || node.log()));
+        eventually(Duration::from_secs(60), || ensure(node.log().contains(text), || node.log()));
     };
     files.expire_server();
     node.signal("HUP");

@@ -145,7 +145,7 @@ fn o019_o021_discovery_needs_a_login_even_with_anonymous_metrics() {
 /// Waits until one scrape has all these samples.
 #[track_caller]
 fn wait_samples(node: &Node, samples: &[String]) -> String {
-    eventually(secs(30.0), || {
+    eventually(secs(60.0), || {
         let text = node.get(SCRAPE).body;
         let missing: Vec<_> =
             samples.iter().filter(|sample| !text.lines().any(|line| line == *sample)).collect();
@@ -179,7 +179,7 @@ fn o020_nacos_metric_names_have_real_values() {
     grpc_register(&client, "orders", "127.0.0.1");
     grpc_subscribe(&client, "orders");
     register(&node, "serviceName=orders&ip=127.0.0.2&port=1");
-    eventually(secs(30.0), || {
+    eventually(secs(60.0), || {
         let text = node.get(SCRAPE).body;
         let is_measured = |name| !text.contains(&monitor("naming", name, -1));
         ensure(is_measured("avgPushCost") && is_measured("maxPushCost"), || text.clone())

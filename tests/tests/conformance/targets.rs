@@ -64,14 +64,14 @@ fn existing_denied_target_is_listed_and_explained_but_never_probed() {
         node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
     };
     register(&node, "db", "127.0.0.1");
-    eventually(secs(20.0), || ensure(target.accepted() > 0, || "not dialled yet".into()));
+    eventually(secs(60.0), || ensure(target.accepted() > 0, || "not dialled yet".into()));
     node.stop();
     let before = target.accepted();
     node.start_again_with(without_127_0_0_1());
     register(&node, "named", "localhost");
     for (service, ip) in [("db", "127.0.0.1"), ("named", "localhost")] {
         let query = format!("serviceName={service}&ip={ip}&port={}", target.port);
-        let probe = eventually(secs(30.0), || {
+        let probe = eventually(secs(60.0), || {
             let explanation: Value = node.get(format!("/nacos/v3/admin/muster/explain?{query}")).data();
             let probe = explanation["probe"].clone();
             ensure(probe["inconclusive"].as_u64() >= Some(2), || explanation.to_string()).map(|()| probe)

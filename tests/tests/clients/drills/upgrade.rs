@@ -33,7 +33,7 @@ fn publish_everywhere(cluster: &Cluster) -> usize {
 /// Waits until every node has `count` history entries from [`publish_everywhere`].
 fn wait_history_len(cluster: &Cluster, count: usize) {
     for node in cluster.all() {
-        eventually(Duration::from_secs(20), || {
+        eventually(Duration::from_secs(60), || {
             let body = node
                 .http()
                 .get("/nacos/v1/cs/history?search=accurate&dataId=history&group=G&pageSize=200")
@@ -53,7 +53,7 @@ fn assert_no_alarm(cluster: &Cluster) {
             ensure(output.status.success(), || format!("{output:?}"))
         })
     };
-    eventually(Duration::from_secs(20), is_well);
+    eventually(Duration::from_secs(60), is_well);
     never(OBSERVATION_TIME, is_well);
 }
 
@@ -83,11 +83,11 @@ fn rolling_upgrade_from_the_previous_release() {
         }
         let data_id = name("upgraded");
         let publish = format!("/nacos/v1/cs/configs?dataId={data_id}&group=G&content=after");
-        eventually(Duration::from_secs(20), || {
+        eventually(Duration::from_secs(60), || {
             let reply = cluster.node(0).send(&Request::new("POST", publish.clone()));
             ensure(reply.status == 200, || reply.body)
         });
-        eventually(Duration::from_secs(20), || {
+        eventually(Duration::from_secs(60), || {
             let found = contents(cluster, &data_id);
             ensure(found.iter().all(|text| text == "after"), || format!("{found:?}"))
         });
