@@ -6,3 +6,8 @@ import { useApi } from './query';
 export function useOverview(namespaceId?: string): UseQueryResult<Schemas['Overview']> {
   return useApi('/v3/admin/muster/overview', { namespaceId }, { poll: 5000 });
 }
+
+/** Returns whether the cluster is known to have no quorum, and so refuses changes. */
+export function useIsReadOnly(): boolean {
+  return useOverview().data?.problems.some(({ code }) => code === 'no-quorum') ?? false;
+}

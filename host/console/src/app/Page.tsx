@@ -1,5 +1,8 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useLayoutEffect } from 'preact/hooks';
+import { useNamespaceName } from '../api/namespaces';
+import { dotted } from '../lib/format';
+import { useNamespace } from '../lib/router';
 import { Bands } from './Bands';
 import { isFullWidth } from './layout';
 import { TopBar, type TopBarProps } from './TopBar';
@@ -17,9 +20,12 @@ interface Props extends TopBarProps {
 
 /** The frame of every page. */
 export function Page({ panel, side, full = false, children, ...bar }: Props): JSX.Element {
+  const namespace = useNamespace();
+  const nameOf = useNamespaceName();
+  const title = dotted(bar.title, bar.namespaced && namespace && nameOf(namespace), 'Muster');
   useLayoutEffect(() => {
-    document.title = `${bar.title} · Muster`;
-  }, [bar.title]);
+    document.title = title;
+  }, [title]);
   useLayoutEffect(() => {
     isFullWidth.set(full);
     return () => isFullWidth.set(false);

@@ -1,6 +1,7 @@
 import { CircleAlert, Copy, Lock } from 'lucide-preact';
 import type { ComponentChildren, JSX } from 'preact';
 import { ApiError } from '../api/client';
+import { responseText } from '../api/errorText';
 import { refusedPermission, useSession } from '../api/session';
 import { Button } from './Button';
 import { copy } from './Copy';
@@ -11,7 +12,8 @@ import { common } from './text';
 export function errorText(error: Error): string {
   const permission = refusedPermission(error);
   if (permission) return common.needs(permission);
-  return error instanceof ApiError && error.status === 0 ? common.unreachable : error.message;
+  if (!(error instanceof ApiError)) return error.message;
+  return error.status === 0 ? common.unreachable : responseText(error);
 }
 
 function RawResponse({ error }: { error: Error }): JSX.Element | null {

@@ -1,0 +1,67 @@
+import { useQuery } from '@tanstack/preact-query';
+import { useNamespace } from '../lib/router';
+import { call } from './client';
+import { missingPermission, type Session, useSession } from './session';
+
+/** The key of the names. It differs from the route's, whose counts change with every publish. */
+export const NAMES = '/names';
+const STORAGE_KEY = `muster.namespace:${location.pathname}`;
+
+/** Returns the names by ID. A name that several namespaces share includes the ID. */
+async function loadNames(): Promise<Map<string, string>> {
+  const namespaces = (await call('get', '/v3/admin/core/namespace/list', {})).map((entry) => {
+    const id = entry.namespace || 'public';
+    return { id, name: entry.namespaceShowName.trim() || id };
+  });
+  const uses = new Map<string, number>();
+  for (const { name } of namespaces) uses.set(name, (uses.get(name) ?? 0) + 1);
+  return new Map(
+    namespaces.map(({ id, name }) => [id, uses.get(name) === 1 || name === id ? name : `${name} (${id})`]),
+  );
+}
+
+const NONE = new Map<string, string>();
+
+/** Returns the names of the namespaces that the user may see, by ID. It is empty until they are loaded. */
+export function useNamespaceNames({ isFresh = false } = {}): ReadonlyMap<string, string> {
+  const enabled = useSession().access.namespaces.read !== 'none';
+  // Every row of a table may ask. A list of choices is fresh, because a client starts using a namespace without an event.
+  return useQuery({ queryKey: [NAMES], queryFn: loadNames, enabled, staleTime: isFresh ? 0 : Infinity }).data ?? NONE;
+}
+
+/** Returns a function from a namespace's ID to its name, or to the ID if the name is not known. */
+export function useNamespaceName(): (id: string) => string {
+  const names = useNamespaceNames();
+  return (id) => names.get(id) ?? id;
+}
+
+function storageKey({ user }: Session): string {
+  return `${STORAGE_KEY}:${user ?? ''}`;
+}
+
+/** Stores the namespace that the user chose; `undefined` stands for all of them. */
+export function rememberNamespace(session: Session, id: string | undefined): void {
+  localStorage.setItem(storageKey(session), id ?? '');
+}
+
+export function rememberedNamespace(session: Session): string | undefined {
+  return localStorage.getItem(storageKey(session)) || undefined;
+}
+
+/** Returns whether the user may write anything of a kind in a namespace. */
+function mayWriteIn(session: Session, kind: 'services' | 'configs', id: string): boolean {
+  if (session.access[kind].write !== 'some') return session.access[kind].write === 'all';
+  const permissions = session.permissions
+    .filter(({ resource }) => !resource.includes(kind === 'services' ? ':config/' : ':naming/'))
+    .map((permission) => ({ ...permission, resource: `${permission.resource.split(':')[0]}:*` }));
+  return !missingPermission({ ...session, permissions }, 'write', kind, { namespace: id, group: 'any', name: 'any' });
+}
+
+/** Returns the namespace for a new object: the selected one, else the remembered or first one that the user may write. */
+export function useDefaultNamespace(kind: 'services' | 'configs'): string {
+  const session = useSession();
+  const selected = useNamespace();
+  const listed = [...useNamespaceNames().keys()];
+  const remembered = listed.filter((id) => id === rememberedNamespace(session));
+  return selected ?? [...remembered, 'public', ...listed].find((id) => mayWriteIn(session, kind, id)) ?? 'public';
+}
