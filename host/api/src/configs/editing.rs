@@ -46,9 +46,9 @@ types! {
         pub expression: String,
     }
 
-    /// Check the syntax of a content without publishing it.
+    /// Check a content without publishing it.
     ///
-    /// Returns the first error, with its line and column.
+    /// Returns the first syntax error, and the findings of the validators. These run only for a caller who may write.
     pub struct CheckConfig {
         #[serde(flatten)]
         pub config: ConfigParams,
@@ -63,6 +63,11 @@ types! {
         pub error: Option<ConfigSyntaxError>,
         /// Whether the settings refuse to publish this content.
         pub rejected: bool,
+        #[serde(default)]
+        pub findings: Vec<super::ConfigFinding>,
+        /// The validators that apply to the configuration but did not run.
+        #[serde(default)]
+        pub skipped: Vec<super::SkippedValidator>,
     }
 
     pub struct ConfigSyntaxError {

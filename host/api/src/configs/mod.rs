@@ -7,12 +7,14 @@ mod editing;
 mod listeners;
 mod nacos;
 mod transfer;
+mod validation;
 
 pub use catalog::*;
 pub use editing::*;
 pub use listeners::*;
 pub use nacos::*;
 pub use transfer::*;
+pub use validation::*;
 
 use crate::common::Page;
 use crate::{Input, Output};

@@ -97,6 +97,8 @@ async fn check_syntax(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
             column: error.column,
             message: error.message,
         }),
+        findings: Vec::new(),
+        skipped: Vec::new(),
     })
 }
 
