@@ -4,7 +4,8 @@ use crate::error::ReadError;
 use crate::{ConfigService, integrity};
 use muster_core::config::{ConfigKey, HistoryRecord};
 use muster_core::persist::{Row, RowKey};
-use muster_raft::HistoryPage;
+use muster_raft::{DeletionFilter, Deletions, HistoryPage};
+use std::sync::Arc;
 
 impl ConfigService {
     /// Returns a page of the history of `key`, newest first.
@@ -13,6 +14,19 @@ impl ConfigService {
     /// See [`ReadError`].
     pub async fn history(&self, key: &ConfigKey, skip: usize, take: usize) -> Result<HistoryPage, ReadError> {
         Ok(self.store.history(key, skip, take).await?)
+    }
+
+    /// Returns the newest `limit` deletions that pass `filter`, of configurations that have not been created again.
+    pub(crate) async fn deletions(
+        &self,
+        namespace: Option<String>,
+        filter: DeletionFilter,
+        limit: usize,
+    ) -> Result<Deletions, ReadError> {
+        let index = Arc::clone(&self.index);
+        let filter: DeletionFilter =
+            Box::new(move |key, record| !index.has_formal(key) && filter(key, record));
+        Ok(self.store.deletions(namespace, filter, limit).await?)
     }
 
     /// Returns history record `number` with its content, or `None` if `key` has no such record.

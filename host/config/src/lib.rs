@@ -16,6 +16,7 @@ mod history_limit;
 pub mod http;
 mod index;
 mod integrity;
+mod key_path;
 mod line_search;
 mod listener_limit;
 pub mod listening;

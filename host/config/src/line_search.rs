@@ -1,8 +1,8 @@
 //! Searches contents for a text, and returns the line that has it.
 
-use crate::ConfigService;
 use crate::error::ReadError;
 use crate::read::SEARCH_BATCH_SIZE;
+use crate::{ConfigService, key_path};
 use muster_api::configs::ConfigLineMatch;
 use muster_core::config::{Config, ConfigKey};
 use muster_core::persist::{Row, RowKey};
@@ -14,14 +14,22 @@ use std::sync::Arc;
 const CHARS_BEFORE: usize = 40;
 /// Maximum length of an excerpt.
 const MAX_EXCERPT_CHARS: usize = 160;
+/// Maximum number of keys of a path that are looked for before a content is parsed.
+const MAX_PROBED_KEYS: usize = 8;
 
-/// Finds `term`, which is in lower case, ignoring case.
+/// Finds `term`, which is in lower case, ignoring case: as text, or else as a key path.
 fn find_line(content: &str, term: &str) -> Option<ConfigLineMatch> {
     let lower = content.to_lowercase();
-    let before = &lower[..lower.find(term)?];
-    let index = before.bytes().filter(|byte| *byte == b'\n').count();
-    let column = before.rsplit('\n').next()?.chars().count();
-    let excerpt = content.split('\n').nth(index)?.chars().skip(column.saturating_sub(CHARS_BEFORE));
+    let (index, column) = if let Some(at) = lower.find(term) {
+        (lower[..at].matches('\n').count(), lower[..at].rsplit('\n').next()?.chars().count())
+    } else {
+        // Parsing costs much more than looking for each key.
+        let is_candidate =
+            term.contains('.') && term.split('.').take(MAX_PROBED_KEYS).all(|key| lower.contains(key));
+        (is_candidate.then(|| key_path::find(content, term))??, 0)
+    };
+    let excerpt =
+        content.split('\n').nth(index).unwrap_or_default().chars().skip(column.saturating_sub(CHARS_BEFORE));
     Some(ConfigLineMatch {
         line: index + 1,
         text: excerpt.take(MAX_EXCERPT_CHARS).collect::<String>().trim().to_owned(),

@@ -100,6 +100,7 @@ pub use state::initial_rows::InitialRows;
 pub use state::quarantine::{QuarantineError, QuarantinedCommand};
 pub use storage::file::fsyncs;
 pub use store::audit::AuditContext;
+pub use store::deletions::{DeletionFilter, Deletions};
 pub use store::read::{GetError, HistoryPage, RowCheck};
 pub use store::{
     Corruption, JoinState, MeasureError, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Stall, Store,

@@ -6,6 +6,7 @@ pub(crate) mod audit;
 mod audit_budget;
 mod cleanup;
 mod corruption;
+pub(crate) mod deletions;
 mod execute;
 mod lag;
 mod load_state;

@@ -45,6 +45,66 @@ fn search_finds_names_and_lines_in_all_namespaces() {
 }
 
 #[test]
+fn search_has_exact_filters_wildcards_and_key_paths() {
+    let namespace = name("search");
+    let yaml = "spring:\n  redis:\n    host: db";
+    publish(&key(&namespace, "s-app.yaml"), yaml, "&appName=shop&configTags=eu,pci&desc=Order+cache").data();
+    publish(&key(&namespace, "my-s-app.json"), r#"{"spring": {"redis": {"host": 1}}}"#, "&appName=shop2")
+        .data();
+    publish(&format!("namespaceId={namespace}&groupName=G1&dataId=z"), "spring.redis.host=db", "").data();
+    let find = |query: &str| get(&format!("configs?namespaceId={namespace}&{query}"))["items"].take();
+    for (query, expected) in [
+        ("groupName=G", json!(["my-s-app.json", "s-app.yaml"])),
+        ("groupName=G&limit=1", json!(["my-s-app.json"])),
+        ("appName=shop", json!(["s-app.yaml"])),
+        ("tag=pci", json!(["s-app.yaml"])),
+        ("tag=pc", json!([])),
+        ("type=json", json!(["my-s-app.json"])),
+        ("q=S-app*", json!(["s-app.yaml"])),
+        ("q=*app*", json!(["my-s-app.json", "s-app.yaml"])),
+        ("q=cache+ORDER+*.yaml", json!(["s-app.yaml"])),
+        ("q=spring.redis.host&contents=true", json!(["my-s-app.json", "s-app.yaml", "z"])),
+        ("q=spring.redis.host&contents=true&groupName=G1", json!(["z"])),
+        ("q=spring.host&contents=true", json!([])),
+    ] {
+        assert_eq!(column(&find(query), "dataId"), expected, "{query}");
+    }
+    let found = &find("q=redis.host&contents=true&type=yaml")[0];
+    assert_eq!(found["match"], json!({"line": 3, "text": "host: db"}));
+    assert_eq!((&found["tags"], &found["description"]), (&json!(["eu", "pci"]), &json!("Order cache")));
+    assert_eq!(node().get(format!("{MUSTER}/configs?type=yml")).status, 400);
+}
+
+#[test]
+fn deleted_configurations_are_listed_for_those_who_may_read_them() {
+    let node = start_with_auth(Config::new());
+    let admin = UserSession::admin(&node);
+    let send = |method, namespace, id, extra| {
+        admin.send(method, &format!("/nacos/v3/admin/cs/config?{}{extra}", key(namespace, id))).data()
+    };
+    for (namespace, id) in [("dev", "b"), ("dev2", "c"), ("dev", "a"), ("dev", "again")] {
+        send("POST", namespace, id, "&content=x&appName=shop&configTags=eu&desc=Notes");
+        send("POST", namespace, id, "&content=y&tag=canary");
+        send("DELETE", namespace, id, "");
+    }
+    send("DELETE", "dev", "a", "&tag=canary");
+    send("POST", "dev", "again", "&content=x");
+    let list = |user: &UserSession<'_>, query| user.data(&format!("{MUSTER}/configs/deleted?{query}"));
+    assert_eq!(column(&list(&admin, "")["items"], "dataId"), json!(["a", "c", "b"]));
+    assert_eq!(column(&list(&admin, "namespaceId=dev")["items"], "dataId"), json!(["a", "b"]));
+    assert_eq!(column(&list(&admin, "q=b*&tag=eu")["items"], "dataId"), json!(["b"]));
+    let first = list(&admin, "limit=1");
+    assert_eq!((&first["total"], &first["truncated"]), (&json!(3), &json!(true)));
+    let item = &first["items"][0];
+    assert_eq!(json!([item["appName"], item["tags"], item["description"]]), json!(["shop", ["eu"], "Notes"]));
+    let record = item["record"].as_str().expect("an id");
+    let record = admin.data(&format!("/nacos/v3/admin/cs/history?{}&nid={record}", key("dev", "a")));
+    assert_eq!(record["content"], "x");
+    let visible = list(&admin.create_user("ann", &[("dev2:*:*", "r")]), "");
+    assert_eq!((&visible["total"], column(&visible["items"], "dataId")), (&json!(1), json!(["c"])));
+}
+
+#[test]
 fn a_check_locates_the_error_and_publishes_nothing() {
     let key = key(&name("check"), "a.yaml");
     let check = |content, extra| post(&format!("{MUSTER}/config/check"), &key, content, extra).data();

@@ -4,15 +4,32 @@ use super::ConfigTypeName;
 use crate::common::is_default;
 
 types! {
+    /// Selects configurations. All criteria must match.
+    #[derive(Default)]
+    pub struct ConfigFilterParams {
+        /// Default: all.
+        pub namespace_id: Option<String>,
+        /// Words, each of which is part of the data id, the group, the application, a tag or the description, in any
+        /// case. A word with `*` is a pattern for one of them.
+        pub q: Option<String>,
+        /// Only this group.
+        pub group_name: Option<String>,
+        /// Only this application.
+        pub app_name: Option<String>,
+        /// Only those with this tag.
+        pub tag: Option<String>,
+        /// Only this format.
+        #[serde(rename = "type")]
+        pub kind: Option<ConfigTypeName>,
+    }
+
     /// List or search the configurations of one namespace, or of all.
     ///
     /// A configuration whose content matches has the matching line.
     pub struct FindConfigs {
-        /// Default: all.
-        pub namespace_id: Option<String>,
-        /// Part of the data id, the group, the application or a tag, in any case.
-        pub q: Option<String>,
-        /// Also search the contents, for at most 500 matches.
+        #[serde(flatten)]
+        pub filter: ConfigFilterParams,
+        /// Also search the contents for `q`, as text and as a key path in YAML and JSON, for at most 500 matches.
         #[serde(default)]
         pub contents: bool,
         /// Default: 1000. At most 100000.
@@ -38,6 +55,10 @@ types! {
         pub user: Option<Box<str>>,
         #[serde(default, skip_serializing_if = "is_default")]
         pub app_name: Box<str>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub tags: Vec<Box<str>>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub description: Option<Box<str>>,
         /// The number of beta versions.
         #[serde(default, skip_serializing_if = "is_default")]
         pub betas: usize,
@@ -54,6 +75,37 @@ types! {
         pub line: usize,
         /// The line, or the part of it around the match.
         pub text: String,
+    }
+
+    /// List the deleted configurations that the history can restore, newest first.
+    pub struct ListDeletedConfigs {
+        #[serde(flatten)]
+        pub filter: ConfigFilterParams,
+        /// Default: 1000. At most 100000.
+        pub limit: Option<usize>,
+    }
+
+    pub struct DeletedConfigs {
+        pub total: usize,
+        pub truncated: bool,
+        pub items: Vec<DeletedConfig>,
+    }
+
+    pub struct DeletedConfig {
+        /// The history record of the deletion, which holds the last content.
+        pub record: String,
+        pub namespace_id: String,
+        pub group_name: String,
+        pub data_id: String,
+        #[serde(rename = "type")]
+        pub kind: ConfigTypeName,
+        /// The time of the deletion.
+        pub deleted: u64,
+        /// Who deleted it.
+        pub user: Option<Box<str>>,
+        pub app_name: Box<str>,
+        pub tags: Vec<Box<str>>,
+        pub description: Option<Box<str>>,
     }
 
     /// Compare the configurations of two namespaces.

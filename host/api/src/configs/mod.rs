@@ -37,6 +37,7 @@ const ZIP: Output = Output::Stream("application/zip");
 
 routes! {
     FindConfigs: Get "/v3/admin/muster/configs", Read Configs => ConfigCatalog;
+    ListDeletedConfigs: Get "/v3/admin/muster/configs/deleted", Read Configs => DeletedConfigs;
     CompareConfigs: Get "/v3/admin/muster/configs/compare", Read Configs => Vec<ComparedConfig>;
     GetConfigState: Get "/v3/admin/muster/config", Read Configs => ConfigState<'static>;
     CheckConfig: Post "/v3/admin/muster/config/check", Read Configs => ConfigCheck;

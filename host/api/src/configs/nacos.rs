@@ -98,6 +98,9 @@ types! {
         pub config_detail: Option<String>,
         /// Default: `blur`, in which `*` is a wildcard.
         pub search: Option<ConfigSearchMode>,
+        /// `strong` waits until this member has applied all writes.
+        #[schemars(extend("enum" = ["default", "strong"]))]
+        pub consistency: Option<String>,
         pub page_no: Option<usize>,
         pub page_size: Option<usize>,
     }

@@ -1,18 +1,19 @@
-//! `/v3/admin/muster/configs`: lists and searches the configurations of all namespaces, and compares two namespaces.
+//! `/v3/admin/muster/configs`: searches the current and deleted configurations of all namespaces, and compares two.
 
+use super::filter::{ConfigFilter, description, namespace};
 use super::lists::{is_large, send_json};
 use super::{Call, ConfigHttpState, offload_if, search};
 use muster_api::configs::{
     CompareConfigs, ComparedConfig, ComparedVersion, ConfigCatalog, ConfigComparison, ConfigLineMatch,
-    ConfigSummary, FindConfigs,
+    ConfigSummary, DeletedConfig, DeletedConfigs, FindConfigs, ListDeletedConfigs,
 };
 use muster_core::access::Action;
-use muster_core::config::{Config, ConfigKey, ConfigVersion, canonical_namespace};
-use muster_core::validate;
+use muster_core::config::{Config, ConfigKey, ConfigVersion};
 use muster_protocols::async_handler;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{HttpResult, HttpRoutes, V3};
+use muster_raft::{DeletionFilter, Deletions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ type Entry = (ConfigKey, Arc<Config>);
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.route::<FindConfigs>(V3, async_handler!(list));
+    table.route::<ListDeletedConfigs>(V3, async_handler!(list_deleted));
     table.route::<CompareConfigs>(V3, async_handler!(compare));
 }
 
@@ -39,6 +41,8 @@ fn summary((key, config): &Entry, line: Option<ConfigLineMatch>) -> Option<Confi
         modified: version.modified.0,
         user: version.user.clone(),
         app_name: version.app.clone(),
+        tags: version.tags().to_vec(),
+        description: description(version).map(Into::into),
         betas: config.gray.len(),
         beta_only: config.formal.is_none(),
         line,
@@ -50,64 +54,101 @@ fn main_version(config: &Config) -> Option<&ConfigVersion> {
     config.formal.as_ref().or_else(|| config.gray.values().next().map(|gray| &gray.version))
 }
 
-/// Returns whether a name, the application or a tag contains `term`, which is in lower case.
-fn is_named((key, config): &Entry, term: &str) -> bool {
-    let labels =
-        main_version(config).into_iter().flat_map(|version| version.tags().iter().chain([&version.app]));
-    let mut texts = [key.data_id(), key.group()].into_iter().chain(labels.map(|label| &**label));
-    term.is_empty() || texts.any(|text| text.to_lowercase().contains(term))
-}
-
-fn namespace(text: &str) -> Result<String, ApiError> {
-    validate::namespace(text)?;
-    Ok(canonical_namespace(text).to_owned())
-}
-
-/// Returns the configurations that the caller may read, in one namespace or in all, sorted by key.
-async fn readable(call: &Call<'_>, namespace: Option<String>) -> Result<Vec<Entry>, ApiError> {
+/// Returns the configurations that the caller may read and that satisfy `predicate`, in no order.
+async fn readable(
+    call: &Call<'_>,
+    predicate: impl Fn(&ConfigKey, &ConfigVersion) -> bool + Send + 'static,
+) -> Result<Vec<Entry>, ApiError> {
     let (index, principal) = (Arc::clone(call.app.configs.index()), call.principal.clone());
     offload_if(is_large(index.len(), 0), move || {
-        let mut all = index.find_all(|key| namespace.as_ref().is_none_or(|only| only == key.namespace()));
-        all.retain(|(key, _)| principal.allows(Action::Read, &key.into()));
-        all.sort_unstable_by(|(left, _), (right, _)| {
-            (left.data_id(), left.group(), left.namespace()).cmp(&(
-                right.data_id(),
-                right.group(),
-                right.namespace(),
-            ))
+        let mut all = index.find_all(|_| true);
+        all.retain(|(key, config)| {
+            main_version(config).is_some_and(|version| predicate(key, version))
+                && principal.allows(Action::Read, &key.into())
         });
         all
     })
     .await
 }
 
-/// Lists the configurations whose name contains `q`, followed with `contents=true` by those whose content does.
+fn sort_key((key, _): &Entry) -> (&str, &str, &str) {
+    (key.data_id(), key.group(), key.namespace())
+}
+
+fn limit(requested: Option<usize>) -> Result<usize, ApiError> {
+    let limit = Some(requested.unwrap_or(DEFAULT_LIMIT)).filter(|limit| *limit <= MAX_LIMIT);
+    limit.ok_or_else(|| ApiError::illegal(format!("limit must be at most {MAX_LIMIT}")))
+}
+
+/// Lists the configurations that `q` names, followed with `contents=true` by those whose content has it.
 async fn list(call: &Call<'_>) -> HttpResult {
     let request: FindConfigs = call.parse()?;
-    let namespace = request.namespace_id.as_deref().map(namespace).transpose()?;
-    let term = search::check_term(request.q.as_deref().unwrap_or_default(), &["q"])?.to_lowercase();
-    let limit = request.limit.unwrap_or(DEFAULT_LIMIT);
-    if limit > MAX_LIMIT {
-        return Err(ApiError::illegal(format!("limit must be at most {MAX_LIMIT}")));
-    }
-    let in_contents = request.contents && !term.is_empty();
+    let (filter, limit) = (ConfigFilter::parse(request.filter)?, limit(request.limit)?);
+    let in_contents = request.contents && !filter.term.is_empty();
     let is_heavy = is_large(call.app.configs.index().len(), 0);
     let slot = if is_heavy { Some(call.app.large_lists.acquire(call).await?) } else { None };
-    let all = readable(call, namespace).await?;
+    let criteria = filter.clone();
+    let mut all = readable(call, move |key, version| {
+        criteria.selects(key, version) && (in_contents || criteria.is_named(key, version))
+    })
+    .await?;
     let (mut lines, mut truncated) = (BTreeMap::new(), false);
     if in_contents {
         let is_scan = is_large(all.len(), search::content_bytes(&all));
         let _scan = if is_scan { Some(call.app.content_scans.acquire(call).await?) } else { None };
-        lines = call.app.configs.find_lines(&all, &term, MAX_CONTENT_MATCHES + 1).await?;
+        // The order decides which matches are kept.
+        all = offload_if(is_scan, move || {
+            all.sort_unstable_by(|left, right| sort_key(left).cmp(&sort_key(right)));
+            all
+        })
+        .await?;
+        lines = call.app.configs.find_lines(&all, &filter.term, MAX_CONTENT_MATCHES + 1).await?;
         truncated = lines.len() > MAX_CONTENT_MATCHES && lines.pop_last().is_some();
     }
     send_json(slot, move || {
-        let (named, others): (Vec<_>, Vec<_>) = (0..all.len()).partition(|at| is_named(&all[*at], &term));
-        let found: Vec<_> =
-            named.into_iter().chain(others.into_iter().filter(|at| lines.contains_key(at))).collect();
-        let items = found.iter().take(limit).filter_map(|at| summary(&all[*at], lines.remove(at)));
-        let (total, items) = (found.len(), items.collect());
+        let ranked = all.iter().enumerate().filter_map(|(at, entry)| {
+            let is_named = !in_contents || filter.is_named(&entry.0, main_version(&entry.1)?);
+            (is_named || lines.contains_key(&at)).then_some((!is_named, sort_key(entry), at))
+        });
+        let mut found: Vec<_> = ranked.collect();
+        let total = found.len();
+        if total > limit {
+            found.select_nth_unstable(limit);
+            found.truncate(limit);
+        }
+        found.sort_unstable();
+        let items = found.iter().filter_map(|(.., at)| summary(&all[*at], lines.remove(at))).collect();
         reply::enveloped(ConfigCatalog { total, truncated: truncated || total > limit, items })
+    })
+    .await
+}
+
+/// Lists the deleted configurations that the caller may read, newest first.
+async fn list_deleted(call: &Call<'_>) -> HttpResult {
+    let request: ListDeletedConfigs = call.parse()?;
+    let (filter, limit) = (ConfigFilter::parse(request.filter)?, limit(request.limit)?);
+    let slot = call.app.large_lists.acquire(call).await?;
+    let (namespace, principal) = (filter.namespace.clone(), call.principal.clone());
+    let is_listed: DeletionFilter = Box::new(move |key, record| {
+        filter.selects(key, &record.version)
+            && filter.is_named(key, &record.version)
+            && principal.allows(Action::Read, &key.into())
+    });
+    let Deletions { total, records } = call.app.configs.deletions(namespace, is_listed, limit).await?;
+    send_json(Some(slot), move || {
+        let items = records.into_iter().rev().map(|(number, (key, record))| DeletedConfig {
+            record: number.to_string(),
+            namespace_id: key.namespace().to_owned(),
+            group_name: key.group().to_owned(),
+            data_id: key.data_id().to_owned(),
+            kind: record.version.kind.into(),
+            deleted: record.at.0,
+            user: record.user,
+            tags: record.version.tags().to_vec(),
+            description: description(&record.version).map(Into::into),
+            app_name: record.version.app,
+        });
+        reply::enveloped(DeletedConfigs { total, truncated: total > limit, items: items.collect() })
     })
     .await
 }
@@ -118,7 +159,8 @@ async fn compare(call: &Call<'_>) -> HttpResult {
     let (source, target) = (namespace(&request.namespace_id)?, namespace(&request.target_namespace_id)?);
     let is_heavy = is_large(call.app.configs.index().len(), 0);
     let slot = if is_heavy { Some(call.app.large_lists.acquire(call).await?) } else { None };
-    let sides = [readable(call, Some(source.clone())).await?, readable(call, Some(target.clone())).await?];
+    let side = |namespace: String| readable(call, move |key, _| key.namespace() == namespace);
+    let sides = [side(source.clone()).await?, side(target.clone()).await?];
     let principal = call.principal.clone();
     send_json(slot, move || {
         let mut pairs: BTreeMap<(&str, &str), [Option<ComparedVersion>; 2]> = BTreeMap::new();

@@ -10,6 +10,7 @@ mod common;
 mod content;
 mod editing;
 mod explain;
+mod filter;
 mod history;
 mod listen;
 mod lists;

@@ -181,6 +181,11 @@ pub(crate) fn history_range(config: &ConfigKey) -> Range<Vec<u8>> {
     prefix_range(config_key(HISTORY, config))
 }
 
+/// Returns the range of the history records in `namespace`, or in all namespaces.
+pub(crate) fn namespace_history_range(namespace: Option<&str>) -> Range<Vec<u8>> {
+    prefix_range(namespace.into_iter().fold(vec![HISTORY], with_part))
+}
+
 /// Returns the keys that release 0.1.0 does not know.
 pub(crate) fn since_level_1() -> RangeFrom<Vec<u8>> {
     vec![CONFIG]..

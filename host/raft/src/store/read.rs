@@ -185,6 +185,6 @@ fn page(txn: &ReadTransaction, config: &ConfigKey, positions: Range<usize>) -> R
     Ok(page)
 }
 
-fn not_a_history_record(key: &RowKey) -> TxnError {
+pub(super) fn not_a_history_record(key: &RowKey) -> TxnError {
     TxnError::undecodable(format!("row {key:?}"), "not a history record")
 }
