@@ -173,7 +173,7 @@ EXTENDED = [
         "console",
         "the web console: types, lint, committed assets, and every page in Chromium against the demo cluster",
         Lane.COMPUTING,
-        tools=("console",),
+        tools=("console", "nginx"),
         steps=(console.console_sources, console.console_assets, console.browser_tests),
     ),
     Suite(

@@ -121,7 +121,7 @@ pub struct Reply {
     pub headers: Vec<(String, String)>,
     /// Body as text.
     pub body: String,
-    /// Body of a file download, such as an archive.
+    /// Body of a file download, such as an archive, or a compressed body.
     pub file: Vec<u8>,
 }
 
@@ -197,7 +197,8 @@ impl Reply {
         let length = headers.iter().find(|(n, _)| n == "content-length").and_then(|(_, v)| v.parse().ok());
         let body = &bytes[split + 4..];
         let body = if chunked { decode_chunked(body)? } else { complete_body(body, length)? };
-        let is_file = headers.iter().any(|(name, _)| name == "content-disposition");
+        let is_file =
+            headers.iter().any(|(name, _)| name == "content-disposition" || name == "content-encoding");
         let (body, file) = if is_file { (Vec::new(), body) } else { (body, Vec::new()) };
         Ok(Self {
             status: status.ok_or_else(|| invalid_data("response without a status"))?,

@@ -20,7 +20,12 @@ fn recognize(text: &str) -> Option<AuditObject> {
     if let Some(name) = setting {
         return Some(named("settings", name));
     }
-    let (word, rest) = text.strip_prefix("what operators set for ").unwrap_or(text).split_once(' ')?;
+    if let Some(instance) =
+        text.strip_prefix("what operators set for ").filter(|rest| rest.starts_with("instance "))
+    {
+        return Some(AuditObject { overrides: true, ..recognize(instance)? });
+    }
+    let (word, rest) = text.split_once(' ')?;
     Some(match word {
         "configuration" => grouped("config", rest, "/", "/")?,
         "service" => grouped("service", rest, "#", "@@")?,
@@ -64,13 +69,15 @@ mod tests {
     #[test]
     fn descriptions_become_fields() {
         let instance = json!({"kind": "instance", "namespaceId": "dev", "groupName": "G", "name": "a of b", "instance": "127.0.0.1:80"});
+        let mut overrides = instance.clone();
+        overrides["overrides"] = true.into();
         for (text, expected) in [
             (
                 "configuration dev/G/a.yaml",
                 json!({"kind": "config", "namespaceId": "dev", "groupName": "G", "name": "a.yaml"}),
             ),
-            ("instance 127.0.0.1:80 of dev#G@@a of b", instance.clone()),
-            ("what operators set for instance 127.0.0.1:80 of dev#G@@a of b", instance),
+            ("instance 127.0.0.1:80 of dev#G@@a of b", instance),
+            ("what operators set for instance 127.0.0.1:80 of dev#G@@a of b", overrides),
             ("quota of namespace 'dev'", json!({"kind": "quota", "namespaceId": "dev"})),
             ("quota of the cluster", json!({"kind": "quota"})),
             ("health-check redis", json!({"kind": "plugin", "name": "redis", "pluginKind": "health-check"})),

@@ -109,6 +109,10 @@ impl AccessControl {
 }
 
 impl Authenticator for AccessControl {
+    fn cluster_id(&self) -> Option<String> {
+        self.0.store.group().map(|group| group.to_string())
+    }
+
     fn anonymous_access(&self, is_local: bool) -> AnonymousAccess {
         let inner = &*self.0;
         let administration = !inner.accounts.has_administrator() && (is_local || self.is_admin_open());

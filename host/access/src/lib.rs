@@ -58,6 +58,8 @@ pub struct AccessOptions {
     pub nacos_tokens: Option<NacosTokens>,
     /// Directory of the credential files.
     pub directory: PathBuf,
+    /// Tells browsers which cluster they log in to.
+    pub cluster: Option<muster_api::access::ClusterLabel>,
 }
 
 impl Default for AccessOptions {
@@ -69,6 +71,7 @@ impl Default for AccessOptions {
             bootstrap_password: None,
             nacos_tokens: None,
             directory: PathBuf::new(),
+            cluster: None,
         }
     }
 }

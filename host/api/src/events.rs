@@ -161,6 +161,8 @@ types! {
     }
 
     /// A change of an instance's health or, without `ip`, of the service's state.
+    ///
+    /// An unhealthy instance that is removed without a deregistration gets the state `unknown`.
     pub struct HealthTransition {
         pub at: u64,
         #[serde(flatten)]
@@ -175,6 +177,9 @@ types! {
         pub healthy: u32,
         /// Enabled instances of the service afterwards.
         pub total: u32,
+        /// The number of healthy instances from `beforeSince` until this change.
+        pub healthy_before: u32,
+        pub before_since: u64,
     }
 
     /// Get 24 hours of health of several services.

@@ -68,6 +68,8 @@ types! {
         pub selector: ServiceSelector,
         /// Whether the caller may change the service.
         pub writable: bool,
+        /// Changes with the stored settings of the service and its clusters. Null unless it is writable.
+        pub version: Option<String>,
         /// Those with instances or stored settings.
         pub clusters: Vec<ServiceCluster>,
         /// Sorted by address.
@@ -159,6 +161,8 @@ types! {
         pub use_instance_port4_check: Option<bool>,
         /// Required if `useInstancePort4Check` is false.
         pub check_port: Option<u16>,
+        /// The service cluster's metadata as a JSON object, for the timeout that it sets.
+        pub metadata: Option<String>,
     }
 
     pub struct CheckTest {

@@ -6,6 +6,7 @@
 
 pub mod access;
 pub mod audit;
+pub mod check_timing;
 pub mod cluster;
 pub mod config;
 pub mod damping;

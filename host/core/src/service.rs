@@ -4,6 +4,9 @@ use crate::instance::Metadata;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// Metadata key of a service. With the value `true`, the service stays while it has no instances.
+pub const KEY_KEEP: &str = "muster.keep";
+
 /// Stored service metadata. Its presence enables the selector and the protection threshold (Nacos
 /// `ServiceUtil`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -84,7 +84,7 @@ pub enum AccessDenied {
     /// A web page of another origin sent a change.
     #[error(
         "a web page of another origin may not send this request; if a proxy serves the console, it must \
-         pass on the Host header or set X-Forwarded-Host"
+         pass on the Host header with its port, or set X-Forwarded-Host"
     )]
     ForeignOrigin,
     /// A change has the session cookie, but not the header that proves its origin.
@@ -168,6 +168,11 @@ pub trait Authenticator: Send + Sync {
     fn may_receive(&self, login: Option<&Login>, address: IpAddr, resource: &ResourceRef<'_>) -> bool {
         let Some(login) = login.filter(|_| !self.anonymous_access(false).clients) else { return true };
         self.resume(login, address).is_ok_and(|principal| principal.allows(Action::Read, resource))
+    }
+
+    /// Returns the id of the cluster whose logins are accepted, once there is one.
+    fn cluster_id(&self) -> Option<String> {
+        None
     }
 
     /// Records a client that would be refused if clients had to log in.

@@ -31,7 +31,7 @@ mod tree;
 mod values;
 
 pub use access::{AccessMode, AccessSettings};
-pub use cluster::MembershipSettings;
+pub use cluster::{ClusterColor, MembershipSettings};
 pub use config::ConfigSettings;
 pub use dns::DnsSettings;
 pub use grpc::GRPC_OFFSET;

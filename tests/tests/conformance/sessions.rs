@@ -1,8 +1,10 @@
 //! Browser sessions: the cookie, logging out, forged requests, and machine-readable denials.
 
+use crate::common::secs;
 use muster_tests::login::{UserSession, admin_password, start_with_auth};
 use muster_tests::secrets::MARKER;
-use muster_tests::{Config, Node, Reply, Request, encode};
+use muster_tests::wait::ensure;
+use muster_tests::{Config, Node, Reply, Request, encode, eventually};
 use serde_json::json;
 
 const SESSION: &str = "/nacos/v3/auth/session";
@@ -146,4 +148,47 @@ fn a_session_lists_its_permissions_and_a_denial_names_the_missing_one() {
         assert_denied(&reply, "forbidden");
         assert_eq!(reply.value()["permission"], json!({"action": action, "resource": resource}));
     }
+}
+
+#[test]
+fn the_console_gets_a_cookie_of_its_cluster_and_path_and_is_not_served_anonymously() {
+    let node = start_with_auth(Config::new());
+    let set_cookie = |path: &str| {
+        let reply = node.send(&login_request("nacos", &admin_password()).header("X-Muster-Path", path));
+        reply.header("set-cookie").unwrap().to_owned()
+    };
+    assert!(set_cookie("/a; Domain=b").contains("; Path=/nacos; Max-Age="));
+    let line = set_cookie("/tools/muster/");
+    let (cookie, attributes) = line.split_once("; ").unwrap();
+    assert!(cookie.starts_with("muster_session_") && attributes.starts_with("Path=/tools/muster; "));
+    let among_others = format!("muster_session=x; muster_session_0=y; {cookie}");
+    assert_eq!(node.send(&from_console("GET", SESSION, &among_others)).data()["user"], "nacos");
+
+    let open = Node::start();
+    let publish = || from_console("POST", PUBLISH, cookie);
+    assert_denied(&open.send(&publish().header("X-Muster-Signed-In", "1")), "expired");
+    open.send(&publish()).data();
+}
+
+#[test]
+fn large_lists_are_compressed_only_for_the_console() {
+    let node = Node::start();
+    let metadata = encode(r#"{"preserved.ip.delete.timeout":"600000"}"#);
+    for port in 1..=2_001 {
+        node.post(format!(
+            "/nacos/v1/ns/instance?serviceName=big&ip=127.9.0.1&port={port}&metadata={metadata}"
+        ))
+        .ok();
+    }
+    let request = || {
+        Request::new("GET", "/nacos/v3/admin/muster/services/detail?serviceName=big")
+            .header("Accept-Encoding", "gzip, br")
+    };
+    let count = |detail: &serde_json::Value| detail["instances"].as_array().unwrap().len();
+    eventually(secs(60.0), || ensure(count(&node.send(&request()).data()) == 2_001, || "incomplete".into()));
+    let reply = node.send(&request().header("X-Muster-Console", "1"));
+    assert_eq!(reply.header("content-encoding"), Some("gzip"));
+    let body: serde_json::Value =
+        serde_json::from_reader(flate2::read::GzDecoder::new(&reply.file[..])).unwrap();
+    assert_eq!(count(&body["data"]), 2_001);
 }

@@ -62,6 +62,7 @@ fn describe(call: &Call<'_>, principal: &Principal) -> HttpResult {
         administrator: principal.is_administrator(),
         expires_at: principal.login.as_ref().and_then(|login| login.expires).map(|at| at.0),
         permissions: permissions.iter().flatten().map(Into::into).collect(),
+        cluster: call.app.0.options.cluster.clone(),
         access: SessionAccess {
             services: access(ResourceKind::Services),
             configs: access(ResourceKind::Configs),

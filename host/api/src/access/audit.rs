@@ -78,6 +78,9 @@ types! {
         pub instance: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub plugin_kind: Option<String>,
+        /// Whether the change concerns the overrides of an instance, rather than its registration.
+        #[serde(default, skip_serializing_if = "crate::common::is_default")]
+        pub overrides: bool,
     }
 
     pub struct AuditField {

@@ -30,7 +30,8 @@ types! {
     /// Log a browser in.
     ///
     /// Sets the cookie `muster_session`. A request that uses it and is not a `GET` needs the header
-    /// `X-Muster-Console: 1`.
+    /// `X-Muster-Console: 1`. With the header `X-Muster-Path`, the cookie has that path, and its name ends with the
+    /// cluster's id.
     pub struct StartSession { pub username: String, pub password: Verbatim }
 
     /// Log a browser out.
@@ -51,6 +52,14 @@ types! {
         pub expires_at: Option<u64>,
         pub permissions: Vec<Permission>,
         pub access: SessionAccess,
+        /// Null unless `cluster.name` is set.
+        pub cluster: Option<ClusterLabel>,
+    }
+
+    pub struct ClusterLabel {
+        pub name: String,
+        #[schemars(extend("enum" = ["gray", "red", "orange", "green", "blue", "purple"]))]
+        pub color: String,
     }
 
     /// What the caller may do, including what needs no login.

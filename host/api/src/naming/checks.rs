@@ -16,8 +16,10 @@ types! {
         pub use_instance_port4_check: bool,
         /// A JSON object with `type` and the settings. `******` keeps a stored secret.
         pub health_checker: String,
-        /// A JSON object.
+        /// A JSON object. The keys `muster.check.*` set the check's interval, timeout and thresholds.
         pub metadata: Option<String>,
+        /// The `version` of `/v3/admin/muster/services/detail`. If it has changed, the response is 409.
+        pub expected_version: Option<String>,
     }
 
     /// Validate a health checker without storing it.

@@ -24,6 +24,8 @@ types! {
     pub struct UpdateService {
         #[serde(flatten)]
         pub settings: ServiceSettingsParams,
+        /// The `version` of `/v3/admin/muster/services/detail`. If it has changed, the response is 409.
+        pub expected_version: Option<String>,
     }
 
     pub struct ServiceSettingsParams {

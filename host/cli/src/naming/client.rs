@@ -125,7 +125,7 @@ impl ServiceClient<'_> {
                     ephemeral: Some(state.ephemeral),
                 };
                 if *exists {
-                    self.write(UpdateService { settings }).await
+                    self.write(UpdateService { settings, expected_version: None }).await
                 } else {
                     self.write(CreateService { settings }).await
                 }
@@ -139,6 +139,7 @@ impl ServiceClient<'_> {
                     use_instance_port4_check: check.use_instance_port,
                     health_checker: checker_json(&check.checker),
                     metadata: Some(json!(check.metadata).to_string()),
+                    expected_version: None,
                 };
                 self.write(request).await
             }

@@ -1,7 +1,7 @@
 //! `/v3/admin/muster/configs`: searches the current and deleted configurations of all namespaces, and compares two.
 
 use super::filter::{ConfigFilter, description, namespace};
-use super::lists::{is_large, send_json};
+use super::lists::{is_large, send_compressible, send_json};
 use super::{Call, ConfigHttpState, offload_if, search};
 use muster_api::configs::{
     CompareConfigs, ComparedConfig, ComparedVersion, ConfigCatalog, ConfigComparison, ConfigLineMatch,
@@ -105,7 +105,7 @@ async fn list(call: &Call<'_>) -> HttpResult {
         lines = call.app.configs.find_lines(&all, &filter.term, MAX_CONTENT_MATCHES + 1).await?;
         truncated = lines.len() > MAX_CONTENT_MATCHES && lines.pop_last().is_some();
     }
-    send_json(slot, move || {
+    send_compressible(call.head, slot, move || {
         let ranked = all.iter().enumerate().filter_map(|(at, entry)| {
             let is_named = !in_contents || filter.is_named(&entry.0, main_version(&entry.1)?);
             (is_named || lines.contains_key(&at)).then_some((!is_named, sort_key(entry), at))

@@ -5,9 +5,9 @@
 
 use super::search_result::ConfigList;
 use super::views::{ConfigListItem, HistoryConfigView, basic_infos, page};
-use muster_protocols::http::ApiError;
 use muster_protocols::http::reply::{self, ResponseBody, enveloped};
 use muster_protocols::http::router::HttpResult;
+use muster_protocols::http::{ApiError, wants_gzip};
 use muster_protocols::slots::RequestSlot;
 use serde::Serialize;
 use std::io::Write;
@@ -29,6 +29,18 @@ pub(super) async fn send_json<T: Serialize>(
         }));
     }
     super::offload_if(true, move || reply::json(&build())).await?
+}
+
+/// Like [`send_json`], but compresses a large response for the console.
+pub(super) async fn send_compressible<T: Serialize>(
+    head: &http::request::Parts,
+    slot: Option<RequestSlot>,
+    build: impl FnOnce() -> T + Send + 'static,
+) -> HttpResult {
+    if slot.is_some() && wants_gzip(head) {
+        return Ok(reply::json_gzipped(build, slot));
+    }
+    send_json(slot, build).await
 }
 
 /// Response format of a list.

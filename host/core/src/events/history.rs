@@ -47,7 +47,7 @@ pub struct Transition {
     pub at: Millis,
     /// The instance; `None` for the service.
     pub instance: Option<InstanceAddress>,
-    /// The new state.
+    /// The new state. An instance that was lost while it was unhealthy becomes unknown.
     pub state: HealthState,
     /// Its cause.
     pub cause: Cause,
@@ -55,6 +55,8 @@ pub struct Transition {
     pub reason: Option<Reason>,
     /// The service's instances afterwards.
     pub counts: Counts,
+    /// The number of healthy instances before, and for how long it had been the same.
+    pub before: (u32, Millis),
 }
 
 impl Transition {

@@ -25,7 +25,8 @@ pub struct ServiceUpdate {
 /// The last observed state of all services.
 #[derive(Debug, Default)]
 pub struct ServiceTracker {
-    services: ServiceMap<(Arc<ServiceSnapshot>, Counts)>,
+    /// With the time since which the number of healthy instances is the same.
+    services: ServiceMap<(Arc<ServiceSnapshot>, (Counts, Millis))>,
     primaries: PrimaryTracker,
 }
 
@@ -42,7 +43,7 @@ impl ServiceTracker {
         track.start(now, counts.state());
         track.has_failed = counts.state() == HealthState::Unhealthy;
         self.primaries.observe(now, &snapshot.key, Some(&snapshot));
-        self.services.insert(snapshot.key.clone(), (snapshot, counts));
+        self.services.insert(snapshot.key.clone(), (snapshot, (counts, now)));
     }
 
     /// Records a later state, and returns the events. `check_reason` returns the verdict that caused the
@@ -55,7 +56,8 @@ impl ServiceTracker {
         history: &mut HealthHistory,
     ) -> Vec<Event> {
         let (old, before) = self.services.remove(service).unzip();
-        let (old, new, before) = (old.as_deref(), update.snapshot.as_deref(), before.unwrap_or_default());
+        let (old, new) = (old.as_deref(), update.snapshot.as_deref());
+        let (before, since) = before.unwrap_or((Counts::default(), now));
         let empty = InstanceList::default();
         let [old_list, new_list] = [old, new].map(|side| side.map_or(&empty, |snapshot| &snapshot.instances));
         let differences = old_list.diff(new_list);
@@ -67,8 +69,16 @@ impl ServiceTracker {
         };
         let lost: BTreeMap<_, _> =
             update.lost.iter().map(|(lost, cause)| (lost.sort_key(), *cause)).collect();
-        let mut pass =
-            Pass { now, service, counts, history, events: Vec::new(), last: [None, None], lost: None };
+        let mut pass = Pass {
+            now,
+            service,
+            counts,
+            before: (before.healthy, now.since(since)),
+            history,
+            events: Vec::new(),
+            last: [None, None],
+            lost: None,
+        };
         for difference in &differences {
             match *difference {
                 (Some(old), Some(new)) => pass.update(old, new, &mut check_reason),
@@ -87,8 +97,9 @@ impl ServiceTracker {
         }
         let mut events = pass.events;
         events.extend(self.primaries.observe(now, service, new));
+        let since = if counts.healthy == before.healthy { since } else { now };
         match &update.snapshot {
-            Some(snapshot) => _ = self.services.insert(service.clone(), (snapshot.clone(), counts)),
+            Some(snapshot) => _ = self.services.insert(service.clone(), (snapshot.clone(), (counts, since))),
             None => history.remove_service(now, service),
         }
         events
@@ -101,6 +112,8 @@ struct Pass<'a> {
     service: &'a ServiceKey,
     /// The counts after all changes.
     counts: Counts,
+    /// See [`Transition::before`].
+    before: (u32, Millis),
     history: &'a mut HealthHistory,
     events: Vec<Event>,
     /// The causes of the last failure and the last recovery of an enabled instance.
@@ -148,8 +161,10 @@ impl Pass<'_> {
     }
 
     fn remove(&mut self, instance: &Arc<Instance>, lost: Option<Cause>) {
-        if let Some(cause) = lost.filter(|_| instance.healthy) {
-            self.set_health(instance, false, cause, None);
+        match lost {
+            Some(cause) if instance.healthy => self.set_health(instance, false, cause, None),
+            Some(cause) => self.log(Some(instance), HealthState::Unknown, cause, None),
+            None => {}
         }
         self.lost = self.lost.or(lost.filter(|_| instance.enabled));
         self.history.remove_instance(self.now, self.service, instance);
@@ -165,9 +180,7 @@ impl Pass<'_> {
         let track = self.history.instance_mut(self.service, instance);
         track.set(self.now, state);
         track.has_failed = !healthy;
-        let (at, counts, address) = (self.now, self.counts, Some((&**instance).into()));
-        let transition = Transition { at, instance: address, state, cause, reason: reason.clone(), counts };
-        self.history.log(self.service, transition);
+        self.log(Some(instance), state, cause, reason.clone());
         if instance.enabled {
             self.last[usize::from(healthy)] = Some((cause, reason.clone()));
         }
@@ -190,9 +203,7 @@ impl Pass<'_> {
         let is_up = track.has_failed && counts.healthy > 0;
         track.has_failed = is_down || (track.has_failed && !is_up);
         if has_changed && !is_first && failure.is_none() && recovery.is_none() {
-            let cause = self.lost.unwrap_or(Cause::Request);
-            self.history
-                .log(self.service, Transition { at, instance: None, state, cause, reason: None, counts });
+            self.log(None, state, self.lost.unwrap_or(Cause::Request), None);
         }
         let (kind, last) = match (is_down, is_up) {
             (true, _) => (EventKind::ServiceDown, failure),
@@ -201,6 +212,11 @@ impl Pass<'_> {
         };
         let (cause, reason) = last.unwrap_or((Cause::Request, None));
         self.push_service(kind, Some(cause), reason);
+    }
+
+    fn log(&mut self, instance: Option<&Instance>, state: HealthState, cause: Cause, reason: Option<Reason>) {
+        let (at, counts, before, instance) = (self.now, self.counts, self.before, instance.map(Into::into));
+        self.history.log(self.service, Transition { at, instance, state, cause, reason, counts, before });
     }
 
     fn subject(&self, instance: &Arc<Instance>) -> InstanceEvent {

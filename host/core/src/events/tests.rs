@@ -92,6 +92,7 @@ fn check_failure_has_the_reason_from_the_health_log() {
         cause: Cause::Check,
         reason: Some(Reason::new("http.status", "HTTP 503")),
         counts: Counts { healthy: 0, total: 1 },
+        before: (1, Millis(0)),
     };
     assert_eq!(observer.history.transitions(&key()).collect::<Vec<_>>(), [&expected]);
     assert_eq!(observer.kinds(&[instance(1, true)], &[]), "instance.healthy:Heartbeat service.up:Heartbeat");
@@ -114,6 +115,22 @@ fn lost_instance_is_unhealthy_and_a_deregistered_one_is_not() {
     assert!(observer.bars().ends_with("?w"));
     // The client reconnected before the next observation.
     assert_eq!(observer.kinds(&[instance(1, true)], &[(1, Cause::Connection)]), "");
+}
+
+#[test]
+fn history_has_the_expiry_of_an_instance_and_the_earlier_count_only_since_it_was_reached() {
+    let mut observer = Observer::new(&[instance(1, true)]);
+    for (second, lost) in [(Some(true), None), (Some(false), None), (None, Some((2, Cause::Heartbeat)))] {
+        observer.now = observer.now + Millis(10);
+        let instances: Vec<_> =
+            [instance(1, true)].into_iter().chain(second.map(|healthy| instance(2, healthy))).collect();
+        observer.observe(&instances, lost.as_slice());
+    }
+    let of_instances = observer.history.transitions(&key()).filter(|one| one.instance.is_some());
+    assert_eq!(
+        of_instances.map(|one| (one.state, one.before)).collect::<Vec<_>>(),
+        [(HealthState::Unknown, (1, Millis(10))), (HealthState::Unhealthy, (2, Millis(10)))]
+    );
 }
 
 #[test]

@@ -1,8 +1,10 @@
 //! Replaces the health check rules of a running node.
 
 use super::Naming;
+use crate::check_timing;
 use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey};
+use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use std::collections::BTreeMap;
 
@@ -51,6 +53,29 @@ impl Naming {
                 if before.settings != after.settings || is_too_slow {
                     self.restart_target(now, client, service);
                 }
+            }
+        }
+    }
+
+    /// Restarts the checks that wait for longer than the service's new metadata allows.
+    pub(super) fn follow_intervals(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        previous: Option<&ServiceMetadata>,
+    ) {
+        let stored = previous.into_iter().chain(self.registry.metadata.get(service).map(AsRef::as_ref));
+        let has_interval = stored
+            .flat_map(|stored| stored.clusters.values())
+            .any(|settings| check_timing::interval(&settings.metadata).is_some());
+        let Some(entry) = self.registry.services.get(service).filter(|_| has_interval) else { return };
+        let waiting = entry.sorted().filter_map(|(client, publication)| {
+            let interval = self.probes.get(publication.target?)?.state.interval;
+            Some((client.clone(), publication.instances.first()?.cluster.clone(), interval))
+        });
+        for (client, cluster, interval) in waiting.collect::<Vec<_>>() {
+            if interval > self.resolve_check(service, &cluster).profile.max_interval {
+                self.restart_target(now, &client, service);
             }
         }
     }

@@ -274,8 +274,19 @@ impl Naming {
 
     /// Returns the check parameters and the origin of each.
     pub fn explain_profile(&self, service: &ServiceKey, cluster: &str) -> (CheckProfile, Vec<ParamOrigin>) {
-        let settings = self.select_check(service, cluster).settings;
-        self.options.rules.explain(&self.switches, service, cluster, &settings.checker.kind)
+        self.profile_of(service, cluster, &self.select_check(service, cluster).settings)
+    }
+
+    fn profile_of(
+        &self,
+        service: &ServiceKey,
+        cluster: &str,
+        settings: &ClusterSettings,
+    ) -> (CheckProfile, Vec<ParamOrigin>) {
+        let (mut profile, mut origins) =
+            self.options.rules.explain(&self.switches, service, cluster, &settings.checker.kind);
+        crate::check_timing::apply(&settings.metadata, &mut profile, &mut origins);
+        (profile, origins)
     }
 
     /// Returns whether health may be set manually, which requires the checker `NONE`.
@@ -355,8 +366,7 @@ impl Naming {
         instance: &Instance,
         settings: ClusterSettings,
     ) -> (Target, Arc<CheckerSettings>, Millis) {
-        let profile =
-            self.options.rules.resolve(&self.switches, service, &instance.cluster, &settings.checker.kind);
+        let (profile, _) = self.profile_of(service, &instance.cluster, &settings);
         (probe_target(instance, service, &settings), Arc::new(settings.checker), profile.timeout)
     }
 
@@ -366,8 +376,7 @@ impl Naming {
             return check.clone();
         }
         let SelectedCheck { settings, facts, .. } = self.select_check(service, cluster);
-        let kind = &settings.checker.kind;
-        let profile = self.options.rules.resolve(&self.switches, service, cluster, kind);
+        let (profile, _) = self.profile_of(service, cluster, &settings);
         let (checker, fact_names) =
             (Arc::new(settings.checker.clone()), facts.metadata.union(&facts.metrics).cloned().collect());
         let check = Arc::new(ResolvedCheck { checker, settings, profile, facts, fact_names });

@@ -30,11 +30,12 @@ impl Naming {
             (RowKey::Switches, _) => self.override_switches(now, Switches::default()),
             (RowKey::Service(service), Some(Row::Service(metadata))) => {
                 self.registry.service(now, &service, metadata.ephemeral);
-                self.registry.metadata.insert(service.clone(), Arc::new(metadata));
+                let previous = self.registry.metadata.insert(service.clone(), Arc::new(metadata));
                 self.orphans.remove(&RowKey::Service(service.clone()));
                 self.checks.remove(&service);
                 self.wake_all(now, Some(&service));
                 self.sync_targets(now, &service);
+                self.follow_intervals(now, &service, previous.as_deref());
                 self.mark_changed(now, &service);
             }
             (RowKey::Service(service), _) => self.metadata_removed(now, &service),
@@ -128,7 +129,7 @@ impl Naming {
     }
 
     fn metadata_removed(&mut self, now: Millis, service: &ServiceKey) {
-        self.registry.metadata.remove(service);
+        let previous = self.registry.metadata.remove(service);
         self.orphans.remove(&RowKey::Service(service.clone()));
         self.checks.remove(service);
         self.wake_all(now, Some(service));
@@ -136,6 +137,7 @@ impl Naming {
             Some(entry) if entry.publications.is_empty() => self.drop_service(service),
             Some(_) => {
                 self.sync_targets(now, service);
+                self.follow_intervals(now, service, previous.as_deref());
                 self.mark_changed(now, service);
             }
             None => {}

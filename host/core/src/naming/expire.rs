@@ -9,6 +9,7 @@ use crate::instance::{
     BEAT_TIMEOUT, Cause, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing,
 };
 use crate::persist::{Command, RowKey};
+use crate::service::KEY_KEEP;
 use crate::time::Millis;
 use std::collections::{BTreeMap, HashSet};
 
@@ -247,6 +248,8 @@ impl Naming {
             let since = self.registry.services.get(key).and_then(|service| service.empty_since);
             since.is_some_and(|since| now.since(since) >= expiry)
                 && !self.registry.last_known.seeds.contains_service(key)
+                && self.registry.metadata.get(key).and_then(|stored| stored.metadata.get(KEY_KEEP))
+                    != Some("true")
         };
         let expired: Vec<ServiceKey> = self.registry.empty.iter().filter(expired).cloned().collect();
         for service in expired {

@@ -547,6 +547,19 @@ fn n147_n148_empty_service_expires_after_60_s_and_metadata_60_s_later() {
 }
 
 #[test]
+fn empty_service_that_is_marked_to_be_kept_does_not_expire() {
+    let mut node = node();
+    let metadata = [(crate::service::KEY_KEEP, "true")].into_iter().collect();
+    node.propose(Command::CreateService {
+        service: web(),
+        metadata: ServiceMetadata { metadata, ..ServiceMetadata::default() },
+    });
+    node.run_to(600_000);
+    assert!(node.published.contains_key(&web()));
+    assert_eq!(node.rows.0.len(), 1);
+}
+
+#[test]
 fn metadata_of_a_service_that_comes_back_in_time_stays() {
     let mut node = node();
     node.propose(Command::CreateService {

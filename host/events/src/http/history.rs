@@ -39,6 +39,8 @@ fn transition_view(transition: &Transition) -> HealthTransition {
         message: transition.reason.as_ref().map_or("", Reason::message).into(),
         healthy: transition.counts.healthy,
         total: transition.counts.total,
+        healthy_before: transition.before.0,
+        before_since: transition.at.since(transition.before.1).0,
     }
 }
 

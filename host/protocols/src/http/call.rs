@@ -118,8 +118,12 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the caller lacks the permission.
     pub async fn require(&self, requirement: AccessRequirement) -> Result<(), ApiError> {
-        let authorization =
-            AuthorizationHeader::with_session(self.head, requirement, self.allows_foreign_origins)?;
+        let authorization = AuthorizationHeader::with_session(
+            self.head,
+            requirement,
+            self.allows_foreign_origins,
+            &**self.authenticator,
+        )?;
         let credentials =
             authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let preview = |lockout: Option<_>| {
@@ -144,8 +148,12 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the request may be forged.
     pub async fn identify(&self) -> Result<Principal, ApiError> {
-        let authorization =
-            AuthorizationHeader::with_session(self.head, self.requirement, self.allows_foreign_origins)?;
+        let authorization = AuthorizationHeader::with_session(
+            self.head,
+            self.requirement,
+            self.allows_foreign_origins,
+            &**self.authenticator,
+        )?;
         let credentials =
             authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let anonymous = |_| Principal::anonymous(self.authenticator.anonymous_access(self.is_local()));
@@ -159,13 +167,13 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the request may be forged.
     pub fn session_token(&self) -> Result<Option<&str>, AccessDenied> {
-        browser::session_token(self.head, self.requirement)
+        browser::session_token(self.head, self.requirement, &**self.authenticator)
     }
 
     /// Returns the `Set-Cookie` value that keeps a session's token for `seconds`.
     pub fn session_cookie(&self, token: &str, seconds: u64) -> Option<HeaderValue> {
         let context_path = self.head.uri.path().strip_suffix(self.path)?;
-        browser::set_cookie(self.head, context_path, token, seconds)
+        browser::set_cookie(self.head, &**self.authenticator, context_path, token, seconds)
     }
 
     /// Returns a predicate that checks whether the caller may still be notified about a resource, for long

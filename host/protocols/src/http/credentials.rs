@@ -5,7 +5,7 @@
 use super::browser;
 use super::header::header_text;
 use super::params::Params;
-use crate::access::{AccessDenied, Credentials, SIGNATURE_SCHEME, SignedRequest};
+use crate::access::{AccessDenied, Authenticator, Credentials, SIGNATURE_SCHEME, SignedRequest};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
@@ -51,8 +51,9 @@ impl<'a> AuthorizationHeader<'a> {
         head: &'a Parts,
         requirement: AccessRequirement,
         allows_foreign_origins: bool,
+        authenticator: &dyn Authenticator,
     ) -> Result<Self, AccessDenied> {
-        let session = match browser::session_token(head, requirement) {
+        let session = match browser::session_token(head, requirement, authenticator) {
             Err(AccessDenied::ForeignOrigin) if allows_foreign_origins => None,
             session => session?,
         };

@@ -3,6 +3,7 @@
 use super::auditor::Auditor;
 use super::body::ContentType;
 use super::body_reader::BodyReader;
+use super::browser::check_signed_in;
 use super::call::{HttpRequest, agent};
 use super::client_address::client_address;
 use super::credentials::{AuthorizationHeader, is_local};
@@ -283,6 +284,7 @@ impl HttpFrontend {
             routed.head,
             routed.route.requirement,
             self.settings.allows_foreign_origins,
+            &*self.authenticator,
         ) {
             Ok(authorization) => authorization,
             Err(denied) => return Some(Err(denied.into())),
@@ -299,7 +301,11 @@ impl HttpFrontend {
             is_local_request,
             preview,
         )?;
-        Some(result.map_err(|denied| self.denial(denied, routed.route)))
+        Some(
+            result
+                .and_then(|principal| check_signed_in(routed.head, principal))
+                .map_err(|denied| self.denial(denied, routed.route)),
+        )
     }
 
     /// Authorizes the route, verifying a password if necessary.
@@ -312,6 +318,7 @@ impl HttpFrontend {
             routed.head,
             routed.route.requirement,
             self.settings.allows_foreign_origins,
+            &*self.authenticator,
         )?;
         let authorization = authorization.with_login_params(routed.route.family.has_login_params);
         let from = || self.client_ip(routed);
@@ -326,7 +333,9 @@ impl HttpFrontend {
             preview,
         )
         .await;
-        result.map_err(|denied| self.denial(denied, routed.route))
+        result
+            .and_then(|principal| check_signed_in(routed.head, principal))
+            .map_err(|denied| self.denial(denied, routed.route))
     }
 
     fn report_lockout(&self, routed: RoutedRequest<'_>, lockout: Option<Lockout>) {

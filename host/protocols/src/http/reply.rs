@@ -5,8 +5,10 @@ use super::error::{ApiError, ApiErrorKind, ErrorFormat};
 use super::stream::{BodyAborted, BodyStream, BodyWriter, stream};
 use crate::json_splice::splice;
 use bytes::Bytes;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use futures_util::stream::{BoxStream, StreamExt};
-use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderValue};
+use http::header::{CONTENT_DISPOSITION, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue, VARY};
 use http::{Response, StatusCode};
 use http_body::{Frame, SizeHint};
 use muster_api::common::AccessDenial;
@@ -163,6 +165,24 @@ pub fn json_streamed(
         }
     });
     reply(StatusCode::OK, JSON, ResponseBody::streamed(stream))
+}
+
+/// Like [`json_streamed`], for the value that `build` returns, with gzip at its fastest level. `guard` is
+/// dropped when the response ends.
+pub fn json_gzipped<T: Serialize>(
+    build: impl FnOnce() -> T + Send + 'static,
+    guard: impl Send + 'static,
+) -> HttpResponse {
+    let mut reply = json_streamed(move |writer| {
+        let _guard = guard;
+        let mut buffer = io::BufWriter::new(GzEncoder::new(writer, Compression::fast()));
+        serde_json::to_writer(&mut buffer, &build())?;
+        let encoder = buffer.into_inner().map_err(io::IntoInnerError::into_error);
+        encoder.and_then(GzEncoder::finish).map(drop).map_err(serde_json::Error::io)
+    });
+    reply.headers_mut().insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
+    reply.headers_mut().insert(VARY, HeaderValue::from_static("Accept-Encoding, X-Muster-Console"));
+    reply
 }
 
 /// Streams newline-delimited JSON.

@@ -5,6 +5,7 @@ use super::error::ApiError;
 use super::reply;
 use super::router::HttpResult;
 use crate::catalog::{CatalogCaller, MAX_INLINE_ITEMS};
+use muster_protocols::http::wants_gzip;
 use serde::Serialize;
 
 /// Returns the sender of the request.
@@ -23,6 +24,9 @@ pub(crate) async fn json(
     }
     let slot = call.app.lists.catalog().download_slot(&caller(call)).await;
     let slot = slot.map_err(|busy| ApiError::unavailable(&busy))?;
+    if wants_gzip(call.head) {
+        return Ok(reply::json_gzipped(move || value, slot));
+    }
     Ok(reply::json_streamed(move |writer| {
         let _slot = slot;
         serde_json::to_writer(writer, &value)

@@ -106,6 +106,8 @@ pub struct NamingHandle {
     switches: Arc<ArcSwap<Switches>>,
     check_lateness: DurationHistogram,
     edit_locks: Arc<EditLocks>,
+    /// Taken before `edit_locks`.
+    condition_locks: Arc<EditLocks>,
     refusals: Arc<RefusalLog>,
 }
 
@@ -131,6 +133,7 @@ impl NamingHandle {
             switches,
             check_lateness,
             edit_locks: Arc::default(),
+            condition_locks: Arc::default(),
             refusals: Arc::default(),
         }
     }
@@ -339,6 +342,14 @@ impl NamingHandle {
             CreateOutcome::Exists => Err(WriteError::Exists(grouped)),
             CreateOutcome::Done => Ok(()),
         }
+    }
+
+    /// Excludes the other conditional edits of a service at this member.
+    pub(crate) async fn lock_conditional_edit(
+        &self,
+        service: &ServiceKey,
+    ) -> tokio::sync::MutexGuard<'_, ()> {
+        self.condition_locks.lock(service).await
     }
 
     /// Replaces the threshold, metadata and selector of an existing service.

@@ -123,12 +123,26 @@ pub(super) fn access(
             .map(|tokens| tokens.begin(&directory, clock.date()))
             .transpose()?,
         directory: directory.clone(),
+        cluster: cluster_label(settings),
     };
     let access = AccessControl::new(accounts, store, clock, options);
     access.map_err(|source| StartError::File {
         path: directory.join(muster_access::files::CLI_KEY_FILE),
         source,
     })
+}
+
+fn cluster_label(settings: &Settings) -> Option<muster_api::access::ClusterLabel> {
+    use muster_settings::ClusterColor;
+    let color = match settings.cluster.color {
+        ClusterColor::Gray => "gray",
+        ClusterColor::Red => "red",
+        ClusterColor::Orange => "orange",
+        ClusterColor::Green => "green",
+        ClusterColor::Blue => "blue",
+        ClusterColor::Purple => "purple",
+    };
+    Some(muster_api::access::ClusterLabel { name: settings.cluster.name.clone()?, color: color.into() })
 }
 
 /// Returns the validated password of the initial administrator, if one is configured.

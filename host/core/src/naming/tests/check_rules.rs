@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::named_check::NamedCheck;
+use crate::service::ClusterSettings;
 
 /// Binds a check of this type to every service.
 fn bound(kind: &str, overrides: CheckOverrides) -> CheckRules {
@@ -71,4 +72,29 @@ fn ephemeral_instance_gains_and_loses_its_check() {
     replace(&mut node, CheckRules::default());
     assert_eq!(probed_types(&mut node), [""; 0]);
     assert_eq!(node.listed(), [(1, true)]);
+}
+
+#[test]
+fn metadata_of_a_service_cluster_sets_interval_and_threshold_without_waiting_for_the_old_interval() {
+    let save = |node: &mut TestNode, pairs: [(&str, &str); 2]| {
+        let settings =
+            ClusterSettings { metadata: pairs.into_iter().collect(), ..ClusterSettings::default() };
+        node.propose(Command::UpdateCluster {
+            service: web(),
+            ephemeral: false,
+            cluster: "DEFAULT".into(),
+            settings,
+        });
+    };
+    let mut node = node();
+    save(&mut node, [("muster.check.interval-ms", "3600000"), ("muster.check.fall", "0")]);
+    node.register_persistent(persistent(1));
+    assert_eq!(probed_types(&mut node), ["TCP"]);
+    node.report(Outcome::Failed);
+    assert_eq!(node.listed(), [(1, true)], "a stored value outside its range is ignored");
+    assert!(probed_types(&mut node).is_empty());
+    save(&mut node, [("muster.check.interval-ms", "1000"), ("muster.check.fall", "1")]);
+    assert_eq!(probed_types(&mut node), ["TCP"]);
+    node.report(Outcome::Failed);
+    assert_eq!(node.listed(), [(1, false)]);
 }

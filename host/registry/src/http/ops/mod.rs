@@ -4,6 +4,7 @@ pub(crate) mod catalog;
 pub(crate) mod checker;
 mod checker_policy;
 pub(crate) mod client;
+pub(crate) mod condition;
 pub(crate) mod health;
 pub(crate) mod instance;
 pub(crate) mod operator;

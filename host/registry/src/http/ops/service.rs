@@ -1,6 +1,6 @@
 //! Operations on services and service clusters.
 
-use super::checker;
+use super::{checker, condition};
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::codes;
@@ -10,12 +10,13 @@ use muster_api::naming::{
     HealthChecker, NacosCluster, NacosService, NacosServiceClusters, ServiceSelector, pairs,
 };
 use muster_core::access::{Action, Principal};
+use muster_core::check_timing;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::health::CheckRules;
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
-use muster_core::service::{CheckerSettings, ClusterSettings, ServiceMetadata};
+use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP, ServiceMetadata};
 use muster_wasm::PluginHost;
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> Result<(), Api
 /// Replaces a service's threshold, metadata and selector (N132, N133).
 pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> Result<(), ApiError> {
     let (service, metadata) = split(form)?;
+    let _guard = condition::check(call, &service).await?;
     call.app.naming.update_service(service, metadata).await?;
     Ok(())
 }
@@ -39,8 +41,10 @@ fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), ApiError> {
         let names = facts::split(metadata.get(key).unwrap_or_default());
         facts::validate(names).map_err(|error| ApiError::illegal(format!("metadata {key}: {error}")))?;
     }
-    if metadata.get(KEY_SINGLE_PRIMARY).is_some_and(|value| !matches!(value, "true" | "false")) {
-        return Err(ApiError::illegal(format!("metadata {KEY_SINGLE_PRIMARY}: must be true or false")));
+    for key in [KEY_SINGLE_PRIMARY, KEY_KEEP] {
+        if metadata.get(key).is_some_and(|value| !matches!(value, "true" | "false")) {
+            return Err(ApiError::illegal(format!("metadata {key}: must be true or false")));
+        }
     }
     Ok((
         service,
@@ -170,7 +174,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
     call.params.required("useInstancePort4Check")?;
     let use_instance_port = call.params.flag("useInstancePort4Check", call.bool_syntax())?.unwrap_or(true);
     call.params.required("healthChecker")?;
-    let metadata = forms::metadata(call.params.get("metadata"))?;
+    let metadata = cluster_metadata(call)?;
     let Some(published) = call.app.lists.current(&service)? else {
         let (group, name) = (service.group(), service.name());
         let text = format!("service not found groupName: {group},serviceName: {name}");
@@ -179,8 +183,16 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
     let stored = published.snapshot.metadata.as_ref().and_then(|stored| stored.clusters.get(cluster));
     let checker = parse_checker(call, stored.map(|stored| &stored.checker)).await?;
     let settings = ClusterSettings { check_port, use_instance_port, checker, metadata };
+    let _guard = condition::check(call, &service).await?;
     call.app.naming.update_cluster(service, cluster.to_owned(), settings).await?;
     Ok(())
+}
+
+/// Parses and validates the parameter `metadata` of a service cluster.
+pub(crate) fn cluster_metadata(call: &Call<'_>) -> Result<Metadata, ApiError> {
+    let metadata = forms::metadata(call.params.get("metadata"))?;
+    check_timing::validate(&metadata).map_err(|error| ApiError::illegal(error.to_string()))?;
+    Ok(metadata)
 }
 
 /// Parses and validates the parameter `healthChecker`. `stored` is the current checker.

@@ -1,7 +1,7 @@
 //! `/v3/admin/muster/services`: services with their health, instances and subscribers.
 
 use crate::http::call::Call;
-use crate::http::ops::{checker, service, subscribers};
+use crate::http::ops::{checker, condition, service, subscribers};
 use crate::http::router::{HttpResult, Table};
 use crate::http::survey::causes::Causes;
 use crate::http::survey::counts::SubscriberCounts;
@@ -60,6 +60,7 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         metadata: stored.metadata.clone(),
         selector: (&stored.selector).into(),
         writable,
+        version: writable.then(|| condition::version(&call.app.plugins, &stored)),
         clusters: clusters(call, &snapshot, &stored, writable),
         instances,
         missing_members: missing_members(MissingMember::merge([causes.missing, counts.missing()].concat())),

@@ -38,7 +38,12 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
         }
         Err(CheckerError::Other(error)) => return Err(error),
     };
-    let settings = ClusterSettings { check_port, use_instance_port, checker, ..ClusterSettings::default() };
+    let settings = ClusterSettings {
+        check_port,
+        use_instance_port,
+        checker,
+        metadata: service::cluster_metadata(call)?,
+    };
     let probe = call.app.naming.step(move |naming, _| naming.unsaved_probe(&key, &instance, settings));
     let (target, checker, timeout) = probe.await?;
     let port = target.port;

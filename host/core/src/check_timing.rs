@@ -1,0 +1,59 @@
+//! Intervals and thresholds that a service cluster's metadata sets. They take precedence over the rules of the settings.
+
+use crate::health::{CheckProfile, ParamOrigin};
+use crate::instance::Metadata;
+use crate::time::Millis;
+use std::ops::RangeInclusive;
+
+/// A metadata key and its allowed values. The ranges are narrower than those of the settings, because everybody who may
+/// write a service can set them.
+type Key = (&'static str, RangeInclusive<u32>);
+
+const INTERVAL: Key = ("muster.check.interval-ms", 1_000..=3_600_000);
+const TIMEOUT: Key = ("muster.check.timeout-ms", 10..=10_000);
+const RISE: Key = ("muster.check.rise", 1..=1_000);
+const FALL: Key = ("muster.check.fall", 1..=1_000);
+
+/// A value outside its range.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("metadata {key}: must be a whole number from {} to {}", .range.start(), .range.end())]
+pub struct InvalidTiming {
+    key: &'static str,
+    range: RangeInclusive<u32>,
+}
+
+fn read(metadata: &Metadata, (key, range): &Key) -> Option<u32> {
+    metadata.get(key)?.parse().ok().filter(|value| range.contains(value))
+}
+
+/// Validates the values in new metadata.
+///
+/// # Errors
+/// Fails for the first value that [`apply`] would ignore.
+pub fn validate(metadata: &Metadata) -> Result<(), InvalidTiming> {
+    let is_invalid = |key: &Key| metadata.get(key.0).is_some() && read(metadata, key).is_none();
+    let invalid = [INTERVAL, TIMEOUT, RISE, FALL].into_iter().find(is_invalid);
+    invalid.map_or(Ok(()), |(key, range)| Err(InvalidTiming { key, range }))
+}
+
+/// Returns the interval that `metadata` sets.
+pub(crate) fn interval(metadata: &Metadata) -> Option<Millis> {
+    read(metadata, &INTERVAL).map(|value| Millis(value.into()))
+}
+
+/// Replaces the parameters that `metadata` sets, and their origins.
+pub(crate) fn apply(metadata: &Metadata, profile: &mut CheckProfile, origins: &mut [ParamOrigin]) {
+    let mut set = |field: &str, key: &Key| {
+        let value = read(metadata, key)?;
+        if let Some(origin) = origins.iter_mut().find(|origin| origin.field == field) {
+            (origin.value, origin.source) = (value.to_string(), format!("metadata {}", key.0));
+        }
+        Some(value)
+    };
+    let millis = |value: u32| Millis(value.into());
+    profile.rise = set("rise", &RISE).unwrap_or(profile.rise);
+    profile.fall = set("fall", &FALL).unwrap_or(profile.fall);
+    profile.min_interval = set("minInterval", &INTERVAL).map_or(profile.min_interval, millis);
+    profile.max_interval = set("maxInterval", &INTERVAL).map_or(profile.max_interval, millis);
+    profile.timeout = set("timeout", &TIMEOUT).map_or(profile.timeout, millis);
+}
