@@ -134,7 +134,12 @@ impl AccountIndex {
             permissions = permissions.with(role, roles.get(role).iter().flat_map(|role| &role.permissions));
         }
         drop(roles);
-        let account = Account { name: name.into(), is_admin: user.is_administrator(), permissions };
+        let account = Account {
+            name: name.into(),
+            is_admin: user.is_administrator(),
+            permissions,
+            roles: user.roles.clone(),
+        };
         self.users.insert(name.into(), Arc::new(UserEntry { user, account: Arc::new(account) }));
     }
 
@@ -193,7 +198,12 @@ impl AccountIndex {
         if let Some(AccessRow::Key(key)) = row {
             let account_name = format!("{KEY_ACCOUNT_PREFIX}{name}");
             let permissions = PermissionSet::default().with(&account_name, &key.permissions);
-            let account = Arc::new(Account { name: account_name.into(), is_admin: false, permissions });
+            let account = Arc::new(Account {
+                name: account_name.into(),
+                is_admin: false,
+                permissions,
+                roles: [].into(),
+            });
             let entry = ApiKeyEntry { name: name.into(), key, account };
             self.keys.insert(entry.key.digest.as_str().into(), Arc::new(entry));
         }

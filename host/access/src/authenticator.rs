@@ -127,6 +127,7 @@ impl Authenticator for AccessControl {
                 name: CLI_ACCOUNT.into(),
                 is_admin: true,
                 permissions: PermissionSet::default(),
+                roles: [].into(),
             };
             return Some(if is_valid {
                 Ok(self.principal(account().into(), None))

@@ -153,8 +153,12 @@ mod tests {
         let owner = |date, changes| {
             cache.authenticate("token", Millis(date), changes, || {
                 lookups.set(lookups.get() + 1);
-                let account =
-                    Account { name: "nacos".into(), is_admin: true, permissions: PermissionSet::default() };
+                let account = Account {
+                    name: "nacos".into(),
+                    is_admin: true,
+                    permissions: PermissionSet::default(),
+                    roles: [].into(),
+                };
                 let login = Login { credential: Credential::Key("".into()), expires: Some(Millis(100)) };
                 Ok(TokenOwner { account: account.into(), login: login.into(), issued: None })
             })

@@ -80,7 +80,7 @@ types! {
         /// The code of a check (`http.status`) or of a rollback, or the topic of a difference between members.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub code: Option<String>,
-        /// The message of a check or a rollback, or what differs between members.
+        /// The message of a check or a rollback, what differs between members, or the note on a proposal.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub message: Option<String>,
         /// `instance.metadata`: metadata keys. `instance.changed`: `weight` and `enabled`.
@@ -93,7 +93,10 @@ types! {
         pub beta: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub md5: Option<String>,
-        /// The publisher of a configuration.
+        /// The id of a proposal.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub release: Option<String>,
+        /// The publisher of a configuration, or the user who made or ended a proposal.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub user: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]

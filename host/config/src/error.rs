@@ -1,7 +1,7 @@
 //! Errors of reading and changing configurations.
 
 use crate::syntax::ContentSyntaxError;
-use muster_core::config::{ConfigType, InvalidConfig, QuotaExceeded};
+use muster_core::config::{ApprovalDenied, ApprovalRequired, ConfigType, InvalidConfig, QuotaExceeded};
 use muster_core::migration::ReadOnly;
 use muster_core::validate::InvalidParam;
 use muster_raft::{GetError, ProposeError};
@@ -29,6 +29,39 @@ pub enum PublishError {
     /// The current MD5 differs from the expected one.
     #[error("Cas publish fail, server md5 may have changed.")]
     Conflict,
+    /// A version is not as the author saw it.
+    #[error("the configuration has changed since you read it, so nothing was changed: read it again")]
+    VersionConflict,
+    /// An approval rule refuses a direct change.
+    #[error(transparent)]
+    ApprovalRequired(#[from] ApprovalRequired),
+    /// The caller may not decide on the proposal.
+    #[error(transparent)]
+    ApprovalDenied(#[from] ApprovalDenied),
+    /// An administrator approves their own proposal without a reason.
+    #[error("approving your own proposal is for emergencies: give a reason, which the audit log records")]
+    ReasonRequired,
+    /// No waiting proposal has the id.
+    #[error(
+        "no proposal with this id is waiting: it was replaced, decided or superseded. See `muster config release show`"
+    )]
+    ProposalOutdated,
+    /// Another author's proposal is waiting.
+    #[error(
+        "another user's proposal for this configuration is waiting: it must be approved or aborted first"
+    )]
+    ProposalExists,
+    /// The maximum number of proposals are waiting.
+    #[error("{} proposals are waiting: approve or abort some first", muster_core::config::MAX_PROPOSALS)]
+    TooManyProposals,
+    /// A voter may be unable to apply the change, for this reason.
+    #[error(
+        "comments, promotions and proposals need every member to be upgraded, so nothing was changed: {0}"
+    )]
+    UpgradeRequired(String),
+    /// The stored content could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
     /// The configuration has the maximum number of gray versions.
     #[error("gray config version is over max count :{}", muster_core::config::MAX_GRAY_VERSIONS)]
     TooManyGrayVersions,

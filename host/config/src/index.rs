@@ -2,6 +2,7 @@
 
 use crate::gauge::{ListenerCounts, ListenerGauges};
 use crate::migration_index::MigrationIndex;
+use crate::proposal_index::ProposalIndex;
 use arcstr::ArcStr;
 use dashmap::DashMap;
 use muster_core::config::{
@@ -88,6 +89,7 @@ pub struct ConfigIndex {
     namespaces: RwLock<BTreeMap<String, Namespace>>,
     quotas: RwLock<Quotas>,
     migration: MigrationIndex,
+    proposals: ProposalIndex,
     listeners: DashMap<ConfigKey, ListenerMap>,
     pub(crate) gauges: Arc<ListenerGauges>,
     next_listener_id: AtomicU64,
@@ -122,6 +124,10 @@ impl RowObserver for ConfigIndex {
                     self.migration.set_base(key, Some(md5))
                 }
                 (RowKey::MigrationBase(key), _) => self.migration.set_base(key, None),
+                (RowKey::Proposal(key), Some(Row::Proposal(proposal))) => {
+                    self.proposals.set(key, Some(*proposal))
+                }
+                (RowKey::Proposal(key), _) => self.proposals.set(key, None),
                 _ => {}
             }
         }
@@ -179,6 +185,11 @@ impl ConfigIndex {
     /// Returns the rows of a migration.
     pub const fn migration(&self) -> &MigrationIndex {
         &self.migration
+    }
+
+    /// Returns the proposals.
+    pub const fn proposals(&self) -> &ProposalIndex {
+        &self.proposals
     }
 
     /// Returns the keys that follow `after`, in no order.

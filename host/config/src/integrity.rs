@@ -56,7 +56,7 @@ mod tests {
             gray: None,
             expected_md5: None,
         };
-        configs.store.propose(configs.edit(key.clone(), op, Author::default())).await.unwrap();
+        configs.store.propose(configs.edit(key.clone(), op, Author::default()).command()).await.unwrap();
         key
     }
 

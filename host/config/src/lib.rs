@@ -24,7 +24,9 @@ pub mod migration;
 mod migration_index;
 mod options;
 mod poll;
+mod proposal_index;
 mod read;
+mod release;
 pub mod syntax;
 pub mod transfer;
 mod upload;
@@ -36,6 +38,7 @@ pub use index::{ConfigIndex, ConfigListener, ListenerClient, ListenerInfo};
 pub use migration_index::MigrationIndex;
 pub use options::ConfigOptions;
 pub use poll::{PollClient, WatchedConfig};
+pub use proposal_index::ProposalIndex;
 pub use read::LoadedVersion;
 pub use write::{Author, Publication};
 

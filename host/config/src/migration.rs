@@ -6,9 +6,10 @@ use crate::cache::LARGE_CONTENT_BYTES;
 use crate::{Author, ConfigService, PublishError, ReadError, md5_of, offload_if, version_of};
 use futures_util::future::join_all;
 use muster_core::Millis;
+use muster_core::access::Principal;
 use muster_core::config::{
-    ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, GrayRule, HistoryOp,
-    HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5, Namespace, NamespaceOp,
+    ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, EditTerms, GrayRule,
+    HistoryOp, HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5, Namespace, NamespaceOp,
     PublishMetadata, QuotaExceeded, QuotaScope, canonical_namespace, check, check_metadata,
 };
 use muster_core::ids::PUBLIC;
@@ -96,7 +97,7 @@ impl SourceVersion {
             self.metadata.clone();
         let annotations =
             ConfigAnnotations { tags: tags.unwrap_or_default(), description, usage, effect, schema };
-        let Author { user, ip } = self.author();
+        let Author { user, ip, .. } = self.author();
         ConfigVersion {
             md5: self.md5,
             size: self.size,
@@ -154,7 +155,8 @@ fn damaged_content() -> ImportResult {
 }
 
 impl ConfigService {
-    /// Compares `items` with the stored data. New configurations are added to `planned`.
+    /// Compares `items` with the stored data. New configurations are added to `planned`. An item that
+    /// would be written is refused under an approval rule, unless `caller` is exempt.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -162,6 +164,7 @@ impl ConfigService {
         &self,
         items: &[ConfigItem],
         planned: &mut PlannedCounts,
+        (caller, overwrite): (&Principal, bool),
     ) -> Result<Vec<ImportResult>, ReadError> {
         let mut results = Vec::with_capacity(items.len());
         for items in items.chunks(MAX_CONCURRENT_READS) {
@@ -170,7 +173,17 @@ impl ConfigService {
             }
         }
         for (item, result) in items.iter().zip(&mut results) {
-            if let ConfigItem::Version(version) = item
+            if let Some(key) = item.key().filter(|_| result.status.is_written(overwrite))
+                && let Some(rule) =
+                    self.options.approval.resolve(key).filter(|rule| !rule.may_publish(caller))
+            {
+                let reason = format!(
+                    "its changes need approval by the role {}: propose them in Muster, or import with an account that \
+                     [[config.approval]] exempts",
+                    rule.approvers
+                );
+                *result = ImportResult::refused("approval-required", reason);
+            } else if let ConfigItem::Version(version) = item
                 && result.status.is_written(true)
                 && let Err(exceeded) = self.plan_quota(version, planned)
             {
@@ -343,13 +356,14 @@ impl ConfigService {
         overwrite: bool,
     ) -> Result<Option<ImportResult>, PublishError> {
         let now = self.clock.date();
-        let edit = |key, op, at, Author { user, ip }| ConfigEdit {
+        let edit = |key, op, at, Author { user, ip, .. }| ConfigEdit {
             key,
             op,
             at,
             user,
             ip,
             retention: self.retention(),
+            terms: EditTerms::default(),
         };
         match item {
             ConfigItem::Verify(..) => Ok(None),
@@ -371,8 +385,18 @@ impl ConfigService {
                 let version = source.stored(now);
                 let (at, user, ip) = (version.modified, version.user.clone(), version.ip.clone());
                 let gray = source.gray.map(|rule| (rule.name().into(), rule));
-                let record =
-                    HistoryRecord { id: 0, operation, at, user, ip, version, gray, appended: Vec::new() };
+                let record = HistoryRecord {
+                    id: 0,
+                    operation,
+                    at,
+                    user,
+                    ip,
+                    version,
+                    gray,
+                    comment: None,
+                    approver: None,
+                    appended: Vec::new(),
+                };
                 self.commit(ConfigImport::History { key: source.key, record, content }).await
             }
             ConfigItem::Version(mut source) => {
@@ -405,7 +429,9 @@ impl ConfigService {
         match self.store.execute(Command::ImportConfig(Box::new(import))).await? {
             PublishOutcome::Done => Ok(None),
             // A client wrote it after the comparison.
-            PublishOutcome::Conflict => Ok(Some(ImportStatus::Conflicting.because("written-here"))),
+            PublishOutcome::Conflict | PublishOutcome::Exists => {
+                Ok(Some(ImportStatus::Conflicting.because("written-here")))
+            }
             PublishOutcome::TooMany => {
                 Ok(Some(ImportResult::refused("invalid", PublishError::TooManyGrayVersions)))
             }

@@ -1,6 +1,6 @@
 //! Limits and syntax checks of the configuration centre.
 
-use muster_core::config::SyntaxRules;
+use muster_core::config::{ApprovalRules, SyntaxRules};
 use muster_core::name_rules::NameRules;
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ pub struct ConfigOptions {
     pub max_listeners_per_client: usize,
     /// Which contents are syntax-checked before publishing.
     pub syntax: SyntaxRules,
+    /// The configurations whose changes need approval.
+    pub approval: ApprovalRules,
     /// Which names may be published.
     pub names: NameRules,
 }
@@ -29,6 +31,7 @@ impl Default for ConfigOptions {
             cache_bytes: 32 << 20,
             max_listeners_per_client: 500_000,
             syntax: SyntaxRules::default(),
+            approval: ApprovalRules::default(),
             names: NameRules::Strict,
         }
     }

@@ -78,6 +78,11 @@ impl ConfigService {
         *self.store.join_state().borrow() == JoinState::CaughtUp
     }
 
+    /// Fails while a list from this node may be incomplete.
+    pub(crate) fn ensure_caught_up(&self) -> Result<(), ReadError> {
+        if self.is_caught_up() { Ok(()) } else { Err(ReadError::NotCaughtUp) }
+    }
+
     /// Returns the version of `key` visible to `reader`.
     ///
     /// # Errors

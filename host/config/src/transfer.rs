@@ -157,6 +157,10 @@ impl ConfigService {
         }
         let read_only = pending.iter().find_map(|(key, _)| self.index().migration().admit(key).err());
         problems.extend(read_only.map(|reason| reason.to_string()));
+        let refused = pending
+            .iter()
+            .filter_map(|(key, _)| self.options.approval.admit_publish(key, &author.principal).err());
+        problems.extend(refused.map(|reason| reason.to_string()));
         problems.extend(self.exceeded_quota(pending.iter().map(|(key, _)| key)));
         if !problems.is_empty() {
             return Err(ImportError::Invalid(problems));

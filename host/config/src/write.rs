@@ -5,12 +5,15 @@ use crate::error::PublishError;
 use crate::syntax::{self, ContentSyntaxError};
 use crate::{ConfigService, md5_of, offload_if};
 use muster_core::Millis;
+use muster_core::access::Principal;
 use muster_core::config::{
-    ConfigEdit, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, NamespaceOp, PublishMetadata,
-    Quota, QuotaScope, SyntaxCheck, check, check_metadata,
+    ConfigEdit, ConfigKey, ConfigOp, ConfigType, EditTerms, GrayRule, HistoryRetention, NamespaceOp,
+    PublishMetadata, Quota, QuotaScope, SyntaxCheck, check, check_metadata,
 };
 use muster_core::persist::Command;
-use muster_core::persist::outcome::{CreateOutcome, DeleteOutcome, PublishOutcome, UpdateOutcome};
+use muster_core::persist::outcome::{
+    CommandOutcome, CreateOutcome, PublishOutcome, RemoveOutcome, UpdateOutcome,
+};
 use muster_raft::ProposeError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -22,6 +25,8 @@ pub struct Author {
     pub user: Option<Box<str>>,
     /// The client's address.
     pub ip: Box<str>,
+    /// The authenticated caller. Approval rules use it, because a client can claim any `user`.
+    pub principal: Principal,
 }
 
 impl Author {
@@ -30,7 +35,16 @@ impl Author {
 
     /// Creates an author, truncating a long user name.
     pub fn new(user: Option<&str>, ip: &str) -> Self {
-        Self { user: user.map(|user| user.chars().take(Self::MAX_USER_CHARS).collect()), ip: ip.into() }
+        Self {
+            user: user.map(|user| user.chars().take(Self::MAX_USER_CHARS).collect()),
+            ip: ip.into(),
+            principal: Principal::default(),
+        }
+    }
+
+    /// Creates the author of a request: the authenticated user, or else the `claimed` name.
+    pub fn of(principal: &Principal, claimed: Option<&str>, ip: &str) -> Self {
+        Self { principal: principal.clone(), ..Self::new(principal.name().or(claimed), ip) }
     }
 }
 
@@ -63,7 +77,24 @@ impl ConfigService {
         publication: Publication,
         author: Author,
     ) -> Result<Option<ContentSyntaxError>, PublishError> {
+        self.write(publication, author, EditTerms::default()).await
+    }
+
+    /// Publishes with conditions and a comment, or stores a proposal.
+    pub(crate) async fn write(
+        &self,
+        publication: Publication,
+        author: Author,
+        terms: EditTerms,
+    ) -> Result<Option<ContentSyntaxError>, PublishError> {
         let Publication { key, content, metadata, gray, cas_md5 } = publication;
+        if terms.proposal.is_none() {
+            self.options.approval.admit_publish(&key, &author.principal)?;
+        }
+        // A voter of an older release can apply only this condition.
+        let cas_md5 = cas_md5.or_else(|| terms.as_cas_md5(gray.as_ref()));
+        let conflict =
+            if terms.expected.is_empty() { PublishError::Conflict } else { PublishError::VersionConflict };
         self.options.names.config(key.group(), key.data_id())?;
         self.index.migration().admit(&key)?;
         check(&content, &metadata, gray.as_ref())?;
@@ -80,15 +111,16 @@ impl ConfigService {
         let outcome = match self.uploader.upload(&self.store, &content).await? {
             Some(uploaded) => {
                 let op = uploaded.publish_op(md5, metadata, gray, cas_md5);
-                self.store.execute(self.edit(key, op, author)).await?
+                self.execute_edit(key, op, author, terms).await?
             }
             None => {
                 let op = ConfigOp::Publish { content, md5, metadata, gray, expected_md5: cas_md5 };
-                self.store.execute(self.edit(key, op, author)).await?
+                self.execute_edit(key, op, author, terms).await?
             }
         };
         match outcome {
-            PublishOutcome::Conflict => Err(PublishError::Conflict),
+            PublishOutcome::Conflict => Err(conflict),
+            PublishOutcome::Exists => Err(PublishError::ProposalExists),
             PublishOutcome::TooMany => Err(PublishError::TooManyGrayVersions),
             PublishOutcome::IncompleteUpload => Err(PublishError::IncompleteUpload),
             PublishOutcome::Done => Ok(syntax_error),
@@ -107,10 +139,12 @@ impl ConfigService {
         author: Author,
     ) -> Result<bool, PublishError> {
         self.index.migration().admit(&key)?;
+        self.options.approval.admit_publish(&key, &author.principal)?;
         let metadata = PublishMetadata { description, tags, ..PublishMetadata::default() };
         check_metadata(&metadata)?;
         let op = ConfigOp::Annotate { description: metadata.description, tags: metadata.tags };
-        Ok(self.store.execute::<UpdateOutcome>(self.edit(key, op, author)).await? == UpdateOutcome::Done)
+        Ok(self.store.execute::<UpdateOutcome>(self.edit(key, op, author).command()).await?
+            == UpdateOutcome::Done)
     }
 
     /// Returns the size of the largest content that a change of `key` may move to the history.
@@ -183,29 +217,71 @@ impl ConfigService {
         gray: Option<String>,
         author: Author,
     ) -> Result<(), PublishError> {
+        self.remove_on_terms(key, gray, author, EditTerms::default()).await
+    }
+
+    /// Like [`ConfigService::remove`], with conditions and a comment.
+    pub(crate) async fn remove_on_terms(
+        &self,
+        key: ConfigKey,
+        gray: Option<String>,
+        author: Author,
+        terms: EditTerms,
+    ) -> Result<(), PublishError> {
         self.index.migration().admit(&key)?;
+        self.options.approval.admit_delete(&key, &author.principal)?;
         self.history_limit.before_write(self.largest_version(&key)).await;
-        let remove = self.edit(key.clone(), ConfigOp::Remove { gray: gray.clone() }, author.clone());
-        let full = match self.store.execute(remove).await {
-            Err(full @ ProposeError::DiskFull { .. }) => full,
-            outcome => return Ok(outcome?),
+        let execute = |op| self.execute_edit::<RemoveOutcome>(key.clone(), op, author.clone(), terms.clone());
+        let full = match execute(ConfigOp::Remove { gray: gray.clone() }).await {
+            Err(full @ PublishError::Propose(ProposeError::DiskFull { .. })) => full,
+            Ok(RemoveOutcome::Conflict) => return Err(PublishError::VersionConflict),
+            outcome => return outcome.map(drop),
         };
-        let purge = self.edit(key.clone(), ConfigOp::Purge { gray }, author);
         loop {
-            match self.store.execute(purge.clone()).await {
-                Ok(DeleteOutcome::NotEmpty) => {}
-                Ok(DeleteOutcome::Done) => break,
-                Err(ProposeError::Unstorable { .. }) => return Err(full.into()),
-                Err(error) => return Err(error.into()),
+            match execute(ConfigOp::Purge { gray: gray.clone() }).await {
+                Ok(RemoveOutcome::NotEmpty) => {}
+                Ok(RemoveOutcome::Done) => break,
+                Ok(RemoveOutcome::Conflict) => return Err(PublishError::VersionConflict),
+                Err(PublishError::Propose(ProposeError::Unstorable { .. })) => return Err(full),
+                Err(error) => return Err(error),
             }
         }
         tracing::warn!(%key, "the disk is full: a configuration was deleted together with its history");
         Ok(())
     }
 
-    pub(crate) fn edit(&self, key: ConfigKey, op: ConfigOp, author: Author) -> Command {
+    pub(crate) fn edit(&self, key: ConfigKey, op: ConfigOp, author: Author) -> ConfigEdit {
         let (at, retention) = (self.clock.date(), self.retention());
-        ConfigEdit { key, op, at, user: author.user, ip: author.ip, retention }.command()
+        ConfigEdit { key, op, at, user: author.user, ip: author.ip, retention, terms: EditTerms::default() }
+    }
+
+    /// Commits an edit.
+    ///
+    /// While a voter cannot apply `terms`, this node checks mere conditions itself, just before an ordinary write.
+    /// That is not atomic, but it keeps the console working during an upgrade.
+    pub(crate) async fn execute_edit<O: CommandOutcome>(
+        &self,
+        key: ConfigKey,
+        op: ConfigOp,
+        author: Author,
+        terms: EditTerms,
+    ) -> Result<O, PublishError> {
+        let plain = self.edit(key, op, author);
+        let is_ordinary = !plain.op.is_release();
+        if is_ordinary && terms.is_empty() {
+            return Ok(self.store.execute(plain.command()).await?);
+        }
+        match self.store.execute(ConfigEdit { terms: terms.clone(), ..plain.clone() }.command()).await {
+            Err(ProposeError::Unstorable { .. })
+                if is_ordinary && terms.comment.is_none() && terms.proposal.is_none() => {}
+            Err(ProposeError::Unstorable { reason }) => return Err(PublishError::UpgradeRequired(reason)),
+            outcome => return Ok(outcome?),
+        }
+        self.read_barrier().await?;
+        if !terms.hold_for(self.index.get(&plain.key).as_deref()) {
+            return Err(PublishError::VersionConflict);
+        }
+        Ok(self.store.execute(plain.command()).await?)
     }
 
     /// Returns the current limits of the history. While the date is in doubt, no record is too old.

@@ -3,19 +3,20 @@
 use crate::bus::Events;
 use muster_access::REVOCATION_PREFIX;
 use muster_core::access::AccessKey;
-use muster_core::config::{Config, ConfigKey};
-use muster_core::events::{Event, EventKind, Subject, config_events};
+use muster_core::config::{Config, ConfigKey, Proposal};
+use muster_core::events::{Event, EventKind, Subject, config_events, release_event};
 use muster_core::persist::{Row, RowChange, RowKey};
 use std::collections::HashMap;
 use std::sync::Arc;
 
 impl Events {
-    /// Returns the events for `changes`, and stores the reasons of their health transitions. `stored` returns
-    /// a configuration as it was before. Publish the events once readers see the changes.
+    /// Returns the events for `changes`, and stores the reasons of their health transitions. `stored` and
+    /// `stored_proposal` return the rows as they were before. Publish the events once readers see the changes.
     pub fn prepare(
         &self,
         changes: &[RowChange],
         stored: impl Fn(&ConfigKey) -> Option<Arc<Config>>,
+        stored_proposal: impl Fn(&ConfigKey) -> Option<Arc<Proposal>>,
     ) -> Vec<Event> {
         let Some(at) = self.date() else { return Vec::new() };
         let mut events = Vec::new();
@@ -28,6 +29,11 @@ impl Events {
                     let stored = stored(key);
                     let before = latest.insert(key, after).unwrap_or(stored.as_deref());
                     events.extend(config_events(at, key, before, after));
+                }
+                (RowKey::Proposal(key), Some(Row::Proposal(proposal)))
+                    if stored_proposal(key).as_deref() != Some(&**proposal) =>
+                {
+                    events.push(release_event(at, key, proposal));
                 }
                 (RowKey::Namespace(id), _) => {
                     let subject = Subject::Namespace(id.as_str().into());

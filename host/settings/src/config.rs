@@ -2,7 +2,9 @@
 
 use super::reader::SectionReader;
 use super::values::{ByteSize, words};
-use muster_core::config::{SyntaxCheck, SyntaxRule, SyntaxRules, WildcardPattern, canonical_namespace};
+use muster_core::config::{
+    ApprovalRule, ApprovalRules, SyntaxCheck, SyntaxRule, SyntaxRules, WildcardPattern, canonical_namespace,
+};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -20,6 +22,8 @@ pub struct ConfigSettings {
     pub max_listeners_per_client: usize,
     /// How content with syntax errors is handled: `syntax`, overridden by `[[config.rule]]`.
     pub syntax: SyntaxRules,
+    /// The configurations whose changes need approval: `[[config.approval]]`.
+    pub approval: ApprovalRules,
 }
 
 impl Default for ConfigSettings {
@@ -30,6 +34,7 @@ impl Default for ConfigSettings {
             cache: ByteSize::mib(32),
             max_listeners_per_client: 500_000,
             syntax: SyntaxRules::default(),
+            approval: ApprovalRules::default(),
         }
     }
 }
@@ -54,13 +59,15 @@ impl ConfigSettings {
                 fallback: section.get("syntax", SyntaxCheck::default()),
                 rules: section.list("rule", rule),
             },
+            approval: ApprovalRules(section.list("approval", approval)),
         }
     }
 }
 
 words!(SyntaxCheck { "off" => SyntaxCheck::Off, "warn" => SyntaxCheck::Warn, "refuse" => SyntaxCheck::Reject });
 
-fn rule(section: &mut SectionReader<'_>) -> SyntaxRule {
+/// Reads the patterns for the namespace, the group and the data id.
+fn patterns(section: &mut SectionReader<'_>) -> [WildcardPattern; 3] {
     let mut pattern = |key| {
         section.optional::<String>(key).map(|text| WildcardPattern::wildcard(&text)).unwrap_or_default()
     };
@@ -68,7 +75,22 @@ fn rule(section: &mut SectionReader<'_>) -> SyntaxRule {
     let namespace: Option<String> = section.optional("namespace");
     let namespace =
         namespace.map(|id| WildcardPattern::wildcard(canonical_namespace(&id))).unwrap_or_default();
+    [namespace, group, data_id]
+}
+
+fn rule(section: &mut SectionReader<'_>) -> SyntaxRule {
+    let [namespace, group, data_id] = patterns(section);
     SyntaxRule { namespace, group, data_id, check: section.required("syntax").unwrap_or_default() }
+}
+
+fn approval(section: &mut SectionReader<'_>) -> ApprovalRule {
+    let [namespace, group, data_id] = patterns(section);
+    let approvers: Option<String> = section.required("approvers");
+    if approvers.as_ref().is_some_and(|role| role.trim().is_empty()) {
+        section.problem("approvers", "must name a role");
+    }
+    let exempt = section.optional("exempt").unwrap_or_default();
+    ApprovalRule { namespace, group, data_id, approvers: approvers.unwrap_or_default(), exempt }
 }
 
 #[cfg(test)]

@@ -43,6 +43,7 @@ impl Settings {
             ("config.history-size", &config.history_size.len()),
             ("config.syntax", &config.syntax.fallback),
             ("config.rule", &config.syntax.rules),
+            ("config.approval", &config.approval),
             ("health or health.rule", &health.rules.clone().with_checks(BTreeMap::new())),
             ("health.checks", &checks.collect::<Vec<_>>()),
             ("health.targets", &health.targets),

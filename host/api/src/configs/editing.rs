@@ -1,6 +1,6 @@
 //! What an editor needs to know about one configuration before it publishes.
 
-use super::ConfigTypeName;
+use super::{ConfigApproval, ConfigRelease, ConfigTypeName};
 use crate::common::{ConfigParams, Verbatim};
 use std::borrow::Cow;
 
@@ -22,6 +22,12 @@ types! {
         pub id: Option<String>,
         pub versions: Vec<ConfigVersion>,
         pub content: Option<Cow<'a, str>>,
+        /// The approval rule that covers the configuration.
+        #[serde(default)]
+        pub approval: Option<ConfigApproval>,
+        /// The latest proposal, which may be decided.
+        #[serde(default)]
+        pub release: Option<ConfigRelease>,
     }
 
     pub struct ConfigVersion {
@@ -102,6 +108,11 @@ types! {
         pub rule: Option<BetaRule>,
         pub before: Option<ConfigRevision>,
         pub after: Option<ConfigRevision>,
+        #[serde(default)]
+        pub comment: Option<Box<str>>,
+        /// The user who approved the change, if it was proposed.
+        #[serde(default)]
+        pub approver: Option<Box<str>>,
     }
 
     #[derive(Default)]

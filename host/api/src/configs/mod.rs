@@ -6,6 +6,7 @@ mod catalog;
 mod editing;
 mod listeners;
 mod nacos;
+mod releases;
 mod transfer;
 mod validation;
 
@@ -13,6 +14,7 @@ pub use catalog::*;
 pub use editing::*;
 pub use listeners::*;
 pub use nacos::*;
+pub use releases::*;
 pub use transfer::*;
 pub use validation::*;
 
@@ -40,6 +42,15 @@ routes! {
     ListDeletedConfigs: Get "/v3/admin/muster/configs/deleted", Read Configs => DeletedConfigs;
     CompareConfigs: Get "/v3/admin/muster/configs/compare", Read Configs => Vec<ComparedConfig>;
     GetConfigState: Get "/v3/admin/muster/config", Read Configs => ConfigState<'static>;
+    WriteConfig: Post "/v3/admin/muster/config", Write Configs => bool;
+    RemoveConfig: Delete "/v3/admin/muster/config", Write Configs => bool;
+    GetPromotion: Get "/v3/admin/muster/config/promotion", Read Configs => ConfigPromotion;
+    PromoteConfig: Post "/v3/admin/muster/config/promotion", Write Configs => bool;
+    ListReleases: Get "/v3/admin/muster/config/releases", Read Configs => Vec<ConfigRelease>;
+    GetRelease: Get "/v3/admin/muster/config/release", Read Configs => ReleaseDetail;
+    ProposeConfig: Post "/v3/admin/muster/config/release", Write Configs => ProposedRelease;
+    ApproveRelease: Put "/v3/admin/muster/config/release", Read Configs => bool;
+    AbortRelease: Delete "/v3/admin/muster/config/release", Read Configs => bool;
     CheckConfig: Post "/v3/admin/muster/config/check", Read Configs => ConfigCheck;
     ListConfigChanges: Get "/v3/admin/muster/config/history", Read Configs => ConfigChanges;
     GetConfigAudience: Get "/v3/admin/muster/config/listeners", Read Configs => ConfigAudience;

@@ -216,7 +216,7 @@ fn tag<'r>(request: &'r Payload, name: &'r ConfigName) -> (Option<&'r str>, Opti
 
 /// Returns the author of a change: the authenticated user, or else the claimed name.
 fn author(ctx: &GrpcContext<'_, ConfigGrpcService>, claimed: Option<&str>) -> Author {
-    Author::new(ctx.principal.name().or(claimed), &ctx.connection.ip)
+    Author::of(&ctx.principal, claimed, &ctx.connection.ip)
 }
 
 /// Returns the connection's reader attributes, except tags, which arrive per request.
@@ -311,12 +311,22 @@ impl From<PublishError> for HandlerError {
         Self::Typed(match error {
             PublishError::Name(problem) => return problem.into(),
             PublishError::Invalid(invalid_config) => invalid(invalid_config.to_string()),
-            PublishError::Syntax { .. } | PublishError::ReadOnly(_) => invalid(error.to_string()),
+            PublishError::Syntax { .. } | PublishError::ReadOnly(_) | PublishError::ApprovalRequired(_) => {
+                invalid(error.to_string())
+            }
             PublishError::Quota(exceeded) => GrpcFailure::with_error_code(
                 quota_error_code(&exceeded).number.cast_signed(),
                 exceeded.to_string(),
             ),
+            PublishError::Read(error) => return error.into(),
             PublishError::Conflict
+            | PublishError::VersionConflict
+            | PublishError::ApprovalDenied(_)
+            | PublishError::ReasonRequired
+            | PublishError::ProposalOutdated
+            | PublishError::ProposalExists
+            | PublishError::TooManyProposals
+            | PublishError::UpgradeRequired(_)
             | PublishError::TooManyGrayVersions
             | PublishError::TaskFailed
             | PublishError::IncompleteUpload => GrpcFailure::with_error_code(codes::FAIL, error.to_string()),

@@ -2,7 +2,8 @@
 
 use super::Call;
 use crate::guards::{GuardError, WriteGuards};
-use crate::{Author, LoadedVersion, Publication, version_of};
+use crate::syntax::ContentSyntaxError;
+use crate::{Author, LoadedVersion, Publication, PublishError, version_of};
 use ::http::{HeaderName, HeaderValue};
 use muster_core::config::{
     BETA, ConfigKey, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace, parse_tags,
@@ -69,12 +70,17 @@ pub(super) fn key(call: &Call<'_>) -> Result<ConfigKey, ApiError> {
 
 /// Returns the author of a change: the authenticated user, or else the claimed name.
 pub(super) fn author(call: &Call<'_>) -> Author {
-    let user = call.principal.name().or_else(|| call.params.get_any(&["src_user", "srcUser", "username"]));
-    Author::new(user, &call.client())
+    Author::of(&call.principal, call.params.get_any(&["src_user", "srcUser", "username"]), &call.client())
 }
 
 /// Publishes the request's content, and reports any syntax error in a header of `response`.
-pub(super) async fn publish(call: &Call<'_>, mut response: HttpResponse) -> HttpResult {
+pub(super) async fn publish(call: &Call<'_>, response: HttpResponse) -> HttpResult {
+    let publication = publication(call)?;
+    Ok(with_warning(response, call.app.configs.publish(publication, author(call)).await?))
+}
+
+/// Reads the parameters of a publish.
+pub(super) fn publication(call: &Call<'_>) -> Result<Publication, ApiError> {
     if call.file.is_some() {
         return Err(ApiError::illegal("send the content as the ordinary field 'content', not as a file"));
     }
@@ -105,13 +111,17 @@ pub(super) async fn publish(call: &Call<'_>, mut response: HttpResponse) -> Http
             metadata.schema = metadata.schema.or(annotations.schema);
         }
     }
-    let publication = Publication { key, content: text.to_owned(), metadata, gray, cas_md5 };
-    if let Some(syntax_error) = call.app.configs.publish(publication, author(call)).await? {
+    Ok(Publication { key, content: text.to_owned(), metadata, gray, cas_md5 })
+}
+
+/// Reports a syntax error in accepted content in a header of `response`.
+pub(super) fn with_warning(mut response: HttpResponse, warning: Option<ContentSyntaxError>) -> HttpResponse {
+    if let Some(syntax_error) = warning {
         response
             .headers_mut()
             .extend(ascii_header(&syntax_error.to_string()).map(|text| (SYNTAX_HEADER, text)));
     }
-    Ok(response)
+    response
 }
 
 /// Converts a message to a header value, replacing everything but visible ASCII with spaces.
@@ -168,7 +178,10 @@ pub(super) async fn remove_by_ids(call: &Call<'_>) -> Result<(), ApiError> {
     guards(call)?.reject_remaining("a deletion by ids")?;
     let ids = ids(call.params.get("ids").ok_or_else(|| missing(call, "ids"))?)?;
     let keys = call.app.configs.index().by_ids(&ids);
-    keys.iter().try_for_each(|key| call.authorize(key))?;
+    for key in &keys {
+        call.authorize(key)?;
+        call.app.configs.approval_rules().admit_delete(key, &call.principal).map_err(PublishError::from)?;
+    }
     for key in keys {
         call.app.configs.remove(key, None, author(call)).await?;
     }

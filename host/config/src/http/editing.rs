@@ -3,7 +3,7 @@
 use super::explain::{label_texts, version_status};
 use super::history::gray_name;
 use super::listen::listeners;
-use super::{Call, ConfigHttpState, common, content};
+use super::{Call, ConfigHttpState, common, content, releases};
 use crate::listening::ListenerQuery;
 use crate::{ListenerInfo, PublishError};
 use muster_api::configs::{
@@ -14,7 +14,7 @@ use muster_api::configs::{
 use muster_cluster::Aggregated;
 use muster_cluster::missing_members;
 use muster_core::config::{
-    Config, ConfigReader, ConfigVersion, GrayRule, HistoryOp, PublishMetadata, SyntaxCheck, check,
+    Config, ConfigKey, ConfigReader, ConfigVersion, GrayRule, HistoryOp, PublishMetadata, SyntaxCheck, check,
 };
 use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, reply, respond};
 use muster_protocols::{async_handler, route};
@@ -31,7 +31,12 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.route::<GetConfigAudience>(V3, async_handler!(audience));
 }
 
-fn config_state<'a>(config: Option<&Config>, content: Option<&'a str>) -> ConfigState<'a> {
+fn config_state<'a>(
+    call: &Call<'_>,
+    key: &ConfigKey,
+    config: Option<&Config>,
+    content: Option<&'a str>,
+) -> ConfigState<'a> {
     let formal = config.and_then(|config| config.formal.as_ref()).map(|version| describe("", None, version));
     let gray = config.into_iter().flat_map(|config| &config.gray);
     let gray = gray.map(|(name, gray)| describe(name, Some(&gray.rule), &gray.version));
@@ -39,6 +44,14 @@ fn config_state<'a>(config: Option<&Config>, content: Option<&'a str>) -> Config
         id: config.map(|config| config.id.to_string()),
         versions: formal.into_iter().chain(gray).collect(),
         content: content.map(Into::into),
+        approval: releases::approval(call, key),
+        release: call
+            .app
+            .configs
+            .index()
+            .proposals()
+            .get(key)
+            .map(|found| releases::describe(call, key, &found)),
     }
 }
 
@@ -74,9 +87,9 @@ async fn state(call: &Call<'_>) -> HttpResult {
     let GetConfigState { version, .. } = call.parse()?;
     match call.app.configs.version(&key, &version.unwrap_or_default()).await? {
         Some(found) => content::json_response(&found, "content", |content| {
-            reply::enveloped(config_state(Some(found.config()), Some(content)))
+            reply::enveloped(config_state(call, &key, Some(found.config()), Some(content)))
         }),
-        None => reply::data(&config_state(call.app.configs.index().get(&key).as_deref(), None)),
+        None => reply::data(&config_state(call, &key, call.app.configs.index().get(&key).as_deref(), None)),
     }
 }
 
@@ -135,6 +148,8 @@ async fn history(call: &Call<'_>) -> Result<ConfigChanges, ApiError> {
             rule: record.gray.as_ref().map(|(_, rule)| beta_rule(rule)),
             before,
             after,
+            comment: record.comment.clone(),
+            approver: record.approver.clone(),
         }
     });
     Ok(ConfigChanges { total: page.total, items: items.collect() })

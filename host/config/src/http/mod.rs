@@ -15,8 +15,10 @@ mod history;
 mod listen;
 mod lists;
 mod namespaces;
+mod releases;
 mod search;
 mod search_result;
+mod terms;
 mod transfer;
 mod v1;
 mod v2;
@@ -128,6 +130,8 @@ pub fn routes(table: &mut HttpRouteTable, state: &Arc<ConfigHttpState>) {
     v3::routes(&mut config_routes);
     catalog::routes(&mut config_routes);
     editing::routes(&mut config_routes);
+    terms::routes(&mut config_routes);
+    releases::routes(&mut config_routes);
     explain::routes(&mut config_routes);
     let mut namespace_routes = table.scope(state, ResourceKind::Namespaces);
     namespaces::routes(&mut namespace_routes);
@@ -146,7 +150,21 @@ impl From<GuardError> for ApiError {
 
 impl From<PublishError> for ApiError {
     fn from(error: PublishError) -> Self {
+        let conflict =
+            |code, error: &PublishError| Self::coded(StatusCode::CONFLICT, code, error.to_string());
         match error {
+            PublishError::VersionConflict => conflict(codes::VERSION_CONFLICT, &error),
+            PublishError::ProposalOutdated => conflict(codes::PROPOSAL_OUTDATED, &error),
+            PublishError::ProposalExists => conflict(codes::PROPOSAL_EXISTS, &error),
+            PublishError::UpgradeRequired(_) => conflict(codes::UPGRADE_REQUIRED, &error),
+            // Not 403, after which SDKs log in again.
+            PublishError::ApprovalRequired(_) => {
+                Self::bad_request(codes::APPROVAL_REQUIRED, error.to_string())
+            }
+            PublishError::ApprovalDenied(_) => Self::bad_request(codes::APPROVAL_DENIED, error.to_string()),
+            PublishError::ReasonRequired => Self::bad_request(codes::REASON_REQUIRED, error.to_string()),
+            PublishError::TooManyProposals => Self::bad_request(codes::ILLEGAL_STATE, error.to_string()),
+            PublishError::Read(error) => error.into(),
             PublishError::Name(problem) => problem.into(),
             PublishError::Invalid(invalid) => Self::illegal(invalid.to_string()),
             PublishError::Syntax { .. } | PublishError::ReadOnly(_) => Self::illegal(error.to_string()),

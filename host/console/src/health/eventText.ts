@@ -97,6 +97,18 @@ export const eventTitles: Record<Schemas['EventKind'], Title> = {
     (s: string) => `${s} deleted`,
     (s) => `删除 ${s}`,
   ),
+  'release.proposed': tr(
+    (s: string) => `Change of ${s} waits for approval`,
+    (s) => `${s} 的变更等待审批`,
+  ),
+  'release.completed': tr(
+    (s: string) => `Change of ${s} approved`,
+    (s) => `${s} 的变更已批准`,
+  ),
+  'release.aborted': tr(
+    (s: string) => `Change of ${s} aborted`,
+    (s) => `${s} 的变更已终止`,
+  ),
   'namespace.changed': tr(
     (s: string) => `Namespace ${s} changed`,
     (s) => `命名空间 ${s} 已变更`,

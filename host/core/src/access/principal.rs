@@ -2,6 +2,7 @@
 
 use super::lockout::{Lockout, MissingPermission};
 use super::{AccessRequirement, Action, Login, Permission, PermissionSet, ResourceKind, ResourceRef};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Access allowed without authentication.
@@ -53,6 +54,8 @@ pub struct Account {
     pub is_admin: bool,
     /// Permissions of a non-administrator.
     pub permissions: PermissionSet,
+    /// The roles of a user.
+    pub roles: BTreeSet<String>,
 }
 
 /// The caller of a request, authenticated or anonymous.
@@ -156,7 +159,7 @@ mod tests {
     fn reader() -> Principal {
         let permission = Permission::new("dev:*:*", "r").unwrap();
         let permissions = PermissionSet::default().with("readers", [&permission]);
-        let account = Account { name: "dana".into(), is_admin: false, permissions };
+        let account = Account { name: "dana".into(), is_admin: false, permissions, roles: [].into() };
         Principal { account: Some(Arc::new(account)), ..Principal::default() }
     }
 

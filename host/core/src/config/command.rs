@@ -1,6 +1,8 @@
 //! Operations on configurations and namespaces.
 
-use super::{ConfigKey, GrayRule, HistoryRecord, HistoryRetention, Md5, Namespace, PublishMetadata};
+use super::{
+    ConfigKey, EditTerms, GrayRule, HistoryRecord, HistoryRetention, Md5, Namespace, PublishMetadata,
+};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +24,9 @@ pub struct ConfigEdit {
     /// History retention limits.
     #[serde(rename = "keep")]
     pub retention: HistoryRetention,
+    /// Conditions and comment.
+    #[serde(default, skip_serializing_if = "EditTerms::is_empty")]
+    pub terms: EditTerms,
 }
 
 /// An operation on a configuration.
@@ -91,11 +96,35 @@ pub enum ConfigOp {
         /// The new tags; `None` keeps them.
         tags: Option<Vec<Box<str>>>,
     },
+    /// Makes a gray version the formal one, and removes it.
+    Promote {
+        /// The name of the gray version.
+        gray: String,
+    },
+    /// Publishes a waiting proposal.
+    Approve {
+        /// Its id.
+        id: Box<str>,
+        /// Whether its author approves it in spite of a rule.
+        emergency: bool,
+    },
+    /// Discards a waiting proposal.
+    Abort {
+        /// Its id.
+        id: Box<str>,
+    },
     /// Removes the formal version or a gray version.
     Remove {
         /// The name of the gray version.
         gray: Option<String>,
     },
+}
+
+impl ConfigOp {
+    /// Returns whether it is a promotion or a decision on a proposal, which need command level 9.
+    pub const fn is_release(&self) -> bool {
+        matches!(self, Self::Promote { .. } | Self::Approve { .. } | Self::Abort { .. })
+    }
 }
 
 /// A write on behalf of another server, with that server's authors and times.

@@ -4,24 +4,31 @@
 //! Content is stored in separate rows, so listing, comparing and listening never read it. Source: Nacos
 //! `ConfigInfo`, `ConfigOperationService`.
 
+mod approval;
 mod client_version;
 mod command;
 mod gray;
 mod history_budget;
 mod key;
 mod limits;
+mod proposal;
 mod quota;
 mod record;
 mod search;
 mod syntax;
+mod terms;
 mod visible;
 
+pub use approval::{ApprovalDenied, ApprovalKind, ApprovalRequired, ApprovalRule, ApprovalRules};
 pub use client_version::{ClientVersion, ClientVersionStatus};
 pub use command::{ConfigEdit, ConfigImport, ConfigOp, NamespaceOp, StagedPieces};
 pub use gray::{BETA, ConfigReader, GrayRule};
 pub use history_budget::{HistoryTrim, HistoryUsage, TrimPlan};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
 pub use limits::{InvalidConfig, check, check_metadata, check_rule};
+pub use proposal::{
+    MAX_PROPOSALS, NewProposal, PROPOSAL_CONTENT, Proposal, ProposalDecision, ProposalOutcome,
+};
 pub use quota::{Quota, QuotaExceeded, QuotaScope, Quotas};
 pub use record::{
     AppendedHistory, Config, ConfigAnnotations, ConfigCounters, ConfigType, ConfigVersion, GrayVersion,
@@ -30,6 +37,7 @@ pub use record::{
 };
 pub use search::{ConfigSearch, WildcardPattern};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
+pub use terms::{EditTerms, ExpectedVersion};
 pub use visible::VisibleVersion;
 
 /// Maximum number of gray versions per configuration. Source: Nacos `nacos.config.gray.version.max.count`.

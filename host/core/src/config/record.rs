@@ -173,6 +173,12 @@ impl ConfigVersion {
     pub fn tags(&self) -> &[Box<str>] {
         self.annotations.as_ref().map_or(&[], |annotations| &annotations.tags)
     }
+
+    /// Returns the type that this gray version gives `formal` when it is promoted. Text is the default of a gray
+    /// version that names no type, so it changes nothing.
+    pub fn promoted_kind(&self, formal: Option<&Self>) -> ConfigType {
+        formal.filter(|_| self.kind == ConfigType::Text).unwrap_or(self).kind
+    }
 }
 
 /// Metadata supplied when publishing.
@@ -286,6 +292,12 @@ pub struct HistoryRecord {
     /// Name and rule, for a gray version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gray: Option<(Box<str>, GrayRule)>,
+    /// The author's reason for the change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comment: Option<Box<str>>,
+    /// The user who approved the change, if it was proposed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approver: Option<Box<str>>,
     /// Value of [`Config::appended`] before this record. Some of these may have been pruned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub appended: Vec<u64>,

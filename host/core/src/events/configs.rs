@@ -35,7 +35,14 @@ pub fn config_events(
         Event {
             at,
             kind,
-            subject: Subject::Config { key: key.clone(), gray: name.map(Into::into), md5, user, change },
+            subject: Subject::Config {
+                key: key.clone(),
+                gray: name.map(Into::into),
+                md5,
+                user,
+                change,
+                release: None,
+            },
         }
     };
     changed.map(event).collect()

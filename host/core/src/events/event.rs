@@ -55,10 +55,12 @@ pub enum Subject {
         gray: Option<Box<str>>,
         /// Digest of the published content.
         md5: Option<Md5>,
-        /// The publisher.
+        /// The publisher, or the user who made or ended the proposal.
         user: Option<Box<str>>,
         /// Identifies the change. It depends only on replicated data, so every member has the same value.
         change: u64,
+        /// The proposal, for an event about one.
+        release: Option<Box<ReleaseNote>>,
     },
     /// A namespace, by id.
     Namespace(Box<str>),
@@ -81,6 +83,15 @@ pub struct InstanceEvent {
     pub cause: Option<Cause>,
     /// The verdict, if that was a check.
     pub reason: Option<Reason>,
+}
+
+/// The proposal in an event.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReleaseNote {
+    /// Its id.
+    pub id: Box<str>,
+    /// The author's note, or the reason for the decision.
+    pub message: Option<Box<str>>,
 }
 
 /// The subject of an event about a plugin.
@@ -199,7 +210,11 @@ impl Event {
                 put("pluginKind", plugin.kind.world().into());
                 put("version", plugin.version.as_deref().into());
             }
-            Subject::Config { key, gray, md5, user, .. } => {
+            Subject::Config { key, gray, md5, user, release, .. } => {
+                if let Some(release) = release {
+                    put("release", (*release.id).into());
+                    put("message", release.message.as_deref().into());
+                }
                 put("groupName", key.group().into());
                 put("dataId", key.data_id().into());
                 put("beta", gray.as_deref().into());
@@ -220,7 +235,7 @@ impl Event {
         match (&self.subject, &other.subject) {
             (Subject::Instance(a), Subject::Instance(b)) => a.instance.sort_key() == b.instance.sort_key(),
             (
-                Subject::Config { key, gray, md5, user, .. },
+                Subject::Config { key, gray, md5, user, release: None, .. },
                 Subject::Config {
                     key: other_key, gray: other_gray, md5: other_md5, user: other_user, ..
                 },

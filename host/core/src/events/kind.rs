@@ -49,6 +49,12 @@ pub enum EventKind {
     ConfigPublished,
     /// A configuration or one of its gray versions was deleted.
     ConfigDeleted,
+    /// A change of a configuration waits for approval.
+    ReleaseProposed,
+    /// It was approved and published.
+    ReleaseCompleted,
+    /// It was rejected, withdrawn or superseded.
+    ReleaseAborted,
     /// A namespace was created, updated or deleted.
     NamespaceChanged,
     /// A user, role, key or the access policy changed.
@@ -57,7 +63,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 25] = [
+    pub const ALL: [Self; 28] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::InstanceAdded,
@@ -81,12 +87,15 @@ impl EventKind {
         Self::PluginChanged,
         Self::ConfigPublished,
         Self::ConfigDeleted,
+        Self::ReleaseProposed,
+        Self::ReleaseCompleted,
+        Self::ReleaseAborted,
         Self::NamespaceChanged,
         Self::AccessChanged,
     ];
 
     /// The kinds that a hook receives unless it selects others.
-    pub const ALERTS: [Self; 13] = [
+    pub const ALERTS: [Self; 16] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::ServiceDown,
@@ -100,6 +109,9 @@ impl EventKind {
         Self::RolloutActivated,
         Self::RolloutRolledBack,
         Self::ConfigPublished,
+        Self::ReleaseProposed,
+        Self::ReleaseCompleted,
+        Self::ReleaseAborted,
     ];
 
     /// Returns the name used in settings and APIs.
@@ -128,6 +140,9 @@ impl EventKind {
             Self::PluginChanged => "plugin.changed",
             Self::ConfigPublished => "config.published",
             Self::ConfigDeleted => "config.deleted",
+            Self::ReleaseProposed => "release.proposed",
+            Self::ReleaseCompleted => "release.completed",
+            Self::ReleaseAborted => "release.aborted",
             Self::NamespaceChanged => "namespace.changed",
             Self::AccessChanged => "access.changed",
         }

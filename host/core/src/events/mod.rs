@@ -11,17 +11,19 @@ mod history;
 mod kind;
 mod primaries;
 mod reasons;
+mod releases;
 mod services;
 mod text;
 mod track;
 
 pub use coalesce::{MergedEvent, coalesce};
 pub use configs::config_events;
-pub use event::{Event, InstanceEvent, PluginEvent, Subject, ValueChange};
+pub use event::{Event, InstanceEvent, PluginEvent, ReleaseNote, Subject, ValueChange};
 pub use filter::EventFilter;
 pub use history::{HealthHistory, InstanceAddress, MAX_SERVICE_TRANSITIONS, Transition};
 pub use kind::EventKind;
 pub use reasons::{CheckReasons, Reason};
+pub use releases::release_event;
 pub use services::{ServiceTracker, ServiceUpdate};
 pub use track::{BUCKET, BUCKETS, Counts, HealthState, Strip, Track, window_start};
 

@@ -35,6 +35,9 @@ impl Event {
             Subject::Config { gray: Some(gray), .. } => {
                 format!("Gray version {gray} of configuration {name}")
             }
+            Subject::Config { release: Some(release), .. } => {
+                format!("Change {} of configuration {name}", release.id)
+            }
             Subject::Config { .. } => format!("Configuration {name}"),
             Subject::Namespace(id) => format!("Namespace {id}"),
             Subject::Access(kind, Some(name)) => format!("The {kind} {name}"),
@@ -43,9 +46,6 @@ impl Event {
     }
 
     fn predicate(&self) -> String {
-        if let Subject::Config { user: Some(user), .. } = &self.subject {
-            return format!("was published by {user}");
-        }
         let predicate = match self.kind {
             EventKind::InstanceUnhealthy => "is unhealthy",
             EventKind::InstanceHealthy | EventKind::ServiceUp => "has recovered",
@@ -64,6 +64,9 @@ impl Event {
             EventKind::RolloutRolledBack => "was rolled back",
             EventKind::ConfigPublished => "was published",
             EventKind::ConfigDeleted => "was deleted",
+            EventKind::ReleaseProposed => "was proposed for approval",
+            EventKind::ReleaseCompleted => "was approved",
+            EventKind::ReleaseAborted => "was aborted",
             EventKind::InstanceMetadata
             | EventKind::InstanceChanged
             | EventKind::ServiceChanged
@@ -72,12 +75,18 @@ impl Event {
             | EventKind::NamespaceChanged
             | EventKind::AccessChanged => "changed",
         };
-        predicate.to_owned()
+        match &self.subject {
+            Subject::Config { user: Some(user), .. } => format!("{predicate} by {user}"),
+            _ => predicate.to_owned(),
+        }
     }
 
     fn detail(&self) -> Option<String> {
         if let Some(reason) = self.reason() {
             return reason.parts().last().map(|(_, text)| text.to_owned());
+        }
+        if let Subject::Config { release: Some(release), .. } = &self.subject {
+            return release.message.as_deref().map(Into::into);
         }
         let changes = self.changes();
         if !changes.is_empty() {

@@ -122,6 +122,7 @@ fn name(key: &RowKey) -> Option<String> {
         RowKey::Overlay(service, id) => format!("what operators set for instance {id} of {service}"),
         RowKey::Plugin(kind, name) => format!("{} {name}", kind.world()),
         RowKey::Config(config) => format!("configuration {config}"),
+        RowKey::Proposal(config) => format!("proposal for configuration {config}"),
         RowKey::Namespace(id) => format!("namespace {id}"),
         RowKey::Migration => "migration".into(),
         RowKey::MigrationBase(config) => format!("what a migration may overwrite of configuration {config}"),

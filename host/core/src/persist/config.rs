@@ -1,10 +1,10 @@
 //! Applies commands to configurations and namespaces.
 
 use super::history::HistoryWriter;
-use super::{ChunksRef, Command, Reply, Row, RowChange, RowKey, Rows, put, remove, upload};
+use super::{ChunksRef, Command, Reply, Row, RowChange, RowKey, Rows, proposal, put, remove, upload};
 use crate::config::{
-    Config, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, GrayRule,
-    GrayVersion, HistoryOp, MAX_GRAY_VERSIONS, Md5, NamespaceOp, PublishMetadata,
+    Config, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, EditTerms,
+    GrayRule, GrayVersion, HistoryOp, MAX_GRAY_VERSIONS, Md5, NamespaceOp, ProposalOutcome, PublishMetadata,
 };
 use crate::time::Millis;
 
@@ -12,6 +12,10 @@ impl ConfigEdit {
     /// Wraps the edit in the command with the lowest level that supports it.
     pub fn command(self) -> Command {
         let command = match &self.op {
+            _ if !self.terms.is_empty() => Command::ReviewedConfig,
+            ConfigOp::Promote { .. } | ConfigOp::Approve { .. } | ConfigOp::Abort { .. } => {
+                Command::ReviewedConfig
+            }
             ConfigOp::CommitUpload { .. } | ConfigOp::Purge { .. } | ConfigOp::Annotate { .. } => {
                 Command::ChunkedConfig
             }
@@ -54,6 +58,7 @@ struct PublishParams<'a> {
     gray: Option<&'a GrayRule>,
     expected_md5: Option<&'a str>,
     origin: Origin,
+    approver: Option<&'a str>,
 }
 
 impl<'a> PublishParams<'a> {
@@ -64,13 +69,48 @@ impl<'a> PublishParams<'a> {
         expected_md5: &'a Option<String>,
         origin: Origin,
     ) -> Self {
-        Self { md5, metadata, gray: gray.as_ref(), expected_md5: expected_md5.as_deref(), origin }
+        Self {
+            md5,
+            metadata,
+            gray: gray.as_ref(),
+            expected_md5: expected_md5.as_deref(),
+            origin,
+            approver: None,
+        }
     }
 }
 
 /// Computes the reply and the row changes for `edit`.
 pub(super) fn edit<R: Rows>(rows: &R, edit: &ConfigEdit, origin: Origin) -> Result<ApplyOutput, R::Error> {
+    if !edit.terms.expected.is_empty() && !edit.terms.hold_for(read_config(rows, &edit.key)?.as_deref()) {
+        return match edit.op {
+            ConfigOp::CommitUpload { upload: id, .. } => {
+                Ok((Reply::Conflict, upload::run(rows, &upload::UploadOp::Abort { id })?.1))
+            }
+            _ => Ok((Reply::Conflict, Vec::new())),
+        };
+    }
+    let (reply, mut changes) = run(rows, edit, origin)?;
+    // A proposal must not undo a change that its author has not seen.
+    let is_formal =
+        |change: &RowChange| matches!(&change.key, RowKey::ConfigContent(_, gray) if gray.is_empty());
+    if !matches!(edit.op, ConfigOp::Approve { .. })
+        && changes.iter().any(is_formal)
+        && let Some(stale) = proposal::waiting(rows, &edit.key)?
+    {
+        changes.extend(proposal::discard(rows, edit, stale, ProposalOutcome::Superseded)?);
+    }
+    Ok((reply, changes))
+}
+
+fn run<R: Rows>(rows: &R, edit: &ConfigEdit, origin: Origin) -> Result<ApplyOutput, R::Error> {
     match &edit.op {
+        ConfigOp::Promote { gray } => promote(rows, edit, gray),
+        ConfigOp::Approve { id, emergency } => approve(rows, edit, id, *emergency),
+        ConfigOp::Abort { id } => match proposal::waiting(rows, &edit.key)?.filter(|found| found.id == *id) {
+            Some(found) => Ok((Reply::Done, proposal::discard(rows, edit, found, ProposalOutcome::Aborted)?)),
+            None => Ok((Reply::Missing, Vec::new())),
+        },
         ConfigOp::Publish { content: text, md5, metadata, gray, expected_md5 } => {
             let params = PublishParams::new(*md5, metadata, gray, expected_md5, origin);
             publish(rows, edit, &params, text.len() as u64, Row::Text(text.clone()))
@@ -123,7 +163,7 @@ fn read_config<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Config>>
 fn publish<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
-    &PublishParams { md5, metadata, gray, expected_md5, origin }: &PublishParams<'_>,
+    &PublishParams { md5, metadata, gray, expected_md5, origin, approver }: &PublishParams<'_>,
     size: u64,
     content: Row,
 ) -> Result<ApplyOutput, R::Error> {
@@ -138,6 +178,9 @@ fn publish<R: Rows>(
     if before.is_some_and(|before| !origin.may_replace(before)) {
         return Ok((Reply::Conflict, Vec::new()));
     }
+    if let Some(new) = &edit.terms.proposal {
+        return proposal::store(rows, edit, new, (md5, size, metadata), content);
+    }
     if gray.is_some()
         && before.is_none()
         && config.as_ref().is_some_and(|c| c.gray.len() >= MAX_GRAY_VERSIONS)
@@ -147,6 +190,7 @@ fn publish<R: Rows>(
     let new =
         ConfigVersion { imported: origin.is_import(), ..new_version(edit, before, metadata, md5, size) };
     let mut history = HistoryWriter::read(rows)?;
+    history.approver = approver.map(Into::into);
     let mut config = config.unwrap_or_else(|| {
         let created = if let Origin::Import { created, .. } = origin { created } else { edit.at };
         let id = history.next_id();
@@ -159,13 +203,10 @@ fn publish<R: Rows>(
         }
         None => config.formal.replace(new.clone()),
     };
-    let recorded = match (before, &content) {
-        (None, _) if origin.is_import() => None,
-        (None, Row::Chunked(chunks)) => {
-            Some((HistoryOp::Insert, new, Row::Chunked(ChunksRef { shared: true, ..*chunks })))
-        }
-        (None, _) => Some((HistoryOp::Insert, new, content.clone())),
-        (Some(before), _) => Some((HistoryOp::Update, before, read_content(rows, &edit.key, &name)?)),
+    let recorded = match before {
+        None if origin.is_import() => None,
+        None => Some((HistoryOp::Insert, new, shared(&content))),
+        Some(before) => Some((HistoryOp::Update, before, read_content(rows, &edit.key, &name)?)),
     };
     if let Some((operation, retained, history_content)) = recorded {
         history.record(edit, operation, &mut config, (retained, gray.cloned()), history_content);
@@ -174,6 +215,65 @@ fn publish<R: Rows>(
     changes.push(put(RowKey::Config(edit.key.clone()), Row::Config(config)));
     changes.push(put(RowKey::ConfigContent(edit.key.clone(), name), content));
     Ok((Reply::Done, changes))
+}
+
+/// Returns a copy of `content` that does not own its chunks.
+fn shared(content: &Row) -> Row {
+    match content {
+        Row::Chunked(chunks) => Row::Chunked(ChunksRef { shared: true, ..*chunks }),
+        content => content.clone(),
+    }
+}
+
+/// Makes the gray version `name` the formal one, which keeps its application and annotations.
+fn promote<R: Rows>(rows: &R, edit: &ConfigEdit, name: &str) -> Result<ApplyOutput, R::Error> {
+    let Some(mut config) = read_config(rows, &edit.key)? else { return Ok((Reply::Conflict, Vec::new())) };
+    let Some(gray) = config.gray.remove(name) else { return Ok((Reply::Conflict, Vec::new())) };
+    let (content, kept) =
+        (read_content(rows, &edit.key, name)?, config.formal.as_ref().unwrap_or(&gray.version));
+    let new = ConfigVersion {
+        kind: gray.version.promoted_kind(config.formal.as_ref()),
+        app: kept.app.clone(),
+        annotations: kept.annotations.clone(),
+        modified: edit.at,
+        user: edit.user.clone(),
+        ip: edit.ip.clone(),
+        imported: false,
+        ..gray.version.clone()
+    };
+    let (operation, recorded, recorded_content) = match config.formal.replace(new.clone()) {
+        Some(before) => (HistoryOp::Update, before, read_content(rows, &edit.key, "")?),
+        None => (HistoryOp::Insert, new, shared(&content)),
+    };
+    let mut history = HistoryWriter::read(rows)?;
+    let ended = (ConfigVersion { imported: false, ..gray.version }, Some(gray.rule));
+    history.record(edit, HistoryOp::Delete, &mut config, ended, shared(&content));
+    history.record(edit, operation, &mut config, (recorded, None), recorded_content);
+    let mut changes = history.finish(rows, edit.retention)?;
+    changes.push(put(RowKey::Config(edit.key.clone()), Row::Config(config)));
+    changes.push(put(RowKey::ConfigContent(edit.key.clone(), String::new()), content));
+    changes.push(remove(RowKey::ConfigContent(edit.key.clone(), name.to_owned())));
+    Ok((Reply::Done, changes))
+}
+
+/// Publishes the proposal `id` in the name of its author.
+fn approve<R: Rows>(rows: &R, edit: &ConfigEdit, id: &str, emergency: bool) -> Result<ApplyOutput, R::Error> {
+    let content_key = proposal::content_key(&edit.key);
+    let found = proposal::waiting(rows, &edit.key)?.filter(|found| *found.id == *id);
+    let Some((found, content)) = found.zip(rows.get(&content_key)?) else {
+        return Ok((Reply::Missing, Vec::new()));
+    };
+    let terms = EditTerms { comment: found.comment.clone(), ..EditTerms::default() };
+    let authored =
+        ConfigEdit { user: Some(found.author.clone()), ip: found.ip.clone(), terms, ..edit.clone() };
+    let params = PublishParams {
+        approver: edit.user.as_deref(),
+        ..PublishParams::new(found.md5, &found.metadata, &None, &None, Origin::Local)
+    };
+    let (reply, mut changes) = publish(rows, &authored, &params, found.size, content)?;
+    let outcome = if emergency { ProposalOutcome::EmergencyApproved } else { ProposalOutcome::Approved };
+    changes.extend([remove(content_key), proposal::decide(edit, found, outcome)]);
+    Ok((reply, changes))
 }
 
 /// Publishes the upload `id`, or aborts it if publishing is rejected.
@@ -341,6 +441,7 @@ mod tests {
             user: None,
             ip: "127.0.0.1".into(),
             retention: RETENTION,
+            terms: EditTerms::default(),
         };
         Command::Config(Box::new(edit))
     }
@@ -500,7 +601,15 @@ mod tests {
                 gray: None,
                 expected_md5: None,
             };
-            let edit = ConfigEdit { key: key(), op, at: Millis(at), user: None, ip: "".into(), retention };
+            let edit = ConfigEdit {
+                key: key(),
+                op,
+                at: Millis(at),
+                user: None,
+                ip: "".into(),
+                retention,
+                terms: EditTerms::default(),
+            };
             rows.run(&Command::Config(Box::new(edit)));
             history_content(&rows).len()
         };

@@ -49,6 +49,8 @@ pub(super) fn trim<R: Rows>(rows: &R, trims: &[HistoryTrim]) -> Result<Vec<RowCh
 pub(super) struct HistoryWriter {
     counters: ConfigCounters,
     changes: Vec<RowChange>,
+    /// The user who approved the write.
+    pub(super) approver: Option<Box<str>>,
 }
 
 impl HistoryWriter {
@@ -57,7 +59,7 @@ impl HistoryWriter {
             Some(Row::ConfigCounters(counters)) => counters,
             _ => ConfigCounters::default(),
         };
-        Ok(Self { counters, changes: Vec::with_capacity(8) })
+        Ok(Self { counters, changes: Vec::with_capacity(8), approver: None })
     }
 
     /// Allocates a unique id.
@@ -78,8 +80,19 @@ impl HistoryWriter {
         let (key, at) = (edit.key.clone(), edit.at);
         let gray = rule.map(|rule| (rule.name().into(), rule));
         let (user, ip) = (edit.user.clone(), edit.ip.clone());
-        let record =
-            HistoryRecord { id: config.id, operation, at, user, ip, version, gray, appended: Vec::new() };
+        let (comment, approver) = (edit.terms.comment.clone(), self.approver.clone());
+        let record = HistoryRecord {
+            id: config.id,
+            operation,
+            at,
+            user,
+            ip,
+            version,
+            gray,
+            comment,
+            approver,
+            appended: Vec::new(),
+        };
         self.add(key, record, Some(&mut config.appended), content);
     }
 

@@ -15,6 +15,7 @@ mod migration;
 mod naming;
 pub mod outcome;
 mod pieces;
+mod proposal;
 mod upload;
 
 pub use audit::{AuditedCommand, describe, range_key};
@@ -26,7 +27,7 @@ use crate::access::{AccessCommand, AccessKey, AccessRow};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
 use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigImport, ConfigKey, HistoryLocator,
-    HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Quota, QuotaScope,
+    HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Proposal, Quota, QuotaScope,
 };
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
@@ -96,6 +97,8 @@ pub enum RowKey {
     Migration,
     /// The MD5 that a configuration last had on both sides of a migration.
     MigrationBase(ConfigKey),
+    /// The latest proposal for a configuration.
+    Proposal(ConfigKey),
 }
 
 /// Subscriber labels by network, passed to push filters.
@@ -138,7 +141,8 @@ impl RowKey {
             | Self::Upload(_)
             | Self::Chunk(..)
             | Self::Migration
-            | Self::MigrationBase(_) => RowFamily::Config,
+            | Self::MigrationBase(_)
+            | Self::Proposal(_) => RowFamily::Config,
             Self::Access(_) => RowFamily::Access,
             Self::Audit(_) | Self::AuditRange | Self::HealthTransition(_) | Self::HealthTransitionRange => {
                 RowFamily::Audit
@@ -195,6 +199,8 @@ pub enum Row {
     Migration(Box<Migration>),
     /// In [`RowKey::MigrationBase`].
     MigrationBase(Md5),
+    /// In [`RowKey::Proposal`].
+    Proposal(Box<Proposal>),
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -418,6 +424,8 @@ pub enum Command {
     },
     /// Removes bases that a migration has left behind.
     ForgetBases(Vec<ConfigKey>),
+    /// [`Command::Config`] with conditions or a comment, a promotion, or an operation on a proposal.
+    ReviewedConfig(Box<ConfigEdit>),
 }
 
 impl Command {
@@ -425,6 +433,7 @@ impl Command {
     /// have level 0.
     pub const fn level(&self) -> u32 {
         match self {
+            Self::ReviewedConfig(_) => 9,
             Self::Migration { .. } | Self::ForgetBases(_) => 8,
             Self::Plugin { kind: PluginKind::EventHook, .. } | Self::PluginReview { .. } => 7,
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
@@ -441,7 +450,7 @@ impl Command {
 }
 
 /// The highest level of a command that this release can apply.
-pub const MAX_COMMAND_LEVEL: u32 = 8;
+pub const MAX_COMMAND_LEVEL: u32 = 9;
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -565,7 +574,10 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             naming::update_plugin(rows, (*kind, name), op)?
         }
         Command::SetLabels { network, labels } => return naming::set_labels(rows, network, labels.as_ref()),
-        Command::Config(edit) | Command::ConfigV2(edit) | Command::ChunkedConfig(edit) => {
+        Command::Config(edit)
+        | Command::ConfigV2(edit)
+        | Command::ChunkedConfig(edit)
+        | Command::ReviewedConfig(edit) => {
             return config::edit(rows, edit, Origin::Local);
         }
         Command::ImportConfig(import) => return config::import(rows, import),

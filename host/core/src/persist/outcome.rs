@@ -53,15 +53,24 @@ outcomes! {
         /// It does not exist.
         Missing,
     }
-    /// The result of deleting a service or purging a configuration.
+    /// The result of deleting a service.
     DeleteOutcome {
-        /// The service still has persistent instances, or the configuration still has history.
+        /// The service still has persistent instances.
+        NotEmpty,
+    }
+    /// The result of removing or purging a version of a configuration.
+    RemoveOutcome {
+        /// A condition failed.
+        Conflict,
+        /// The configuration that is being purged still has history.
         NotEmpty,
     }
     /// The result of publishing a configuration.
     PublishOutcome {
         /// The compare-and-swap condition failed.
         Conflict,
+        /// Another author's proposal is waiting.
+        Exists,
         /// The configuration already has the maximum number of beta releases.
         TooMany,
         /// The uploaded content is incomplete.
@@ -126,8 +135,16 @@ mod tests {
     #[test]
     fn replies_of_other_commands_are_not_outcomes_of_a_publication() {
         use PublishOutcome::*;
-        let expected =
-            [Some(Done), None, None, Some(Conflict), Some(TooMany), Some(IncompleteUpload), None, None];
+        let expected = [
+            Some(Done),
+            Some(Exists),
+            None,
+            Some(Conflict),
+            Some(TooMany),
+            Some(IncompleteUpload),
+            None,
+            None,
+        ];
         assert_eq!(REPLIES.map(PublishOutcome::from_reply), expected);
     }
 

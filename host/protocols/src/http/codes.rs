@@ -75,6 +75,14 @@ codes! {
     PARSING_DATA_FAILED = 100_004, "Failed to parse data";
     DATA_EMPTY = 100_005, "Imported file data is empty";
     NO_SELECTED_CONFIG = 100_006, "No configuration selected";
+    // Muster's own codes.
+    VERSION_CONFLICT = 60001, "version conflict";
+    APPROVAL_REQUIRED = 60002, "approval required";
+    PROPOSAL_OUTDATED = 60003, "proposal outdated";
+    PROPOSAL_EXISTS = 60004, "proposal exists";
+    APPROVAL_DENIED = 60005, "approval denied";
+    REASON_REQUIRED = 60006, "reason required";
+    UPGRADE_REQUIRED = 60007, "upgrade required";
 }
 
 /// The `code` inside a heartbeat response (not the envelope). Source: Nacos `NamingResponseCode`.

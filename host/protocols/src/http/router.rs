@@ -373,10 +373,12 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
         let handler = Box::new(BoundHandler { state: self.state.clone(), handler: run });
         let is_client_api = family.switch == CompatSwitch::Client || path.starts_with("/v3/client/");
         let audited = !is_client_api
-            && matches!(
-                requirement,
-                AccessRequirement::Permission(Action::Write, _) | AccessRequirement::Authenticated
-            );
+            && match requirement {
+                AccessRequirement::Permission(Action::Write, _) | AccessRequirement::Authenticated => true,
+                // The handler decides who may make this change, such as an approval.
+                AccessRequirement::Permission(Action::Read, _) => methods == PUT || methods == DELETE,
+                AccessRequirement::Public => false,
+            };
         let stats = ResponseStats::default();
         self.table.0.push(Route {
             path,

@@ -74,6 +74,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::Quota(QuotaScope::Namespace(id)) => (NAMESPACE_QUOTA, RowOwner::Nothing, Some(id.into())),
         RowKey::Migration => (MIGRATION, RowOwner::Nothing, None),
         RowKey::MigrationBase(config) => (MIGRATION_BASE, RowOwner::Config(config), None),
+        RowKey::Proposal(config) => (PROPOSAL, RowOwner::Config(config), None),
     };
     let value = match row {
         Row::Labels(value) => serde_json::value::to_raw_value(value),
@@ -101,6 +102,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         Row::Quota(value) => serde_json::value::to_raw_value(value),
         Row::Migration(value) => serde_json::value::to_raw_value(value),
         Row::MigrationBase(value) => serde_json::value::to_raw_value(value),
+        Row::Proposal(value) => serde_json::value::to_raw_value(value),
         Row::Chunked(_) | Row::Upload(_) => {
             return Err(io::Error::other("content must be joined before it is written"));
         }
@@ -143,6 +145,7 @@ const GROUP_QUOTA: &str = "group-quota";
 const NAMESPACE_QUOTA: &str = "namespace-quota";
 const MIGRATION: &str = "migration";
 const MIGRATION_BASE: &str = "migration-base";
+const PROPOSAL: &str = "proposal";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -216,6 +219,7 @@ impl ParsedLine<'_> {
             NAMESPACE_QUOTA => (RowKey::Quota(QuotaScope::Namespace(self.id()?)), Row::Quota(self.value()?)),
             MIGRATION => (RowKey::Migration, Row::Migration(self.value()?)),
             MIGRATION_BASE => (RowKey::MigrationBase(self.config()?), Row::MigrationBase(self.value()?)),
+            PROPOSAL => (RowKey::Proposal(self.config()?), Row::Proposal(self.value()?)),
             kind => {
                 let known = PluginKind::from_world(kind);
                 let kind = known.ok_or_else(|| format!("this release knows no rows of kind {kind:?}"))?;

@@ -26,8 +26,11 @@ use std::ops::{Range, RangeFrom};
 /// writes, and keep reading the older formats; `tests/fixtures` has a file of each.
 ///
 /// Format 2 added [appended](muster_core::config::Appended) history records. Format 3 added a
-/// [checksum](crate::storage::checksum) to rows and log entries.
-pub(crate) const FORMAT: u32 = 3;
+/// [checksum](crate::storage::checksum) to rows and log entries. Format 4 added proposals, and comments in the
+/// history.
+pub(crate) const FORMAT: u32 = 4;
+/// The first format with checksums.
+pub(crate) const CHECKSUM_FORMAT: u32 = 3;
 
 pub(crate) const META: TableDefinition<&str, &[u8]> = TableDefinition::new("meta");
 pub(crate) const LOG: TableDefinition<u64, &[u8]> = TableDefinition::new("log");
@@ -95,6 +98,7 @@ const UPLOAD: u8 = 19;
 const CHUNK: u8 = 20;
 const MIGRATION: u8 = 21;
 const MIGRATION_BASE: u8 = 22;
+const PROPOSAL: u8 = 23;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -144,6 +148,7 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Chunk(id, number) => with_number(number_key(CHUNK, *id), (*number).into()),
         RowKey::Migration => vec![MIGRATION],
         RowKey::MigrationBase(config) => config_key(MIGRATION_BASE, config),
+        RowKey::Proposal(config) => config_key(PROPOSAL, config),
     }
 }
 
@@ -158,7 +163,7 @@ pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 4] {
         vec![CONFIG]..vec![CONFIG_CONTENT],
         vec![NAMESPACE]..vec![AUDIT],
         vec![QUOTA]..vec![QUOTA + 1],
-        vec![MIGRATION]..vec![MIGRATION_BASE + 1],
+        vec![MIGRATION]..vec![PROPOSAL + 1],
     ]
 }
 
@@ -216,6 +221,11 @@ pub(crate) fn since_level_8() -> RangeFrom<Vec<u8>> {
     vec![MIGRATION]..
 }
 
+/// Returns the keys written by commands of level 9.
+pub(crate) fn since_level_9() -> RangeFrom<Vec<u8>> {
+    vec![PROPOSAL]..
+}
+
 /// Returns the key range of a service's instances.
 pub(crate) fn instance_range(service: &ServiceKey) -> Range<Vec<u8>> {
     prefix_range(service_key(INSTANCE, service))
@@ -253,6 +263,7 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         CHUNK => RowKey::Chunk(take_number(&mut rest)?, take_number(&mut rest)?.try_into().ok()?),
         MIGRATION => RowKey::Migration,
         MIGRATION_BASE => RowKey::MigrationBase(take_config(&mut rest)?),
+        PROPOSAL => RowKey::Proposal(take_config(&mut rest)?),
         _ => return None,
     };
     rest.is_empty().then_some(key)
@@ -426,6 +437,7 @@ mod tests {
             (0..3_u64, any::<u32>()).prop_map(|(id, number)| RowKey::Chunk(id, number)),
             Just(RowKey::Migration),
             config().prop_map(RowKey::MigrationBase),
+            config().prop_map(RowKey::Proposal),
         ]
     }
 

@@ -3,7 +3,7 @@
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{
     ROWS, history_index_range, history_range, instance_range, overlay_range, parse_row_key, row_key,
-    since_level_1, since_level_3, since_level_4, since_level_6, since_level_8,
+    since_level_1, since_level_3, since_level_4, since_level_6, since_level_8, since_level_9,
 };
 use crate::storage::checksum;
 use crate::storage::db_error::TxnError;
@@ -238,6 +238,7 @@ pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
         Ok::<_, TxnError>(rows.range::<&[u8]>(from.start.as_slice()..)?.next().transpose()?.is_some())
     };
     Ok(match () {
+        () if has_rows(since_level_9())? => 9,
         () if has_rows(since_level_8())? => 8,
         () if has_rows(since_level_6())? => 6,
         () if is_history_append_enabled(&rows)? => 5,

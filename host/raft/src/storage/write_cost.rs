@@ -57,7 +57,11 @@ pub(crate) enum WritePurpose {
 impl WritePurpose {
     pub(crate) fn classify(command: &Command) -> Self {
         match inner_command(command) {
-            Some(Command::Config(edit)) if edit.op == (ConfigOp::Remove { gray: None }) => Self::Archive,
+            Some(Command::Config(edit) | Command::ReviewedConfig(edit))
+                if edit.op == (ConfigOp::Remove { gray: None }) =>
+            {
+                Self::Archive
+            }
             Some(command) if removes(command) => Self::Remove,
             _ => Self::Add,
         }
@@ -66,8 +70,8 @@ impl WritePurpose {
 
 fn removes(command: &Command) -> bool {
     match command {
-        Command::Config(edit) | Command::ChunkedConfig(edit) => {
-            matches!(edit.op, ConfigOp::Remove { .. } | ConfigOp::Purge { .. })
+        Command::Config(edit) | Command::ChunkedConfig(edit) | Command::ReviewedConfig(edit) => {
+            matches!(edit.op, ConfigOp::Remove { .. } | ConfigOp::Purge { .. } | ConfigOp::Abort { .. })
         }
         Command::Migration { change, .. } => matches!(**change, MigrationChange::End {}),
         Command::Access(op) => matches!(

@@ -49,8 +49,16 @@ pub(super) fn publish(number: u32) -> Command {
     let op =
         ConfigOp::Publish { content: text, md5, metadata: Box::default(), gray: None, expected_md5: None };
     let retention = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
-    ConfigEdit { key: config(number), op, at: Millis(1), user: None, ip: "127.0.0.1".into(), retention }
-        .command()
+    ConfigEdit {
+        key: config(number),
+        op,
+        at: Millis(1),
+        user: None,
+        ip: "127.0.0.1".into(),
+        retention,
+        terms: Default::default(),
+    }
+    .command()
 }
 
 /// Flips a bit in every occurrence of `text` in the file, including those in unused pages.

@@ -141,6 +141,7 @@ fn configurations() -> impl Strategy<Value = Command> {
     (name(), op).prop_map(|(name, op)| {
         let retention = HistoryRetention { since: Millis(0), max_bytes: 4_000 };
         let edit = ConfigEdit {
+            terms: Default::default(),
             key: configuration(&name),
             op,
             at: Millis(1),
@@ -158,7 +159,16 @@ fn series(bytes: usize, count: u64) -> Vec<Command> {
         let (text, md5, metadata) = ("x".repeat(bytes), Md5([0; 16]), Box::default());
         let op = ConfigOp::Publish { content: text, md5, metadata, gray: None, expected_md5: None };
         let retention = HistoryRetention { since: at - Millis(30), max_bytes: 4_000 };
-        ConfigEdit { key: configuration("a"), op, at, user: None, ip: "".into(), retention }.command()
+        ConfigEdit {
+            key: configuration("a"),
+            op,
+            at,
+            user: None,
+            ip: "".into(),
+            retention,
+            terms: Default::default(),
+        }
+        .command()
     };
     (0..count).map(Millis).map(publish).collect()
 }

@@ -185,7 +185,7 @@ async fn inconsistent_file_is_reported() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
-    assert_finding(&row, FindingKind::Damage, &["row MigrationBase", "Sidecar"]);
+    assert_finding(&row, FindingKind::Damage, &["row Proposal", "Sidecar"]);
     assert_finding(&row, FindingKind::Damage, &["the snapshot and the rows contain the same entries"]);
 }
 

@@ -43,7 +43,16 @@ async fn failed_uploads_are_not_backed_up_and_are_removed() {
         expected_md5: None,
     };
     let retention = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
-    let commit = ConfigEdit { key: key(), op, at: Millis(1), user: None, ip: "".into(), retention }.command();
+    let commit = ConfigEdit {
+        key: key(),
+        op,
+        at: Millis(1),
+        user: None,
+        ip: "".into(),
+        retention,
+        terms: Default::default(),
+    }
+    .command();
     assert_eq!(node.store.propose(commit).await.unwrap(), Reply::Done);
     upload(&node.store, 2, &failed).await;
     for command in StagedPieces::stage("7-0".into(), 3, &split(&failed)).1 {

@@ -213,6 +213,10 @@ pub(crate) fn one_of_each() -> Vec<Command> {
             holder: "link".into(),
             bases: vec![KeyedMd5 { key: ConfigKey::new("dev", "G", "a.yml"), md5: Some(Md5([7; 16])) }],
         }),
+        reviewed(edit(ConfigOp::Promote { gray: "beta".into() }), None),
+        reviewed(publish("a: approved", None), Some("1")),
+        reviewed(edit(ConfigOp::Approve { id: "1".into(), emergency: true }), None),
+        reviewed(publish("a: waiting", None), Some("2")),
     ]
 }
 
@@ -282,6 +286,15 @@ fn publish(text: &str, gray: Option<GrayRule>) -> Command {
     edit(ConfigOp::Publish { content: text.into(), md5, metadata: metadata.into(), gray, expected_md5: None })
 }
 
+/// Adds a comment, and makes a publish the proposal with this id.
+fn reviewed(command: Command, proposal: Option<&str>) -> Command {
+    let Command::Config(mut edit) = command else { unreachable!() };
+    edit.terms.comment = Some("why".into());
+    edit.terms.proposal =
+        proposal.map(|id| Box::new(muster_core::config::NewProposal { id: id.into(), evict: None }));
+    edit.command()
+}
+
 fn imported(command: Command) -> Command {
     let Command::Config(edit) = command else { unreachable!() };
     Command::ImportConfig(Box::new(ConfigImport::Edit { edit: *edit, created: Millis(1), overwrite: true }))
@@ -292,6 +305,7 @@ fn edit(op: ConfigOp) -> Command {
         (Millis(1_800_000_000_000), HistoryRetention { since: Millis(0), max_bytes: u64::MAX });
     let key = ConfigKey::new("dev", "G", "app.yaml");
     Command::Config(Box::new(ConfigEdit {
+        terms: Default::default(),
         key,
         op,
         at,

@@ -21,7 +21,7 @@ fn catalog() -> ServiceCatalog {
 
 fn reader(resource: &str) -> CatalogCaller {
     let permissions = PermissionSet::default().with("role", &[Permission::new(resource, "r").unwrap()]);
-    let account = Account { name: "rita".into(), is_admin: false, permissions };
+    let account = Account { name: "rita".into(), is_admin: false, permissions, roles: [].into() };
     CatalogCaller {
         principal: Principal { account: Some(Arc::new(account)), ..Principal::default() },
         address: "127.0.0.1".into(),

@@ -56,7 +56,8 @@ async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
         return Err(ApiError::illegal(format!("planned may have at most {MAX_PLANNED_SCOPES} entries")));
     }
     call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
-    let mut results = call.app.configs.assess_import(&configs, &mut planned).await?;
+    let mut results =
+        call.app.configs.assess_import(&configs, &mut planned, (&call.principal, overwrite)).await?;
     if !dry_run {
         write_configs(call.app, configs, &mut results, overwrite).await?;
     }

@@ -38,7 +38,11 @@ struct ChangeDispatcher {
 
 impl RowObserver for ChangeDispatcher {
     fn changed(&self, changes: Vec<RowChange>) {
-        let events = self.events.prepare(&changes, |key| self.configs.get(key));
+        let events = self.events.prepare(
+            &changes,
+            |key| self.configs.get(key),
+            |key| self.configs.proposals().get(key),
+        );
         let (access_changes, others): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|change| change.key.family() == RowFamily::Access);
         self.accounts.changed(access_changes);

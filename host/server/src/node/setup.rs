@@ -202,6 +202,7 @@ pub(super) fn config_options(settings: &Settings) -> muster_config::ConfigOption
         cache_bytes: settings.config.cache.len() as u64,
         max_listeners_per_client: settings.config.max_listeners_per_client,
         syntax: settings.config.syntax.clone(),
+        approval: settings.config.approval.clone(),
         names: NameRules::new(settings.compat.relaxed_names),
     }
 }

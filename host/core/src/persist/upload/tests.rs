@@ -10,7 +10,16 @@ fn key(name: &str) -> ConfigKey {
 
 fn edit(name: &str, op: ConfigOp, retention: u64) -> Command {
     let retention = HistoryRetention { since: Millis(0), max_bytes: retention };
-    ConfigEdit { key: key(name), op, at: Millis(1), user: None, ip: "".into(), retention }.command()
+    ConfigEdit {
+        key: key(name),
+        op,
+        at: Millis(1),
+        user: None,
+        ip: "".into(),
+        retention,
+        terms: Default::default(),
+    }
+    .command()
 }
 
 fn content(id: u64) -> String {

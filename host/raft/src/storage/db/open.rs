@@ -2,7 +2,7 @@
 
 use super::{CACHE_BYTES, Db, FileId, get_meta, put_meta};
 use crate::error::{OpenError, catch_corruption};
-use crate::schema::tables::{self, FORMAT, META, meta};
+use crate::schema::tables::{self, CHECKSUM_FORMAT, FORMAT, META, meta};
 use crate::space::free_space::DiskSpace;
 use crate::storage::corruption_marker::{self, CorruptionFlag};
 use crate::storage::file::{CommitCounter, DataFile, sync_parent, truncate_unfinished};
@@ -150,7 +150,7 @@ impl Db {
         if format < FORMAT {
             self.write(Durability::Immediate, |txn| {
                 put_meta(txn, meta::FORMAT, &FORMAT)?;
-                put_meta(txn, meta::MIGRATING, &true)
+                if format < CHECKSUM_FORMAT { put_meta(txn, meta::MIGRATING, &true) } else { Ok(()) }
             })?;
         }
         Ok(node)

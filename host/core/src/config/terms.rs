@@ -1,0 +1,57 @@
+//! Conditions and comments of a change.
+
+use super::{Config, GrayRule, Md5, NewProposal};
+use serde::{Deserialize, Serialize};
+
+/// The parts of a change that need command level 9.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EditTerms {
+    /// The change is rejected unless all of these hold.
+    pub expected: Vec<ExpectedVersion>,
+    /// The reason for the change.
+    pub comment: Option<Box<str>>,
+    /// If set, the content of a publish is stored as this proposal instead.
+    pub proposal: Option<Box<NewProposal>>,
+}
+
+impl EditTerms {
+    /// Returns whether the change is an ordinary one.
+    pub fn is_empty(&self) -> bool {
+        self.expected.is_empty() && self.comment.is_none() && self.proposal.is_none()
+    }
+
+    /// Returns the condition on the version for `gray` in the form of Nacos, where `0` means that there is none.
+    pub fn as_cas_md5(&self, gray: Option<&GrayRule>) -> Option<String> {
+        let is_own =
+            |expected: &&ExpectedVersion| *expected.name == gray.map(GrayRule::name).unwrap_or_default();
+        Some(self.expected.iter().find(is_own)?.md5.map_or_else(|| "0".to_owned(), |md5| md5.to_string()))
+    }
+
+    /// Returns whether `config` meets all conditions.
+    pub fn hold_for(&self, config: Option<&Config>) -> bool {
+        self.expected.iter().all(|expected| expected.holds_for(config))
+    }
+}
+
+/// The state in which the author of a change saw a version.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpectedVersion {
+    /// Name of the gray version; empty for the formal one.
+    pub name: Box<str>,
+    /// MD5 of its content, or `None` if it must not exist.
+    pub md5: Option<Md5>,
+    /// Expression of its rule; `None` accepts any.
+    pub rule: Option<Box<str>>,
+}
+
+impl ExpectedVersion {
+    fn holds_for(&self, config: Option<&Config>) -> bool {
+        if self.name.is_empty() {
+            return config.and_then(|config| config.formal.as_ref()).map(|formal| formal.md5) == self.md5;
+        }
+        let gray = config.and_then(|config| config.gray.get(&self.name));
+        gray.map(|gray| gray.version.md5) == self.md5
+            && self.rule.as_deref().is_none_or(|rule| gray.is_some_and(|gray| gray.rule.expression() == rule))
+    }
+}
