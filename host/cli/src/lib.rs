@@ -345,7 +345,7 @@ mod tests {
             service/check register deregister enable disable reset set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
             accept rollout quarantine bind unbind label unlabel rebuild recover \
-            migration/switch migration/overwrite migration/end";
+            release/approve release/abort migration/switch migration/overwrite migration/end";
         fn visit(command: &clap::Command, parent: &str) {
             let name = command.get_name();
             let is_action = |action| action == name || action == format!("{parent}/{name}");

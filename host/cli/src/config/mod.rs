@@ -7,6 +7,7 @@ mod history;
 mod list;
 mod listen;
 mod quota;
+mod release;
 
 use super::node_api::NodeClient;
 use super::{Failure, exit, namespace, runtime};
@@ -90,6 +91,9 @@ pub(super) enum Command {
         #[arg(value_name = "ID")]
         number: u64,
     },
+    /// List, show, approve and abort proposed changes
+    #[command(subcommand)]
+    Release(release::ReleaseCommand),
     /// Export configurations to a Nacos-compatible zip archive
     Export(archive::ConfigExportArgs),
     /// Import a zip archive exported by Muster, Nacos or r-nacos
@@ -113,6 +117,7 @@ impl Command {
             | Self::Set(content::ConfigSetArgs { config, .. })
             | Self::Diff(diff::ConfigDiffArgs { config, .. })
             | Self::Listen(listen::ListenArgs { config, .. }) => &mut config.scope,
+            Self::Release(release) => release.scope_mut(),
             Self::List { scope, .. }
             | Self::Search { scope, .. }
             | Self::Export(archive::ConfigExportArgs { scope, .. })
@@ -195,6 +200,7 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::History { config, number: None, output } => history::print(&config, output).await,
             Command::Diff(diff) => return diff::run(diff).await,
             Command::Rollback { config, number } => content::roll_back(&config, number).await,
+            Command::Release(release) => release::run(release).await,
             Command::Export(export) => archive::export(export).await,
             Command::Import(import) => archive::import(import).await,
             Command::Quota(quota) => quota::run(quota).await,
