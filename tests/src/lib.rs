@@ -4,6 +4,7 @@
 //! It does not use Muster's own types. Requests and responses are literal text, so that the tests cannot
 //! repeat and hide a bug in the server.
 
+pub mod approval;
 pub mod client;
 pub mod clock;
 pub mod cluster;

@@ -1,6 +1,8 @@
 //! Spring Cloud Alibaba: a consumer discovers its provider by name through Muster. The applications in
 //! `clients/spring-cloud` contain nothing specific to Muster.
 
+use muster_tests::approval::{approve, author_and_approver, propose, with_rule};
+use muster_tests::login::{UserSession, bootstrap_admin};
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, build_dir};
 use muster_tests::udp::hosts;
@@ -151,4 +153,20 @@ fn e191_e194_an_application_is_configured_and_refreshed() {
     wait_response(&application, "/configured", "second, none");
     publish("shared.yaml", "shared:\n  text: for all\n");
     wait_response(&application, "/configured", "second, for all");
+}
+
+#[test]
+fn an_application_gets_a_proposed_value_only_after_its_approval() {
+    let node = Node::with(with_rule(Config::new()));
+    bootstrap_admin(&node);
+    let (ann, bob) = author_and_approver(&UserSession::admin(&node));
+    let propose_text = |text| propose(&ann, "greeting.yaml", &format!("greeting:\n  text: {text}\n"));
+    approve(&bob, "greeting.yaml", &propose_text("first")).data();
+    let id = propose_text("second");
+    let import = "nacos:greeting.yaml?group=G&refreshEnabled=true";
+    let mut application = start(&node, "muster.provider.Provider", "approved", import);
+    let application = Http { addr: wait_registered(&node, &mut application, "approved") };
+    wait_response(&application, "/configured", "first, none");
+    approve(&bob, "greeting.yaml", &id).data();
+    wait_response(&application, "/configured", "second, none");
 }

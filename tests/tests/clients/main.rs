@@ -3,6 +3,7 @@
 //! Each driver reports the features that its SDK lacks, and the compatibility matrix
 //! (`clients/COMPATIBILITY.md`) pins those results.
 
+mod approval;
 mod basics;
 mod changes;
 mod common;

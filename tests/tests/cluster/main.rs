@@ -5,6 +5,7 @@ mod accidents;
 mod addresses;
 mod aggregation;
 mod agreement;
+mod approval;
 mod backup;
 mod checks;
 mod clocks;
