@@ -11,14 +11,15 @@ export interface Node {
   stop(): Promise<void>;
 }
 
-/** Starts a new standalone node, at another context path than the demo's. */
-export async function startNode(): Promise<Node> {
+/** Starts a new standalone node, at another context path than the demo's. `more` are lines of its settings. */
+export async function startNode(more: string[] = []): Promise<Node> {
   const directory = mkdtempSync(join(tmpdir(), 'muster-console-'));
   const settings = join(directory, 'muster.toml');
   const lines = [
     'node.data-dir = "data"',
     'http = { bind = "127.0.0.1:0", context-path = "/registry" }',
     'health.targets = ["loopback"]',
+    ...more,
   ];
   writeFileSync(settings, lines.join('\n'));
   const address = /http:\/\/127\.0\.0\.1:\d+\/registry\//;

@@ -1,3 +1,4 @@
+import { tabUser } from './login';
 import type { components, paths } from './schema';
 
 export type Schemas = components['schemas'];
@@ -40,12 +41,22 @@ export class ApiError extends Error {
   ) {
     super(message);
   }
+
+  /** Why access was denied. */
+  get reason(): string | undefined {
+    return parseEnvelope(this.body).reason;
+  }
+
+  get needsLogin(): boolean {
+    return ['unauthenticated', 'expired', 'invalid-token'].includes(this.reason ?? '');
+  }
 }
 
 interface Envelope {
   code?: number;
   message?: string;
   data?: unknown;
+  reason?: string;
 }
 
 function parseEnvelope(body: string): Envelope {
@@ -76,6 +87,19 @@ export function apiUrl(path: string, query?: unknown): string {
   return `.${path}${parameters.size ? `?${parameters}` : ''}`;
 }
 
+/** They place the session cookie behind a proxy, and make the node refuse a change whose login has ended. */
+function changeHeaders(): Record<string, string> {
+  const path = { 'X-Muster-Path': new URL('.', location.href).pathname };
+  return tabUser() === null ? path : { ...path, 'X-Muster-Signed-In': '1' };
+}
+
+const sizes = new WeakMap<object, number>();
+
+/** Returns the length of the response from which `call` took `data`, or 0. */
+export function responseSize(data: unknown): number {
+  return sizes.get(data as object) ?? 0;
+}
+
 export interface Options {
   headers?: Record<string, string>;
   /** Replaces the form; the parameters then go into the query. */
@@ -93,7 +117,7 @@ export async function request<M extends Method, P extends PathOf<M>>(
   const hasForm = body === undefined && (method === 'post' || method === 'put');
   const response = await fetch(apiUrl(path, hasForm ? undefined : input), {
     method: method.toUpperCase(),
-    headers: { 'X-Muster-Console': '1', ...headers },
+    headers: { 'X-Muster-Console': '1', ...(method === 'get' ? {} : changeHeaders()), ...headers },
     body: hasForm ? encode(input) : body,
     signal,
   }).catch((error: Error) => {
@@ -115,5 +139,8 @@ export async function call<M extends Method, P extends PathOf<M>>(
   const envelope = parseEnvelope(body);
   // Some of Nacos's routes report a failure with status 200.
   if (envelope.code && envelope.code !== 200) throw failure(response, body);
+  // A proxy may answer with a page of its own, such as a login form.
+  if (/^\s*</.test(body)) throw failure(response, body);
+  if (envelope.data instanceof Object) sizes.set(envelope.data, body.length);
   return envelope.data as Data<P, M>;
 }

@@ -1,6 +1,7 @@
 // Keeps the screen current: each server-sent event marks the queries that it concerns as outdated.
+import type { Query } from '@tanstack/preact-query';
 import { createStore, type Store } from '../lib/store';
-import { apiUrl, type Schemas } from './client';
+import { apiUrl, responseSize, type Schemas } from './client';
 import { queryClient } from './query';
 
 /** The time at which the stream was lost, while it is. */
@@ -8,38 +9,48 @@ export const disconnectedSince: Store<number | undefined> = createStore<number |
 
 const EVERYTHING = /./;
 const NAMING =
-  /\/(services|history\/(instances|services)|clients|explain(\/subscriber)?$|overview|events\/recent|audit)/;
+  /\/(services|service-state|history\/(instances|services)|clients|explain(\/subscriber)?$|overview|events\/recent|audit)/;
+const CONFIGS = /\/(cs\/|config|explain\/(config|listener)|namespace|overview|events\/recent|audit)/;
 const PLUGINS = /\/(plugins|overview|events\/recent|audit)/;
 const ROUTES_BY_TOPIC: Record<string, RegExp> = {
   instance: NAMING,
   service: NAMING,
-  config: /\/(cs\/|config|explain\/(config|listener)|namespace|overview|events\/recent|audit)/,
+  config: CONFIGS,
+  release: CONFIGS,
   rollout: PLUGINS,
   plugin: PLUGINS,
 };
 
-const REFRESH_PAUSE = 600;
+const MIN_PAUSE = 600;
+const MAX_PAUSE = 15_000;
+/** A large response is refreshed less often, so that it averages this rate before compression. */
+const BYTES_PER_MILLISECOND = 200;
 const RECONNECT_DELAY = 2000;
 /** The node sends a ping after 15 s of silence. */
 const SILENCE_LIMIT = 40_000;
 
-const outdated = new Set<RegExp>();
-let isRefreshing = false;
+/** The queries that were refreshed a moment ago, and whether an event has concerned them since. */
+const paused = new Map<Query, boolean>();
 
-/** Refreshes at once, and then at most once per pause, however many events arrive. */
-async function invalidate(routes: RegExp): Promise<void> {
-  outdated.add(routes);
-  if (isRefreshing) return;
-  isRefreshing = true;
-  while (outdated.size > 0) {
-    const patterns = [...outdated];
-    outdated.clear();
-    const refreshed = queryClient.invalidateQueries({
-      predicate: ({ queryKey }) => patterns.some((pattern) => pattern.test(String(queryKey[0]))),
-    });
-    await Promise.all([refreshed, new Promise((resolve) => setTimeout(resolve, REFRESH_PAUSE))]);
+/** Refreshes a query at once, and then at most once per pause, however many events arrive. */
+async function refreshQuery(query: Query): Promise<void> {
+  if (paused.has(query)) return void paused.set(query, true);
+  do {
+    paused.set(query, false);
+    await queryClient.invalidateQueries({ predicate: (other) => other === query });
+    const pause = Math.min(MAX_PAUSE, Math.max(MIN_PAUSE, responseSize(query.state.data) / BYTES_PER_MILLISECOND));
+    await new Promise((resolve) => setTimeout(resolve, pause));
+  } while (paused.get(query));
+  paused.delete(query);
+}
+
+/** Refreshes the queries of some routes, except those of other namespaces. */
+function invalidate(routes: RegExp, namespace?: string): void {
+  for (const query of queryClient.getQueryCache().getAll()) {
+    const [route, input] = query.queryKey as [string, { namespaceId?: string } | undefined];
+    const isElsewhere = namespace && input?.namespaceId && input.namespaceId !== namespace;
+    if (routes.test(route) && !isElsewhere) void refreshQuery(query);
   }
-  isRefreshing = false;
 }
 
 /** Follows the node's events until the returned function is called. */
@@ -62,7 +73,7 @@ export function followEvents(): () => void {
     if (disconnectedSince.value === undefined) {
       disconnectedSince.set(Date.now());
       // These show whether the node is gone or the login has ended.
-      void invalidate(/\/(session|overview)$/);
+      invalidate(/\/(session|overview)$/);
     }
     schedule(connect, RECONNECT_DELAY);
   }
@@ -84,11 +95,11 @@ export function followEvents(): () => void {
     listen('reset', () => invalidate(EVERYTHING));
     listen('ready', () => {
       disconnectedSince.set(undefined);
-      if (hasGap) void invalidate(EVERYTHING);
+      if (hasGap) invalidate(EVERYTHING);
     });
     listen('message', (data) => {
-      const { kind } = JSON.parse(data) as Schemas['Event'];
-      void invalidate(ROUTES_BY_TOPIC[kind.split('.')[0] ?? ''] ?? EVERYTHING);
+      const { kind, namespaceId } = JSON.parse(data) as Schemas['Event'];
+      invalidate(ROUTES_BY_TOPIC[kind.split('.')[0] ?? ''] ?? EVERYTHING, namespaceId ?? undefined);
     });
   }
   connect();

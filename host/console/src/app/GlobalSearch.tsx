@@ -1,6 +1,7 @@
 import { Boxes, Cable, FileCode } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { useNamespaceName } from '../api/namespaces';
 import { useApi } from '../api/query';
 import { usePermission } from '../api/session';
 import { dotted } from '../lib/format';
@@ -25,9 +26,12 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
   const configs = useApi('/v3/admin/muster/configs', { q: text, limit: PER_KIND }, { enabled: readsConfigs && !!text });
   const clients = useApi('/v3/admin/muster/clients', { search: text }, { enabled: readsServices && isAddress });
 
+  const nameOf = useNamespaceName();
   const matches = matcher(filter);
   const named = filter
-    ? (services.data?.services ?? []).filter((s) => matches(s.serviceName, s.namespaceId, s.groupName))
+    ? (services.data?.services ?? []).filter((s) =>
+        matches(s.serviceName, s.namespaceId, nameOf(s.namespaceId), s.groupName),
+      )
     : [];
   const items: PickerItem[] = [
     ...PAGES.filter(({ title, path }) => matches(title, path)).map(({ path, title, icon }) => ({
@@ -38,13 +42,13 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
     ...[...named.slice(0, PER_KIND), ...(atAddress.data?.services ?? []).slice(0, PER_KIND)].map((service) => ({
       href: serviceHref(serviceOf(service), { q: named.includes(service) ? null : text }),
       label: service.serviceName,
-      detail: dotted(service.namespaceId, service.groupName),
+      detail: dotted(nameOf(service.namespaceId), service.groupName),
       icon: Boxes,
     })),
     ...(configs.data?.items ?? []).map((config) => ({
       href: configHref(configOf(config)),
       label: config.dataId,
-      detail: dotted(config.namespaceId, config.groupName),
+      detail: dotted(nameOf(config.namespaceId), config.groupName),
       icon: FileCode,
     })),
     ...(clients.data?.clients ?? []).slice(0, PER_KIND).map((client) => ({

@@ -2,26 +2,29 @@ import { Languages } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { useAction } from '../api/action';
-import { ApiError, call } from '../api/client';
+import { call } from '../api/client';
 import { queryClient, SESSION } from '../api/query';
 import { useSession } from '../api/session';
+import { dotted } from '../lib/format';
 import { language, setLanguage } from '../lib/i18n';
 import { href, navigate, useRoute } from '../lib/router';
 import { Button } from '../ui/Button';
 import { ErrorNotice } from '../ui/ErrorState';
 import { Field, fieldText } from '../ui/Field';
 import { Brand } from './Brand';
+import { ClusterName } from './ClusterStrip';
+import { showSession, startSession } from './signIn';
 import { t } from './text';
 
 /** The login form, or the form for the first administrator while there is none. */
 export function Login(): JSX.Element {
-  const { setupRequired, access } = useSession();
+  const { setupRequired, access, cluster } = useSession();
   const { path, params } = useRoute();
   const action = useAction();
   const title = setupRequired ? t.setUpTitle : t.signIn;
   useEffect(() => {
-    document.title = `${title} · Muster`;
-  }, [title]);
+    document.title = dotted(title, cluster?.name ?? 'Muster');
+  }, [title, cluster?.name]);
 
   async function signIn(form: FormData): Promise<void> {
     const login = { username: fieldText(form, 'username'), password: fieldText(form, 'password') };
@@ -29,12 +32,10 @@ export function Login(): JSX.Element {
       if (login.password !== fieldText(form, 'repeated')) throw new Error(t.passwordsDiffer);
       await call('post', '/v3/auth/user/admin', { ...login, bootstrapToken: fieldText(form, 'token').trim() });
     }
-    const session = await call('post', SESSION, login).catch((error: Error) => {
-      throw error instanceof ApiError && error.body.includes('"unauthenticated"') ? new Error(t.wrongLogin) : error;
-    });
+    const session = await startSession(login.username, login.password);
     // Nothing that another user loaded may stay on the screen.
     queryClient.removeQueries({ predicate: ({ queryKey }) => queryKey[0] !== SESSION });
-    queryClient.setQueryData([SESSION, {}], session);
+    showSession(session);
     if (path === 'login') navigate(params.next?.startsWith('#/') ? params.next : href(''), { replace: true });
   }
   const autocomplete = setupRequired ? 'new-password' : 'current-password';
@@ -50,6 +51,7 @@ export function Login(): JSX.Element {
             onClick={() => setLanguage(language === 'en' ? 'zh' : 'en')}
           />
         </div>
+        <ClusterName />
         <h1>{title}</h1>
         {setupRequired && <Field label={t.token} name="token" hint={t.tokenHint()} required />}
         <Field

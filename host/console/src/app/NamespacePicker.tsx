@@ -1,46 +1,44 @@
 import { ChevronsUpDown, Layers } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { useApi } from '../api/query';
+import { rememberNamespace, useNamespaceNames } from '../api/namespaces';
+import { useSession } from '../api/session';
 import { href, hrefWith, useNamespace, useRoute } from '../lib/router';
 import { matcher } from '../lib/search';
 import { Button } from '../ui/Button';
+import { NamespaceName } from '../ui/Namespace';
 import { Picker } from '../ui/Picker';
 import { t } from './text';
+
+function Choices({ toList, onClose }: { toList: boolean; onClose: () => void }): JSX.Element {
+  const session = useSession();
+  const [list = ''] = useRoute().path.split('/');
+  const [filter, setFilter] = useState('');
+  const names = useNamespaceNames({ isFresh: true });
+  const matches = matcher(filter);
+  const items = [[undefined, t.allNamespaces] as const, ...names]
+    .filter(([ns, name]) => matches(ns, name))
+    .map(([ns, name]) => ({
+      href: toList ? href(list, { ns }) : hrefWith({ ns }),
+      label: name,
+      detail: ns === name ? '' : ns,
+      icon: Layers,
+      onChoose: () => rememberNamespace(session, ns),
+    }));
+  return <Picker label={t.findNamespace} filter={filter} onFilter={setFilter} items={items} onClose={onClose} />;
+}
 
 /** With `toList`, choosing a namespace leaves the object that is shown for the list that it is in. */
 export function NamespacePicker({ toList }: { toList: boolean }): JSX.Element {
   const current = useNamespace();
-  const [list = ''] = useRoute().path.split('/');
-  const [filter, setFilter] = useState<string>();
-  const namespaces = useApi('/v3/admin/core/namespace/list', {}, { enabled: filter !== undefined });
-  const target = (ns?: string): string => (toList ? href(list, { ns }) : hrefWith({ ns }));
-  const matches = matcher(filter ?? '');
-  const items = [
-    { href: target(), label: t.allNamespaces, detail: '', icon: Layers },
-    ...(namespaces.data ?? []).map(({ namespace, namespaceShowName }) => ({
-      href: target(namespace || 'public'),
-      label: namespace || 'public',
-      detail: namespaceShowName === namespace ? '' : namespaceShowName,
-      icon: Layers,
-    })),
-  ].filter(({ label, detail }) => matches(label, detail));
+  const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <Button icon={Layers} onClick={() => setFilter('')}>
-        <span>{current ?? t.allNamespaces}</span>
+      <Button icon={Layers} onClick={() => setOpen(true)}>
+        {current ? <NamespaceName id={current} /> : <span>{t.allNamespaces}</span>}
         <ChevronsUpDown />
       </Button>
-      {filter !== undefined && (
-        <Picker
-          label={t.findNamespace}
-          filter={filter}
-          onFilter={setFilter}
-          items={items}
-          isLoading={namespaces.isLoading}
-          onClose={() => setFilter(undefined)}
-        />
-      )}
+      {isOpen && <Choices toList={toList} onClose={() => setOpen(false)} />}
     </>
   );
 }

@@ -1,9 +1,11 @@
 import type { ComponentChildren, JSX } from 'preact';
-import { useLayoutEffect } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { useNamespaceName } from '../api/namespaces';
+import { useSession } from '../api/session';
 import { dotted } from '../lib/format';
-import { useNamespace } from '../lib/router';
+import { hasNavigated, useNamespace } from '../lib/router';
 import { Bands } from './Bands';
+import { ClusterStrip } from './ClusterStrip';
 import { isFullWidth } from './layout';
 import { TopBar, type TopBarProps } from './TopBar';
 import { t } from './text';
@@ -22,7 +24,11 @@ interface Props extends TopBarProps {
 export function Page({ panel, side, full = false, children, ...bar }: Props): JSX.Element {
   const namespace = useNamespace();
   const nameOf = useNamespaceName();
-  const title = dotted(bar.title, bar.namespaced && namespace && nameOf(namespace), 'Muster');
+  const title = dotted(
+    bar.title,
+    bar.namespaced && namespace && nameOf(namespace),
+    useSession().cluster?.name ?? 'Muster',
+  );
   useLayoutEffect(() => {
     document.title = title;
   }, [title]);
@@ -30,15 +36,21 @@ export function Page({ panel, side, full = false, children, ...bar }: Props): JS
     isFullWidth.set(full);
     return () => isFullWidth.set(false);
   }, [full]);
+  const content = useRef<HTMLElement>(null);
+  useLayoutEffect(() => {
+    // The link that opened this page is gone, and the keyboard would start again at the top of the document.
+    if (hasNavigated() && document.activeElement === document.body) content.current?.focus({ preventScroll: true });
+  }, []);
   return (
     <div class="workspace">
       <header>
+        <ClusterStrip />
         <TopBar {...bar} />
         <Bands />
       </header>
       <main>
         {side}
-        <section class={`page ${full ? 'full' : ''}`} aria-label={t.content} tabindex={0}>
+        <section ref={content} class={`page ${full ? 'full' : ''}`} aria-label={t.content} tabindex={0}>
           {children}
         </section>
         {panel}

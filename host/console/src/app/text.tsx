@@ -37,9 +37,9 @@ export const t = {
   administrator: tr('Administrator', '管理员'),
   signIn: tr('Sign in', '登录'),
   signOut: tr('Sign out', '退出登录'),
-  signOutAs: tr(
-    (user: string) => `Sign out ${user}?`,
-    (user) => `退出 ${user} 的登录？`,
+  signedInAs: tr(
+    (user: string) => `Signed in as ${user}`,
+    (user) => `当前用户：${user}`,
   ),
   signInFirst: tr('Sign in to view this page', '登录后才能查看此页面'),
   setUp: tr('Create administrator', '创建管理员'),
@@ -96,4 +96,31 @@ export const t = {
       </>
     ),
   ),
+  skip: tr('Skip to the content', '跳到内容'),
+  account: tr('Change the password or sign out', '修改密码或退出登录'),
+  changePassword: tr('Change password', '修改密码'),
+  changePasswordText: tr(
+    (user: string) =>
+      `This ends the other logins of ${user}. Applications that log in as ${user} need the new password.`,
+    (user) => `${user} 的其他登录将失效，以 ${user} 登录的应用需要改用新密码。`,
+  ),
+  currentPassword: tr('Current password', '当前密码'),
+  newPassword: tr('New password', '新密码'),
+  wrongCurrentPassword: tr('The current password is wrong.', '当前密码不正确。'),
+  passwordChanged: tr('The password is changed', '密码已修改'),
+  loginEnded: tr('Your login has ended', '登录已失效'),
+  signInAgain: tr(
+    (user: string) => `Enter the password of ${user} to continue. Until then, you cannot change anything.`,
+    (user) => `请输入 ${user} 的密码以继续。在此之前无法做任何修改。`,
+  ),
+  discardAndSignOut: tr('Discard drafts and sign out', '放弃草稿并退出'),
+  cookieLost: tr(
+    'The password is right, but the session cookie did not come back. Allow cookies, and check that no proxy removes or rewrites them.',
+    '密码正确，但会话 Cookie 没有传回节点。请允许 Cookie，并确认代理没有删除或改写它。',
+  ),
+  openAccess: tr(
+    'Permissions are not enforced: anyone can change services and configurations.',
+    '未启用鉴权：任何人都可以修改服务和配置。',
+  ),
+  openAccessFix: tr('Set access.clients = "login" to enforce them.', '设置 access.clients = "login" 以启用鉴权。'),
 };

@@ -1,5 +1,6 @@
 import { FileCode, KeyRound, Layers, type LucideIcon, Puzzle, SlidersHorizontal } from 'lucide-preact';
 import type { JSX } from 'preact';
+import { useNamespaceName } from '../api/namespaces';
 import { time } from '../lib/format';
 import { Step } from '../ui/Timeline';
 import type { Tone } from '../ui/tone';
@@ -16,9 +17,11 @@ function appearance(kind: NodeEvent['kind']): [Tone, LucideIcon?] {
 
 export function EventStep({ event }: { event: NodeEvent }): JSX.Element {
   const [tone, icon] = appearance(event.kind);
+  const nameOf = useNamespaceName();
+  const namespace = event.namespaceId && nameOf(event.namespaceId);
   return (
-    <Step tone={tone} icon={icon} title={eventTitle(event)} href={eventHref(event)} aside={time(event.at)}>
-      {eventDetail(event)}
+    <Step tone={tone} icon={icon} title={eventTitle(event, namespace)} href={eventHref(event)} aside={time(event.at)}>
+      {eventDetail(event, namespace)}
     </Step>
   );
 }

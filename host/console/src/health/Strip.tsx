@@ -35,7 +35,9 @@ export function Strip({ strip, window, transitions = [] }: Props): JSX.Element |
     const start = window.start + bar * window.bucketMs;
     const end = start + window.bucketMs;
     const isTrouble = bars[bar] === 'w' || bars[bar] === 'u';
-    const last = isTrouble ? transitions.find(({ at, state }) => at < end && state !== 'healthy') : undefined;
+    const last = isTrouble
+      ? transitions.find(({ at, state }) => at < end && state !== 'healthy' && state !== 'unknown')
+      : undefined;
     const cause = last && dotted(time(last.at), last.message || last.code || (last.cause && causes[last.cause]));
     return dotted(`${time(start)}–${clock(end)}`, KINDS.find(({ code }) => code === bars[bar])?.text, cause);
   };

@@ -8,20 +8,20 @@ import { causes } from './text';
 
 export type NodeEvent = Schemas['Event'];
 
-export function eventTitle(event: NodeEvent): string {
+export function eventTitle(event: NodeEvent, namespaceName = event.namespaceId): string {
   const plugin = event.plugin && `${event.plugin} ${event.version ?? ''}`.trim();
-  const namespace = event.kind === 'namespace.changed' ? event.namespaceId : undefined;
+  const namespace = event.kind === 'namespace.changed' ? namespaceName : undefined;
   const subject = event.serviceName ?? event.dataId ?? event.member ?? plugin ?? event.name ?? namespace;
   const title = (event.beta && betaTitles[event.kind]) || eventTitles[event.kind];
   return title(subject ?? (event.kind === 'access.changed' ? '' : several), event.count);
 }
 
-export function eventDetail(event: NodeEvent): string {
+export function eventDetail(event: NodeEvent, namespaceName: string | null | undefined): string {
   const isHealthChange = event.kind === 'instance.healthy' || event.kind === 'instance.unhealthy';
   const changes = event.changes?.map(({ key, before, after }) => `${key}: ${before ?? '–'} → ${after ?? '–'}`);
   return dotted(
     event.user,
-    isHealthChange ? event.serviceName : event.kind !== 'namespace.changed' && event.namespaceId,
+    isHealthChange ? event.serviceName : event.kind !== 'namespace.changed' && namespaceName,
     event.ip ? address(event.ip, event.port ?? 0) : event.clusterName,
     event.message ?? (event.kind === 'instance.unhealthy' && event.cause && causes[event.cause]),
     changes?.join(', '),

@@ -14,8 +14,14 @@ function parse(): Route {
   return { path, params: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-const route = createStore(parse());
+const first = parse();
+const route = createStore(first);
 addEventListener('hashchange', () => route.set(parse()));
+
+/** Returns whether the view has changed since the document was loaded. */
+export function hasNavigated(): boolean {
+  return route.value !== first;
+}
 
 export function useRoute(): Route {
   return useStore(route);

@@ -30,7 +30,9 @@ interface Props<T> {
 export function Async<T>({ query, children }: Props<T>): JSX.Element {
   const { data, error } = query;
   const status = error instanceof ApiError ? error.status : 0;
-  if (error && (data === undefined || (status >= 400 && status < 429))) {
+  // The user is asked to sign in again, and must not lose what a form holds.
+  const isRefused = status >= 400 && status < 429 && !(error as ApiError).needsLogin;
+  if (error && (data === undefined || isRefused)) {
     return <ErrorState error={error} onRetry={() => void query.refetch()} />;
   }
   if (data === undefined) return <Skeleton />;

@@ -1,5 +1,6 @@
 import { Link, X } from 'lucide-preact';
 import type { ComponentChildren, JSX } from 'preact';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { Button } from './Button';
 import { copy } from './Copy';
 import { common } from './text';
@@ -16,8 +17,17 @@ interface Props {
 
 /** The side panel of a `Page`. Its children are `PanelSection`s. */
 export function Panel({ label, head, onClose, footer, children }: Props): JSX.Element {
+  const element = useRef<HTMLElement>(null);
+  const isClosable = !!onClose;
+  useLayoutEffect(() => {
+    const opener = document.activeElement;
+    if (!isClosable || element.current?.contains(opener)) return;
+    element.current?.focus({ preventScroll: true });
+    return () =>
+      queueMicrotask(() => document.activeElement === document.body && opener instanceof HTMLElement && opener.focus());
+  }, [isClosable]);
   return (
-    <section class="panel" aria-label={label}>
+    <section ref={element} class="panel" aria-label={label} tabindex={-1}>
       <div class="panel-head">
         <div class="row grow">{head}</div>
         {onClose && <Button icon={Link} label={common.copyLink} variant="plain" onClick={() => copy(location.href)} />}

@@ -10,6 +10,7 @@ export interface PickerItem {
   label: string;
   detail?: string;
   icon: LucideIcon;
+  onChoose?: () => void;
 }
 
 interface Props {
@@ -33,6 +34,7 @@ export function Picker({ label, filter, onFilter, items, isLoading, onClose }: P
     const item = shown[current];
     if (event.isComposing || !item) return;
     if (event.key === 'Enter') {
+      item.onChoose?.();
       navigate(item.href);
       onClose();
     } else if (event.key === 'ArrowDown' || event.key === 'ArrowUp') {
@@ -63,14 +65,17 @@ export function Picker({ label, filter, onFilter, items, isLoading, onClose }: P
         />
       </label>
       <div id={id} role="listbox" aria-label={label} hidden={shown.length === 0}>
-        {shown.map(({ href, label, detail, icon: Icon }, index) => (
+        {shown.map(({ href, label, detail, icon: Icon, onChoose }, index) => (
           <a
             key={href}
             id={`${id}-${index}`}
             role="option"
             aria-selected={index === current}
             href={href}
-            onClick={onClose}
+            onClick={() => {
+              onChoose?.();
+              onClose();
+            }}
           >
             <Icon />
             <span class="grow">{label}</span>

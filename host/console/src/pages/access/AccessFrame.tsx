@@ -24,7 +24,7 @@ export function AccessFrame({ tab, action, panel, children }: Props): JSX.Elemen
         {action}
       </Heading>
       <Tabs tabs={TABS} current={tab} clears={['name', 'user', 'action', 'resource']} />
-      {!authEnabled && <Notice tone="warning">{text.open}</Notice>}
+      {!authEnabled && <Notice tone="accent">{text.open}</Notice>}
       {children}
     </Page>
   );

@@ -1,7 +1,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { useNamespaceNames } from '../../api/namespaces';
 import { pageTitles } from '../../app/text';
 import { Field } from '../../ui/Field';
+import { NamespaceField } from '../../ui/Namespace';
 import type { Choice } from '../../ui/Tabs';
 import { common } from '../../ui/text';
 import { text } from './text';
@@ -19,6 +21,8 @@ const KINDS: Choice[] = [
   { id: 'node', label: text.node },
   { id: 'backups', label: text.backups },
 ];
+/** The choice for an ID that is typed. No ID has a space. */
+const OTHER = ' other';
 const NAMESPACED = ['*', 'config', 'naming'];
 const NAMED = [...NAMESPACED, 'namespaces', 'plugins', 'users'];
 
@@ -33,12 +37,19 @@ interface Props {
 /** Composes a resource from its parts. The form receives it as `resource`, beside `action`. */
 export function ResourceFields({ actions, exact }: Props): JSX.Element {
   const [kind, setKind] = useState(exact ? 'config' : '*');
-  const [namespace, setNamespace] = useState('public');
+  const names = useNamespaceNames({ isFresh: true });
+  const [choice, setChoice] = useState('public');
+  const [typed, setTyped] = useState('');
+  // A name would grant nothing.
+  const namedId = names.has(typed.trim()) ? undefined : [...names].find(([, name]) => name === typed.trim())?.[0];
+  const namespace = choice === OTHER ? (namedId ?? typed.trim()) : choice;
+  const more = [...(exact ? [] : [{ id: '*', label: text.everyNamespace }]), { id: OTHER, label: text.otherNamespace }];
+  const namespaceField = <NamespaceField value={choice} onInput={setChoice} more={more} />;
   const [group, setGroup] = useState(exact ? 'DEFAULT_GROUP' : '*');
   const [name, setName] = useState(exact ? '' : '*');
   const [isNamespaced, isNamed] = [NAMESPACED.includes(kind), NAMED.includes(kind)];
-  const path = `${kind}/${isNamed ? name.trim() : '*'}`;
-  const resource = isNamespaced ? `${namespace.trim()}:${group.trim()}:${path === '*/*' ? '*' : path}` : path;
+  const path = `${kind}/${kind === 'namespaces' ? namespace : isNamed ? name.trim() : '*'}`;
+  const resource = isNamespaced ? `${namespace}:${group.trim()}:${path === '*/*' ? '*' : path}` : path;
   return (
     <>
       <div class="field-row">
@@ -47,20 +58,26 @@ export function ResourceFields({ actions, exact }: Props): JSX.Element {
       </div>
       {isNamed && (
         <div class="field-row">
-          {isNamespaced && (
-            <Field
-              label={common.namespace}
-              name="resourceNamespace"
-              value={namespace}
-              onInput={setNamespace}
-              required
-            />
-          )}
+          {isNamespaced && namespaceField}
           {isNamespaced && (
             <Field label={common.group} name="resourceGroup" value={group} onInput={setGroup} required />
           )}
-          <Field label={common.name} name="resourceName" value={name} onInput={setName} required />
+          {kind === 'namespaces' ? (
+            namespaceField
+          ) : (
+            <Field label={common.name} name="resourceName" value={name} onInput={setName} required />
+          )}
         </div>
+      )}
+      {choice === OTHER && (isNamespaced || kind === 'namespaces') && (
+        <Field
+          label={text.namespaceId}
+          name="namespacePattern"
+          hint={namedId && text.isName(namedId)}
+          value={typed}
+          onInput={setTyped}
+          required
+        />
       )}
       <input type="hidden" name="resource" value={resource} />
       {!exact && (

@@ -6,8 +6,8 @@ export const text = {
     '用户拥有角色，角色拥有权限。API 密钥有各自的权限。',
   ),
   open: tr(
-    'Clients need no login, so anyone who can reach a node can read and change services and configurations. To enforce permissions, set access.clients = "login".',
-    '客户端无需登录，能访问节点的任何人都可以读写服务和配置。要启用权限控制，请设置 access.clients = "login"。',
+    'To enforce the permissions on services and configurations, set access.clients = "login".',
+    '要对服务和配置启用权限控制，请设置 access.clients = "login"。',
   ),
   users: tr('Users', '用户'),
   roles: tr('Roles', '角色'),
@@ -123,4 +123,11 @@ export const text = {
     expired: tr('The key has expired.', '密钥已过期。'),
     'no-permission': tr('No permission matches.', '没有匹配的权限。'),
   },
+  everyNamespace: tr('Every namespace (*)', '所有命名空间（*）'),
+  otherNamespace: tr('Another ID or a pattern…', '其他 ID 或通配模式…'),
+  namespaceId: tr('ID or pattern', 'ID 或通配模式'),
+  isName: tr(
+    (id: string) => `This is the name of the namespace ${id}, so that ID is used.`,
+    (id) => `这是命名空间 ${id} 的名称，将使用该 ID。`,
+  ),
 };

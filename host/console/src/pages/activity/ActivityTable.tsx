@@ -1,11 +1,13 @@
 import { History } from 'lucide-preact';
 import type { JSX } from 'preact';
+import { useNamespaceName } from '../../api/namespaces';
 import { dateTime, dotted, preciseTime } from '../../lib/format';
 import { label } from '../../lib/i18n';
 import { Async } from '../../ui/Async';
 import { Button } from '../../ui/Button';
 import { Card } from '../../ui/Card';
 import { Empty, NoMatch } from '../../ui/Empty';
+import { NamespaceName } from '../../ui/Namespace';
 import { type Column, Table } from '../../ui/Table';
 import { common } from '../../ui/text';
 import { action, actor, type Entry, objectName } from './describe';
@@ -13,12 +15,13 @@ import { kinds, text } from './text';
 import type { Audit } from './useAudit';
 
 function Objects({ entry: { altered, more, note } }: { entry: Entry }): JSX.Element {
+  const nameOf = useNamespaceName();
   const [first] = altered;
   const others = altered.length - 1 + more;
   if (!first) return <span title={note}>{note}</span>;
   return (
     <>
-      <span class="name">{objectName(first.object)}</span>{' '}
+      <span class="name">{objectName(first.object, nameOf)}</span>{' '}
       {others > 0 && <span class="muted">{text.more(others)}</span>}
     </>
   );
@@ -37,14 +40,22 @@ const COLUMNS: Column<Entry>[] = [
     ),
   },
   { id: 'who', title: text.who, width: 140, phone: 'below-right', cell: actor },
-  { id: 'action', title: text.action, width: 135, phone: 'below', cell: ({ altered }) => action(altered[0]) },
+  { id: 'action', title: text.action, width: 160, phone: 'below', cell: ({ altered }) => action(altered[0]) },
   { id: 'object', title: text.object, main: true, cell: (entry) => <Objects entry={entry} /> },
   {
     id: 'kind',
     title: dotted(text.kind, common.namespace),
     width: 200,
     cell: ({ altered: [first] }) => (
-      <span class="secondary">{first && dotted(label(kinds, first.object.kind), first.object.namespaceId)}</span>
+      <span class="secondary">
+        {first && label(kinds, first.object.kind)}
+        {first?.object.namespaceId && (
+          <>
+            {' '}
+            · <NamespaceName id={first.object.namespaceId} />
+          </>
+        )}
+      </span>
     ),
   },
 ];

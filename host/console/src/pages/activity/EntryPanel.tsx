@@ -1,5 +1,6 @@
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
+import { useNamespaceName } from '../../api/namespaces';
 import { dateTime, dotted, UNKNOWN } from '../../lib/format';
 import { label } from '../../lib/i18n';
 import { Panel, PanelSection } from '../../ui/Panel';
@@ -21,10 +22,18 @@ function FieldChange({ name, before, after }: Schemas['AuditField']): JSX.Elemen
 
 function ChangeSection({ change }: { change: Change }): JSX.Element {
   const { object, fields = [] } = change;
+  const nameOf = useNamespaceName();
   const address = objectHref(object);
   return (
-    <PanelSection title={objectName(object)} aside={address && <a href={address}>{text.open}</a>}>
-      <p class="secondary">{dotted(action(change), label(kinds, object.kind), object.namespaceId, object.groupName)}</p>
+    <PanelSection title={objectName(object, nameOf)} aside={address && <a href={address}>{text.open}</a>}>
+      <p class="secondary">
+        {dotted(
+          action(change),
+          label(kinds, object.kind),
+          object.namespaceId && nameOf(object.namespaceId),
+          object.groupName,
+        )}
+      </p>
       {fields.map((field) => (
         <FieldChange key={field.name} {...field} />
       ))}

@@ -13,12 +13,35 @@ export function actor({ by }: Entry): string {
   return by === null ? text.anonymous : label(actors, by);
 }
 
+/** Names a change of what operators set for an instance. */
+function overrideAction({ fields = [] }: Change): string {
+  const enabled = fields.find(({ name }) => name === 'enabled');
+  if (enabled?.after === 'false') return text.disabled;
+  if (enabled?.before === 'false') return enabled.after ? text.enabled : text.disablingLifted;
+  if (fields.every(({ after }) => !after)) return text.overridesRemoved;
+  if (fields.some(({ name }) => name === 'weight')) return text.weightChanged;
+  return fields.some(({ name }) => name.startsWith('metadata')) ? text.metadataChanged : text.enabled;
+}
+
+function instanceAction({ was, is, fields = [] }: Change): string {
+  if (!was || !is) return is ? text.added : text.removed;
+  const [only] = fields.length === 1 ? fields : [];
+  if (only?.name !== 'healthy') return text.changed;
+  return only.after === 'true' ? text.markedHealthy : text.markedUnhealthy;
+}
+
 export function action(change: Change | undefined): string {
   if (!change) return text.noted;
   const { object, was, is, fields = [] } = change;
-  if (!is) return text.deleted;
+  if (object.overrides) return overrideAction(change);
   if (fields.some(({ name }) => name === 'because')) {
     return fields.some(({ name, after }) => name === 'healthy' && after === 'true') ? text.healthy : text.unhealthy;
+  }
+  if (object.kind === 'instance') return instanceAction(change);
+  if (!is) return text.deleted;
+  // A service that a client registered has no stored settings until the first change, so `was` says nothing.
+  if (object.kind === 'service') {
+    return fields.some(({ name }) => name.startsWith('clusters.')) ? text.checkChanged : text.settingsSaved;
   }
   if (object.kind === 'config' && fields.some(({ name, after }) => name === 'formal.md5' && after))
     return text.published;
@@ -26,9 +49,13 @@ export function action(change: Change | undefined): string {
   return was ? text.changed : text.created;
 }
 
-export function objectName({ kind, name, instance, namespaceId, groupName }: AuditObject): string {
+export function objectName(
+  { kind, name, instance, namespaceId, groupName }: AuditObject,
+  nameOf: (namespace: string) => string,
+): string {
+  if (namespaceId && (kind === 'namespace' || kind === 'quota')) return nameOf(namespaceId);
   if (kind === 'settings') return label(settings, name ?? '');
-  return dotted(name, instance) || (namespaceId ?? groupName ?? label(kinds, kind));
+  return dotted(name, instance) || (groupName ?? label(kinds, kind));
 }
 
 export function objectHref({

@@ -25,7 +25,7 @@ export function NamespaceDialog({ namespace, onClose }: Props): JSX.Element {
   }
   return (
     <Dialog
-      title={namespace ? text.editTitle(namespace.namespace) : text.create}
+      title={namespace ? text.editTitle(namespace.namespaceShowName) : text.create}
       confirm={namespace ? common.save : text.create}
       onSubmit={save}
       onClose={onClose}

@@ -2,6 +2,7 @@ import { Layers, Plus } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { call, type Schemas } from '../../api/client';
+import { useNamespaceName } from '../../api/namespaces';
 import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
 import { Page } from '../../app/Page';
@@ -28,7 +29,7 @@ type Row = Schemas['Namespace'] & { services: number | undefined };
 function DeleteDialog({ row, onClose }: { row: Row; onClose: () => void }): JSX.Element {
   const { namespace: namespaceId, configCount, services = 0 } = row;
   const isEmpty = configCount + services === 0;
-  const title = text.deleteTitle(namespaceId);
+  const title = text.deleteTitle(useNamespaceName()(namespaceId));
   return (
     <Dialog
       title={title}

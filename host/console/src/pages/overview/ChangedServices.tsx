@@ -10,6 +10,7 @@ import { href, useNamespace } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
+import { NamespaceName } from '../../ui/Namespace';
 import { Table } from '../../ui/Table';
 import { t } from './text';
 
@@ -33,7 +34,10 @@ export function ChangedServices({ total }: { total: number }): JSX.Element {
                 title: t.service,
                 cell: (item) => (
                   <>
-                    <span class="name">{item.serviceName}</span> <small class="muted">{item.namespaceId}</small>
+                    <span class="name">{item.serviceName}</span>{' '}
+                    <small class="muted">
+                      <NamespaceName id={item.namespaceId} />
+                    </small>
                   </>
                 ),
               },

@@ -25,14 +25,12 @@ export function HealthChart({ incident, change }: Props): JSX.Element | null {
   const { now, recordedSince } = history.data.window;
   const minutes = SPANS.find((minutes) => now - (recordedSince ?? 0) < minutes * 60_000) ?? 30;
   const span = minutes * 60_000;
-  const steps = history.data.transitions.toReversed();
-  const [first] = steps;
-  // Before the oldest transition, the count differed by that one instance.
-  if (first?.ip && recordedSince) {
-    const before = first.healthy + (first.state === 'healthy' ? -1 : 1);
-    steps.unshift({ ...first, at: recordedSince, healthy: Math.max(0, before) });
-  }
-  const points = [...steps, { at: now, healthy }];
+  // Registrations are no transitions, so each transition tells since when the count before it had held.
+  const steps = history.data.transitions
+    .toReversed()
+    .filter(({ at }, index, all) => at !== all[index + 1]?.at)
+    .flatMap((step) => [{ at: step.beforeSince, healthy: step.healthyBefore }, step]);
+  const points = [...steps, { at: now, healthy }].toSorted((a, b) => a.at - b.at);
   const enabled = total - disabled;
   const max = Math.max(1, enabled, ...points.map((point) => point.healthy));
   const x = (at: number): number => LEFT + Math.max(0, Math.min(1, 1 - (now - at) / span)) * (RIGHT - LEFT);

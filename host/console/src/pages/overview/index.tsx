@@ -1,6 +1,7 @@
 import './overview.css';
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
+import { useNamespaceName } from '../../api/namespaces';
 import { useOverview } from '../../api/overview';
 import { Page } from '../../app/Page';
 import { pageTitles } from '../../app/text';
@@ -14,12 +15,14 @@ import { Heading } from '../../ui/Heading';
 import { Unanswered } from '../../ui/Notice';
 import { ChangedServices } from './ChangedServices';
 import { Incident } from './Incident';
+import { LostInstances } from './LostInstances';
 import { RecentActivity } from './RecentActivity';
 import { Totals } from './Totals';
 import { t } from './text';
 
 function Summary({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   const { problems, services, cluster, time } = overview;
+  const nameOf = useNamespaceName();
   const [worst] = problems;
   if (!worst) return <Heading tone="good" title={t.allHealthy(services?.healthy, cluster?.members)} />;
   const { title, tone, href, detail } = describeProblem(worst);
@@ -33,7 +36,7 @@ function Summary({ overview }: { overview: Schemas['Overview'] }): JSX.Element {
   });
   const others = services ? services.total - services.degraded - services.down - uncounted.length : 0;
   const sentences = [
-    worst.since && t.duration(duration(time - worst.since), service?.namespaceId),
+    worst.since && t.duration(duration(time - worst.since), service && nameOf(service.namespaceId)),
     service && others > 0 && t.rest(others, areMembersWell ? (cluster?.members ?? 0) : 0),
     detail,
   ];
@@ -58,6 +61,7 @@ export function Overview(): JSX.Element {
         {(overview) => (
           <>
             <Summary overview={overview} />
+            {overview.services && <LostInstances />}
             <Unanswered members={overview.missingMembers} />
             {overview.incident && hasIncident(overview.problems[0]) && <Incident incident={overview.incident} />}
             <Totals overview={overview} />

@@ -147,4 +147,9 @@ export const t = {
   recent: tr('Recent activity', '最近动态'),
   allActivity: tr('All activity', '全部记录'),
   noActivity: tr('Nothing has happened since this member started.', '本节点启动以来没有动态。'),
+  lost: tr(
+    (name: string, at: string, left: number) =>
+      `${name} lost instances that did not deregister, last at ${at}. ${left} left.`,
+    (name, at, left) => `${name} 有实例未注销即丢失，最近一次在 ${at}，还剩 ${left} 个。`,
+  ),
 };

@@ -1,6 +1,7 @@
 import { Minus, Plus } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
+import { useNamespaceName } from '../../api/namespaces';
 import { outcomeTone } from '../../health/HealthStatus';
 import { outcomes } from '../../health/text';
 import { dotted } from '../../lib/format';
@@ -12,6 +13,7 @@ import { t } from './rolloutText';
 type Difference = Schemas['RolloutDifference'];
 
 function Subject({ difference }: { difference: Difference }): JSX.Element {
+  const nameOf = useNamespaceName();
   if (difference.kind === 'lookup') return <div class="name">{t.memberList}</div>;
   if (difference.kind === 'simulated') {
     const { fault, description } = difference;
@@ -25,7 +27,7 @@ function Subject({ difference }: { difference: Difference }): JSX.Element {
       <p>
         <a href={serviceHref({ namespace, group, name: service })}>{service}</a>{' '}
         <small class="muted">
-          {dotted(namespace, difference.kind === 'health' && difference.recorded && t.recorded)}
+          {dotted(nameOf(namespace), difference.kind === 'health' && difference.recorded && t.recorded)}
         </small>
       </p>
     </div>

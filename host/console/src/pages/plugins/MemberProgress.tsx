@@ -12,7 +12,7 @@ const newest = ({ plugin }: OnMember): Version | undefined => candidateVersion(p
 
 function Stage({ plugin }: OnMember): JSX.Element {
   if (!plugin) return <Status tone="warning">{t.noResponse}</Status>;
-  const state = plugin.rollout?.stage ?? activeVersion(plugin)?.state ?? 'failed';
+  const state = plugin.rollout?.stage ?? activeVersion(plugin)?.state ?? 'absent';
   return <Status tone={stateTone(state)}>{words.states[state]}</Status>;
 }
 

@@ -17,7 +17,7 @@ function State({ plugin }: { plugin: Plugin }): JSX.Element {
   const [active, candidate] = [activeVersion(plugin), candidateVersion(plugin)];
   if (candidate?.state === 'paused') return <Badge tone="warning">{t.needsDecision(versionName(candidate))}</Badge>;
   if (candidate) return <Badge tone="accent">{t.rollingOut(versionName(candidate))}</Badge>;
-  const state = plugin.rollout?.stage ?? active?.state ?? 'failed';
+  const state = plugin.rollout?.stage ?? active?.state ?? 'absent';
   return <Badge tone={stateTone(state)}>{dotted(versionName(active), t.states[state])}</Badge>;
 }
 

@@ -12,7 +12,7 @@ import { t } from './text';
 
 function Note({ plugin }: { plugin: Plugin }): JSX.Element {
   const active = activeVersion(plugin);
-  const state = plugin.rollout?.stage ?? active?.state ?? 'failed';
+  const state = plugin.rollout?.stage ?? active?.state ?? 'absent';
   if (state === 'active') return <small class="muted">{versionName(active)}</small>;
   return <Badge tone={stateTone(state)}>{t.states[state]}</Badge>;
 }
@@ -28,6 +28,7 @@ export function PluginList({ plugins, current, isChosen }: Props): JSX.Element {
   const [isInstalling, setInstalling] = useState(false);
   return (
     <nav class={`plugin-list ${isChosen ? 'chosen' : ''}`} aria-label={pageTitles.plugins}>
+      {!isChosen && <h1 class="phone-only">{pageTitles.plugins}</h1>}
       <Button icon={Upload} missing={usePermission('write', 'plugins')} onClick={() => setInstalling(true)}>
         {t.install}
       </Button>

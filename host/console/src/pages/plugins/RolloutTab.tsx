@@ -5,7 +5,7 @@ import { Differences } from './Differences';
 import { History } from './History';
 import { MemberProgress } from './MemberProgress';
 import { Permissions } from './Permissions';
-import { type Plugin, useOnMembers, versionName } from './plugin';
+import { activeVersion, type Plugin, useOnMembers, versionName } from './plugin';
 import { Stages } from './Stages';
 import { t } from './text';
 
@@ -16,7 +16,8 @@ export function RolloutTab({ plugin }: { plugin: Plugin }): JSX.Element {
     <>
       {failed && !rollout && failed.reason !== 'operator' && failed.reason !== 'replaced' && (
         <Notice tone="bad">
-          <strong>{t.rolledBack(versionName(failed))}.</strong> {failed.message}
+          <strong>{(activeVersion(plugin) ? t.rolledBack : t.notInstalled)(versionName(failed))}.</strong>{' '}
+          {failed.message}
           {failed.example && (
             <details>
               <summary>{t.stackTrace}</summary>

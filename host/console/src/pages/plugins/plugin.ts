@@ -15,15 +15,30 @@ export interface OnMember {
 /** A rollout makes progress without events. */
 const POLL = 2000;
 
+/** Adds the start of the digest to a version number that several builds have. */
+function withDistinctNames(plugin: Plugin): Plugin {
+  const builds = [...plugin.versions, ...plugin.former, ...(plugin.failed ? [plugin.failed] : [])];
+  function named<T extends Pick<Version, 'version' | 'sha256'>>(build: T): T {
+    const isShared = builds.some(({ version, sha256 }) => version === build.version && sha256 !== build.sha256);
+    return isShared && build.version ? { ...build, version: `${build.version} (${build.sha256.slice(0, 7)})` } : build;
+  }
+  const { versions, former, failed } = plugin;
+  return { ...plugin, versions: versions.map(named), former: former.map(named), failed: failed && named(failed) };
+}
+
 export function usePlugins(): UseQueryResult<Plugin[]> {
-  return useApi('/v3/admin/muster/plugins/versions', {}, { poll: POLL }) as UseQueryResult<Plugin[]>;
+  const query = useApi('/v3/admin/muster/plugins/versions', {}, { poll: POLL }) as UseQueryResult<Plugin[]>;
+  return { ...query, data: query.data?.map(withDistinctNames) } as UseQueryResult<Plugin[]>;
 }
 
 export function useOnMembers(plugin: Plugin): OnMember[] {
   const { data } = useApi('/v3/admin/muster/plugins/versions', { name: plugin.name, scope: 'cluster' }, { poll: POLL });
   const members = (data ?? []) as Schemas['MemberPlugins'][];
   return members
-    .map(({ member, plugins }) => ({ member, plugin: plugins?.find(({ kind }) => kind === plugin.kind) }))
+    .map(({ member, plugins }) => ({
+      member,
+      plugin: plugins?.map(withDistinctNames).find(({ kind }) => kind === plugin.kind),
+    }))
     .sort((a, b) => a.member.localeCompare(b.member));
 }
 
@@ -52,6 +67,7 @@ export function stateTone(state: string): Tone {
     failed: 'bad',
     withdrawn: 'muted',
     former: 'muted',
+    absent: 'muted',
   };
   return tones[state] ?? 'accent';
 }

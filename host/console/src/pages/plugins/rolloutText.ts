@@ -1,7 +1,7 @@
 import { plural, tr } from '../../lib/i18n';
 
 export const t = {
-  verified: tr('Digest and signature', '摘要与签名'),
+  verified: tr('Digest and trust policy', '摘要与信任策略'),
   compiled: tr(
     (done: number, all: number) => `On ${done} of ${plural(all, 'member')}`,
     (done, all) => `${done} / ${all} 个节点`,

@@ -26,6 +26,7 @@ export const t = {
     paused: tr('Paused', '已暂停'),
     ready: tr('Ready', '就绪'),
     probation: tr('Probation', '观察期'),
+    absent: tr('Not installed', '未安装'),
     failed: tr('Rolled back', '已回滚'),
     withdrawn: tr('Withdrawn', '已撤回'),
     former: tr('Former', '历史版本'),
@@ -61,6 +62,10 @@ export const t = {
   required: tr('required', '必填'),
   noSettings: tr('It has no settings', '没有设置项'),
   unused: tr('No service uses it', '没有服务使用它'),
+  notInstalled: tr(
+    (version: string) => `${version} was not installed`,
+    (version) => `${version} 未能安装`,
+  ),
   rolledBack: tr(
     (version: string) => `${version} was rolled back`,
     (version) => `${version} 已回滚`,

@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
+import { isLoss } from '../../health/lost';
 import { Strip } from '../../health/Strip';
 import { causes, health } from '../../health/text';
 import { address, dotted, preciseTime } from '../../lib/format';
@@ -38,8 +39,11 @@ export function HistoryTab({ id }: ServiceProps): JSX.Element {
                 {transitions.map(({ at, state, ip, port = 0, ...change }) => (
                   <Step
                     key={`${at} ${ip} ${port} ${state}`}
-                    tone={STATES[state][0]}
-                    title={dotted(ip ? address(ip, port) : id.serviceName, STATES[state][1])}
+                    tone={isLoss({ ip, state, ...change }) ? 'bad' : STATES[state][0]}
+                    title={dotted(
+                      ip ? address(ip, port) : id.serviceName,
+                      isLoss({ ip, state, ...change }) ? t.removed : STATES[state][1],
+                    )}
                     aside={preciseTime(at)}
                   >
                     {dotted(

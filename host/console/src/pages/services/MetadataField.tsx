@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { Field, fieldText } from '../../ui/Field';
+import { Checkbox, Field, fieldText } from '../../ui/Field';
 import { formatMetadata, parseMetadata } from './metadata';
 import { t } from './text';
 
@@ -18,18 +18,41 @@ export function metadataJson(form: FormData): string {
   return JSON.stringify(parseMetadata(fieldText(form, 'metadata')));
 }
 
-export function ThresholdField({ value }: { value: number }): JSX.Element {
+/** With this key, the node does not remove a service that has no instances. */
+export const KEEP = 'muster.keep';
+
+/** The settings that a service has from its creation. */
+export function ServiceFields({
+  threshold,
+  metadata,
+}: {
+  threshold: number;
+  metadata: Record<string, string>;
+}): JSX.Element {
+  const { [KEEP]: keep, ...rest } = metadata;
   return (
-    <Field
-      label={t.threshold}
-      name="threshold"
-      type="number"
-      min={0}
-      max={1}
-      step="any"
-      hint={t.thresholdHint}
-      value={value}
-      required
-    />
+    <>
+      <Field
+        label={t.threshold}
+        name="threshold"
+        type="number"
+        min={0}
+        max={1}
+        step="any"
+        hint={t.thresholdHint}
+        value={threshold}
+        required
+      />
+      <MetadataField metadata={rest} />
+      <div>
+        <Checkbox label={t.keep} name="keep" checked={keep === 'true'} />
+        <small class="muted">{t.keepHint}</small>
+      </div>
+    </>
   );
+}
+
+/** Returns the metadata of `ServiceFields`. */
+export function serviceMetadata(form: FormData): Record<string, string> {
+  return { ...parseMetadata(fieldText(form, 'metadata')), ...(form.has('keep') && { [KEEP]: 'true' }) };
 }

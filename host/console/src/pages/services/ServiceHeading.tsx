@@ -2,6 +2,7 @@ import { Plus, Trash2 } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { call } from '../../api/client';
+import { useNamespaceName } from '../../api/namespaces';
 import { SERVICE_TONES } from '../../health/HealthStatus';
 import { health } from '../../health/text';
 import { dotted } from '../../lib/format';
@@ -26,6 +27,7 @@ export function ServiceHeading({ id, detail: { service, clusters } }: ServicePro
   );
   const checkers = service.checkers.join(', ');
   const subtitle = dotted(
+    useNamespaceName()(id.namespaceId),
     id.groupName,
     service.ephemeral ? t.ephemeral : t.persistent,
     t.clusters(clusters.length),

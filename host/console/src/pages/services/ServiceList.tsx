@@ -2,6 +2,7 @@ import { Boxes, Plus } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { Schemas } from '../../api/client';
+import { useNamespaceName } from '../../api/namespaces';
 import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
 import { Page } from '../../app/Page';
@@ -38,6 +39,7 @@ const VIEWS: { id: string; label: string; includes: (service: Schemas['ServiceSu
 export function ServiceList(): JSX.Element {
   const namespaceId = useNamespace();
   const query = useApi('/v3/admin/muster/services', { namespaceId }, { poll: 30_000 });
+  const nameOf = useNamespaceName();
   const [filter] = useParam('q');
   const [view, setView] = useParam('status');
   const [isCreating, setCreating] = useState(false);
@@ -55,7 +57,7 @@ export function ServiceList(): JSX.Element {
   const empty = (
     <Empty
       icon={Boxes}
-      title={t.empty(namespaceId)}
+      title={t.empty(namespaceId && nameOf(namespaceId))}
       actions={
         <Button variant="primary" missing={missing} onClick={() => setCreating(true)}>
           {t.create}
@@ -104,7 +106,7 @@ export function ServiceList(): JSX.Element {
           )}
         </Async>
       </Card>
-      {isCreating && <CreateService namespace={namespaceId} onClose={() => setCreating(false)} />}
+      {isCreating && <CreateService onClose={() => setCreating(false)} />}
     </Page>
   );
 }

@@ -8,11 +8,12 @@ import { href, useParam } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Button } from '../../ui/Button';
 import { Empty } from '../../ui/Empty';
-import { Unanswered } from '../../ui/Notice';
+import { Notice, Unanswered } from '../../ui/Notice';
 import { Tabs } from '../../ui/Tabs';
 import { CheckTab } from './check/CheckTab';
 import { HistoryTab } from './HistoryTab';
 import { InstancesTab } from './instances/InstancesTab';
+import { KEEP } from './MetadataField';
 import { ServiceHeading } from './ServiceHeading';
 import { SettingsTab } from './SettingsTab';
 import { SubscriberPanel } from './SubscriberPanel';
@@ -65,6 +66,9 @@ export function ServicePage({ id }: { id: ServiceId }): JSX.Element {
                 tabs={TABS.map((tab) => ({ ...tab, count: 'counts' in tab ? detail.service[tab.counts] : undefined }))}
               />
               <Unanswered members={detail.missingMembers} />
+              {detail.service.total === 0 && detail.metadata[KEEP] !== 'true' && (
+                <Notice tone="warning">{t.expires}</Notice>
+              )}
               <tab.Content id={id} detail={detail} />
             </>
           )}

@@ -11,6 +11,7 @@ import { number, UNKNOWN } from '../../lib/format';
 import { useDebounced } from '../../lib/hooks';
 import { serviceHref, serviceOf } from '../../lib/links';
 import { useNamespace } from '../../lib/router';
+import { NamespaceName } from '../../ui/Namespace';
 import { Table } from '../../ui/Table';
 import { common } from '../../ui/text';
 import type { ServiceId } from './service';
@@ -57,7 +58,11 @@ export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Elem
           cell: (row) => (
             <>
               <span class="name">{row.serviceName}</span>{' '}
-              {!isOneNamespace && <small class="muted">{row.namespaceId}</small>}
+              {!isOneNamespace && (
+                <small class="muted">
+                  <NamespaceName id={row.namespaceId} />
+                </small>
+              )}
             </>
           ),
         },

@@ -1,42 +1,54 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { useAction } from '../../api/action';
 import { call } from '../../api/client';
 import { Button } from '../../ui/Button';
-import { ErrorNotice } from '../../ui/ErrorState';
 import { Field, fieldText } from '../../ui/Field';
-import { toast } from '../../ui/Toasts';
 import { common } from '../../ui/text';
-import { MetadataField, metadataJson, ThresholdField } from './MetadataField';
+import { ServiceFields, serviceMetadata } from './MetadataField';
 import { type ServiceProps, useWritePermission } from './service';
 import { t } from './text';
+import { metadataFields, metadataOf, type SettingsFormProps, useSettingsForm } from './useSettingsForm';
 
-export function SettingsTab({ id, detail }: ServiceProps): JSX.Element {
+function SettingsForm(props: SettingsFormProps): JSX.Element {
+  const { id } = props;
   // A refresh must not replace what is being typed.
-  const [{ protectThreshold, metadata, selector, service }] = useState(detail);
-  const action = useAction();
-  async function save(form: FormData): Promise<void> {
-    const expression = fieldText(form, 'selector').trim();
-    await call('put', '/v3/admin/ns/service', {
-      ...id,
-      ephemeral: service.ephemeral,
-      protectThreshold: Number(fieldText(form, 'threshold')),
-      metadata: metadataJson(form),
-      selector: JSON.stringify(expression ? { type: 'label', expression } : { type: 'none' }),
-    });
-    toast(t.saved);
-  }
+  const [{ protectThreshold, metadata, selector, service }] = useState(props.detail);
+  const form = useSettingsForm(props, {
+    read: (detail) => ({
+      threshold: String(detail.protectThreshold),
+      selector: detail.selector.expression?.trim() ?? '',
+      ...metadataFields(detail.metadata),
+    }),
+    entered: (form) => ({
+      threshold: String(Number(fieldText(form, 'threshold'))),
+      selector: fieldText(form, 'selector').trim(),
+      ...metadataFields(serviceMetadata(form)),
+    }),
+    write: (fields, expectedVersion) =>
+      call('put', '/v3/admin/ns/service', {
+        ...id,
+        expectedVersion,
+        ephemeral: service.ephemeral,
+        protectThreshold: Number(fields.threshold),
+        metadata: metadataOf(fields),
+        selector: JSON.stringify(fields.selector ? { type: 'label', expression: fields.selector } : { type: 'none' }),
+      }),
+  });
   return (
-    <form class="stack narrow-form" onSubmit={action.submits(save)}>
-      <ThresholdField value={protectThreshold} />
-      <MetadataField metadata={metadata} />
+    <form class="stack narrow-form" onSubmit={form.submit}>
+      <ServiceFields threshold={protectThreshold} metadata={metadata} />
       <Field label={t.selector} name="selector" hint={t.selectorHint} value={selector.expression} />
-      <ErrorNotice error={action.error} />
+      {form.notices}
       <div class="row">
-        <Button submit variant="primary" missing={useWritePermission(id)} disabled={action.isPending}>
+        <Button submit variant="primary" missing={useWritePermission(id)} disabled={form.isPending}>
           {common.save}
         </Button>
       </div>
     </form>
   );
+}
+
+export function SettingsTab(props: ServiceProps): JSX.Element {
+  const [resets, setResets] = useState(0);
+  return <SettingsForm key={resets} {...props} onReset={() => setResets(resets + 1)} />;
 }

@@ -104,4 +104,28 @@ export const t = {
   healthChanges: tr('Health changes, last 24 hours', '最近 24 小时的健康变化'),
   auditLog: tr('Changes in the audit log', '操作记录'),
   noChanges: tr('This member has recorded no change.', '本节点没有记录到变化。'),
+  removed: tr('Removed', '已移除'),
+  persistentChoice: tr('Persistent: added by hand, checked by the cluster', '持久化：手动添加，由集群检查'),
+  ephemeralChoice: tr('Ephemeral: registered by applications', '临时：由应用自行注册'),
+  keep: tr('Keep the service while it has no instances', '没有实例时保留服务'),
+  keepHint: tr(
+    'Otherwise it is removed with its settings and checks, by default after a minute or two.',
+    '否则服务连同设置和健康检查会被删除，默认在一到两分钟后。',
+  ),
+  expires: tr(
+    'A service without instances is removed with its settings and checks, by default after a minute or two. You can keep it under Settings.',
+    '没有实例的服务会连同设置和健康检查被删除，默认在一到两分钟后。可在“设置”中选择保留。',
+  ),
+  conflict: tr(
+    'Not saved: somebody changed these values while you were editing.',
+    '未保存：你编辑期间，他人修改了以下内容。',
+  ),
+  conflictChoice: tr('Save again to replace them with yours.', '再次保存将用你的值覆盖它们。'),
+  loadStored: tr('Discard my changes', '放弃我的修改'),
+  fields: {
+    threshold: tr('Protection threshold', '保护阈值'),
+    selector: tr('Label selector', '标签选择器'),
+    checker: tr('Check', '检查'),
+    port: tr('Port to check', '检查端口'),
+  },
 };

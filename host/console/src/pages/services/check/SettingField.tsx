@@ -1,7 +1,9 @@
 import type { JSX } from 'preact';
+import { language } from '../../../lib/i18n';
 import { Field } from '../../../ui/Field';
 import { Summary } from '../../../ui/Summary';
 import type { Setting } from './checkTypes';
+import { SETTINGS } from './chinese';
 import { t } from './text';
 
 interface Props {
@@ -13,12 +15,16 @@ interface Props {
 
 /** The control for one setting of a plugin. An empty value stands for the default. */
 export function SettingField({ setting: { key, kind, required, summary, ...setting }, ...state }: Props): JSX.Element {
+  const [name, hint] = (language === 'zh' && Object.hasOwn(SETTINGS, summary) && SETTINGS[summary]) || [
+    undefined,
+    summary,
+  ];
   const shared = {
     ...state,
-    label: key,
+    label: name ? `${name}（${key}）` : key,
     name: `setting-${key}`,
     required,
-    hint: <Summary text={summary} />,
+    hint: hint && <Summary text={hint} />,
     placeholder: setting.default ?? '',
   };
   const options =

@@ -34,4 +34,9 @@ export const t = {
   message: tr('Message', '消息'),
   duration: tr('Duration', '耗时'),
   invalid: tr('The settings are not valid, so the check did not run.', '设置无效，未执行检查。'),
+  interval: tr('Interval (ms)', '检查间隔（毫秒）'),
+  timeout: tr('Timeout (ms)', '超时（毫秒）'),
+  fall: tr('Failures until unhealthy', '连续失败几次判为不健康'),
+  rise: tr('Passes until healthy', '连续通过几次判为健康'),
+  timingHint: tr('An empty field uses the rules in the node’s settings.', '留空则使用节点设置中的规则。'),
 };

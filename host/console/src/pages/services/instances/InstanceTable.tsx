@@ -29,6 +29,12 @@ function ClientsSee({ enabled, healthy, effectiveHealthy }: Instance): JSX.Eleme
   return <span class="secondary">{effectiveHealthy ? health.healthy : health.unhealthy}</span>;
 }
 
+function metadataText({ metadata }: Instance, separator: string): string {
+  return Object.entries(metadata)
+    .map((entry) => entry.join('='))
+    .join(separator);
+}
+
 export function InstanceTable({
   id,
   detail,
@@ -37,6 +43,7 @@ export function InstanceTable({
 }: ServiceProps & { rows: Instance[]; empty: JSX.Element }): JSX.Element {
   const history = useApi('/v3/admin/muster/history/instances', { ...id, limit: 10_000 }, { poll: 60_000 }).data;
   const strips = useMemo(() => new Map(history?.instances.map((item) => [instanceKey(item), item.strip])), [history]);
+  const hasMetadata = useMemo(() => detail.instances.some((row) => Object.keys(row.metadata).length > 0), [detail]);
   const [selected] = useParam('instance');
   const [marked, setMarked] = useState(new Set<string>());
   const actions = useInstanceActions({ id, detail });
@@ -92,22 +99,33 @@ export function InstanceTable({
             id: 'address',
             title: t.instance,
             main: true,
-            width: selected ? 148 : 220,
+            width: selected ? 148 : hasMetadata ? 180 : 220,
             sort: instanceKey,
             cell: ({ ip, port }) => <code>{address(ip, port)}</code>,
           },
           {
             id: 'cluster',
             title: t.cluster,
-            width: selected ? 80 : 140,
+            width: selected ? 80 : 104,
             sort: (row) => row.clusterName,
             cell: (row) => <span class="secondary">{row.clusterName}</span>,
           },
-          { id: 'health', title: t.health, width: selected ? 106 : 140, phone: 'right', cell: InstanceStatus },
-          { id: 'effective', title: t.clientsSee, width: selected ? 98 : 140, phone: 'below-right', cell: ClientsSee },
+          { id: 'health', title: t.health, width: selected ? 106 : 112, phone: 'right', cell: InstanceStatus },
+          { id: 'effective', title: t.clientsSee, width: selected ? 98 : 112, phone: 'below-right', cell: ClientsSee },
+          !selected &&
+            hasMetadata && {
+              id: 'metadata',
+              title: serviceText.metadata,
+              cell: (row) => (
+                <span class="secondary" title={metadataText(row, '\n')}>
+                  {metadataText(row, ', ')}
+                </span>
+              ),
+            },
           {
             id: 'strip',
             title: health.last24Hours,
+            width: !selected && hasMetadata ? 250 : undefined,
             phone: 'below',
             cell: (row) => (
               <Strip

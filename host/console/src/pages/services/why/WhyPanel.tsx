@@ -17,6 +17,7 @@ import { common } from '../../../ui/text';
 import { useInstanceActions } from '../instances/useInstanceActions';
 import type { Instance, ServiceProps } from '../service';
 import { t as serviceText } from '../text';
+import { Overrides } from './Overrides';
 import { Reasons } from './Reasons';
 import { RecentChecks } from './RecentChecks';
 import { t } from './text';
@@ -100,6 +101,7 @@ export function WhyPanel({
       <PanelSection title={serviceText.metadata}>
         {Object.keys(metadata).length > 0 ? <Tags values={metadata} /> : <span class="muted">{common.none}</span>}
       </PanelSection>
+      <Overrides id={id} instance={instance} />
       {change && (
         <PanelSection title={health.changedBefore}>
           <Timeline>

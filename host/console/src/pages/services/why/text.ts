@@ -68,4 +68,13 @@ export const t = {
     (length) => `每 ${length}`,
   ),
   facts: tr('Facts from the check', '检查得到的信息'),
+  overrides: tr('Overridden by an operator', '被运维人员覆盖的值'),
+  override: tr(
+    (value: string, registered: string) => `${value} (registered: ${registered})`,
+    (value, registered) => `${value}（注册值：${registered}）`,
+  ),
+  enabled: tr('Enabled', '已上线'),
+  disabled: tr('Disabled', '已下线'),
+  reset: tr('Reset overrides', '清除覆盖值'),
+  resetText: tr('Clients then get the registered values.', '之后客户端将拿到注册时的值。'),
 };

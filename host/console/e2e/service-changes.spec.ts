@@ -1,0 +1,121 @@
+import { confirm, expect, expectAccessible, open, row, screenshot, test, unique } from './support/fixtures';
+
+const view = (name: string, rest = ''): string => `services/detail?ns=public&group=DEFAULT_GROUP&name=${name}${rest}`;
+const DETAIL = '/v3/admin/muster/services/detail';
+const KEEP = { 'muster.keep': 'true' };
+
+test('settings keep what somebody else changed, and ask before they replace it', async ({ page, api }) => {
+  const serviceName = unique('shared');
+  const update = (protectThreshold: number, more = {}): Promise<unknown> =>
+    api('PUT', '/v3/admin/ns/service', { serviceName, protectThreshold, metadata: JSON.stringify(KEEP), ...more });
+  const save = (): Promise<void> => page.getByRole('button', { name: 'Save', exact: true }).click();
+  await open(page, 'services');
+  await page.getByRole('button', { name: 'Create service' }).click();
+  await page.getByLabel('Name', { exact: true }).fill(serviceName);
+  await confirm(page, 'Create service');
+  await page.getByRole('link', { name: 'Settings' }).click();
+  await page.getByLabel('Metadata').fill('mine=1');
+  const { version, metadata } = await api<{ version: string; metadata: unknown }>('GET', DETAIL, { serviceName });
+  expect(metadata).toEqual(KEEP);
+  await update(0.6, { expectedVersion: version, metadata: JSON.stringify({ ...KEEP, theirs: '2' }) });
+  await expect(update(0.1, { expectedVersion: version })).rejects.toThrow('have changed since they were read');
+  await save();
+  await expect(page.getByLabel('Protection threshold')).toHaveValue('0.6');
+  await expect(page.getByLabel('Metadata')).toHaveValue('mine=1\ntheirs=2');
+
+  await page.getByLabel('Protection threshold').fill('0.3');
+  await page.getByLabel('Keep the service').uncheck();
+  await update(0.9);
+  await save();
+  await expect(page.getByRole('alert')).toContainText('Protection threshold: 0.9');
+  expect(await api('GET', DETAIL, { serviceName })).toMatchObject({ protectThreshold: 0.9 });
+  await expectAccessible(page);
+  await save();
+  await expect(page.getByText('A service without instances is removed')).toBeVisible();
+  expect(await api('GET', DETAIL, { serviceName })).toMatchObject({ protectThreshold: 0.3 });
+});
+
+test('the check form sets the timing, and keeps a check that somebody else saved', async ({ page, api }) => {
+  const instance = { serviceName: unique('timed'), ip: '127.9.0.4', port: 9 };
+  const { serviceName } = instance;
+  const cluster = { serviceName, clusterName: 'DEFAULT', checkPort: 80, useInstancePort4Check: true };
+  const setCheck = (path: string, more = {}): Promise<unknown> =>
+    api('PUT', '/v3/admin/ns/cluster', { ...cluster, healthChecker: JSON.stringify({ type: 'HTTP', path }), ...more });
+  const path = page.getByLabel('path', { exact: true });
+  await api('POST', '/v3/admin/ns/instance', { ...instance, ephemeral: false });
+  await open(page, view(serviceName, '&tab=check'));
+  await page.getByLabel('Interval (ms)').fill('7000');
+  await page.getByLabel('Failures until unhealthy').fill('5');
+  await setCheck('/theirs');
+  await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
+  await expect(path).toHaveValue('/theirs');
+  await expect
+    .poll(() => api('GET', '/v3/admin/muster/explain', instance))
+    .toMatchObject({ profile: { fall: { value: 5 }, minInterval: { value: 7000 }, maxInterval: { value: 7000 } } });
+
+  await path.fill('/mine');
+  await setCheck('/newer');
+  await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
+  await expect(page.getByRole('alert')).toContainText('/newer');
+  await page.getByRole('button', { name: 'Discard my changes' }).click();
+  await expect(path).toHaveValue('/newer');
+  await expect(setCheck('/', { expectedVersion: 'outdated' })).rejects.toThrow('have changed since they were read');
+  await expect(setCheck('/', { metadata: 'muster.check.interval-ms=1' })).rejects.toThrow('from 1000 to 3600000');
+
+  await page.getByRole('button', { name: 'English' }).click();
+  await expect(page.getByLabel('请求路径（path）')).toHaveValue('/newer');
+  for (const type of ['DNS', 'GRPC', 'HTTP', 'MYSQL', 'POSTGRES', 'REDIS', 'TCP']) {
+    await page.getByLabel('检查类型').selectOption(type);
+    await expect(page.locator('form [lang=en]')).toHaveCount(0);
+  }
+  await api('DELETE', '/v3/admin/ns/instance', { ...instance, ephemeral: false });
+});
+
+test('overrides are marked and reset, and the history names each action', async ({ page, api }) => {
+  const instance = { serviceName: unique('edited'), ip: '127.9.0.5', port: 9, ephemeral: false };
+  await api('POST', '/v3/admin/ns/instance', { ...instance, metadata: 'version=3' });
+  for (const change of [{ weight: 2 }, { enabled: false }, { enabled: true }, { metadata: 'version=2' }] as const) {
+    await api('PUT', '/v3/admin/ns/instance/partial', { ...instance, ...(change as object) });
+  }
+  await open(page, view(instance.serviceName));
+  await expect(row(page, '127.9.0.5')).toContainText('version=2');
+  await page.locator('[data-row]').click();
+  const panel = page.locator('.panel');
+  await expect(panel).toBeFocused();
+  await expect(panel).toContainText('version=2 (registered: 3)');
+  await expect(panel).toContainText('Weight 2 (registered: 1)');
+  await panel.getByRole('button', { name: 'Reset overrides' }).click();
+  await confirm(page, 'Reset overrides');
+  await expect(panel).toContainText('version=3');
+  await expect(panel).not.toContainText('Overridden');
+  await page.getByRole('link', { name: 'History' }).click();
+  await expect(row(page, '127.9.0.5')).toContainText([
+    'Reset overrides',
+    'Set metadata',
+    'Enabled',
+    'Disabled',
+    'Set the weight',
+    'Added',
+  ]);
+  await api('DELETE', '/v3/admin/ns/instance', instance);
+});
+
+test('an instance that expires is reported, although the rest is healthy', async ({ page, api }) => {
+  const [namespaceId, serviceName] = [unique('lossy'), 'cart'];
+  const register = (ip: string, timeout: number): Promise<unknown> => {
+    const metadata = JSON.stringify({
+      'preserved.heart.beat.interval': '500',
+      'preserved.heart.beat.timeout': `${timeout}`,
+      'preserved.ip.delete.timeout': `${timeout + 2000}`,
+    });
+    return api('POST', '/v3/admin/ns/instance', { namespaceId, serviceName, ip, port: 9, metadata });
+  };
+  await register('127.9.0.6', 600_000);
+  await register('127.9.0.7', 2000);
+  await open(page, `?ns=${namespaceId}`);
+  const lost = page.getByRole('link', { name: /cart lost instances that did not deregister.* 1 left/ });
+  await expect(lost).toBeVisible({ timeout: 60_000 });
+  await screenshot(page, 'lost-instances');
+  await lost.click();
+  await expect(page.getByRole('main')).toContainText('127.9.0.7:9 · Removed');
+});

@@ -1,0 +1,49 @@
+import type { JSX } from 'preact';
+import { Field } from '../../../ui/Field';
+import { t } from './text';
+
+type Metadata = Record<string, string>;
+
+/** The keys of a service cluster's metadata that override the node's rules, with the node's ranges. */
+const TIMING = [
+  { key: 'muster.check.interval-ms', label: t.interval, min: 1000, max: 3_600_000 },
+  { key: 'muster.check.timeout-ms', label: t.timeout, min: 10, max: 10_000 },
+  { key: 'muster.check.fall', label: t.fall, min: 1, max: 1000 },
+  { key: 'muster.check.rise', label: t.rise, min: 1, max: 1000 },
+];
+
+/** Separates the timing from the rest of the metadata. */
+export function splitTiming(metadata: Metadata): [timing: Metadata, rest: Metadata] {
+  const part = (isTiming: boolean): Metadata =>
+    Object.fromEntries(
+      Object.entries(metadata).filter(([name]) => TIMING.some(({ key }) => key === name) === isTiming),
+    );
+  return [part(true), part(false)];
+}
+
+export function TimingFields({
+  timing,
+  onInput,
+}: {
+  timing: Metadata;
+  onInput: (timing: Metadata) => void;
+}): JSX.Element {
+  return (
+    <>
+      <div class="columns">
+        {TIMING.map(({ key, ...field }) => (
+          <Field
+            key={key}
+            {...field}
+            name={key}
+            type="number"
+            placeholder={t.byDefault('')}
+            value={timing[key] ?? ''}
+            onInput={(value) => onInput({ ...timing, [key]: value })}
+          />
+        ))}
+      </div>
+      <small class="muted">{t.timingHint}</small>
+    </>
+  );
+}

@@ -1,0 +1,94 @@
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import { useAction } from '../../api/action';
+import { call, type Schemas } from '../../api/client';
+import { refresh } from '../../api/query';
+import { label } from '../../lib/i18n';
+import { Button } from '../../ui/Button';
+import { ErrorNotice } from '../../ui/ErrorState';
+import { Notice } from '../../ui/Notice';
+import { toast } from '../../ui/Toasts';
+import { common } from '../../ui/text';
+import type { ServiceProps } from './service';
+import { t } from './text';
+
+type Detail = Schemas['ServiceDetail'];
+
+/** The values of a form, each of which is merged by itself. Metadata has one field per key. */
+export type Fields = Record<string, string | undefined>;
+
+const METADATA = 'metadata.';
+
+export function metadataFields(metadata: Record<string, string>): Fields {
+  return Object.fromEntries(Object.entries(metadata).map(([key, value]) => [METADATA + key, value]));
+}
+
+/** Returns the metadata in `fields` as the JSON that the node expects. */
+export function metadataOf(fields: Fields): string {
+  const entries = Object.entries(fields).filter(([name]) => name.startsWith(METADATA));
+  return JSON.stringify(Object.fromEntries(entries.map(([name, value]) => [name.slice(METADATA.length), value])));
+}
+
+export interface SettingsFormProps extends ServiceProps {
+  /** Mounts the form anew, with the stored values. */
+  onReset: () => void;
+}
+
+interface Options {
+  read(detail: Detail): Fields;
+  entered(form: FormData): Fields;
+  write(fields: Fields, expectedVersion: string | undefined): Promise<unknown>;
+}
+
+interface SettingsForm {
+  submit: (event: SubmitEvent) => void;
+  isPending: boolean;
+  /** Conflicts and errors. */
+  notices: JSX.Element;
+}
+
+/** Saves the fields that the user changed on top of the stored ones, and asks first if somebody else changed them too. */
+export function useSettingsForm({ id, detail, onReset }: SettingsFormProps, options: Options): SettingsForm {
+  const [initial] = useState(() => options.read(detail));
+  /** The values of others that the user has been shown. */
+  const [conflicts, setConflicts] = useState<Fields>({});
+  const action = useAction();
+  const reset = (): Promise<void> => refresh().then(onReset);
+  async function save(form: FormData): Promise<void> {
+    const entered = options.entered(form);
+    const changed = Object.keys({ ...initial, ...entered }).filter((name) => entered[name] !== initial[name]);
+    const latest = await call('get', '/v3/admin/muster/services/detail', id);
+    const stored = options.read(latest);
+    const pick = (names: string[], from: Fields): Fields => Object.fromEntries(names.map((name) => [name, from[name]]));
+    const contested = changed.filter((name) => stored[name] !== initial[name] && stored[name] !== entered[name]);
+    if (contested.some((name) => !(name in conflicts) || conflicts[name] !== stored[name])) {
+      return setConflicts(pick(contested, stored));
+    }
+    await options.write({ ...stored, ...pick(changed, entered) }, latest.version ?? undefined);
+    await reset();
+    toast(t.saved);
+  }
+  const notices = (
+    <>
+      {Object.keys(conflicts).length > 0 && (
+        <Notice tone="bad">
+          <div class="stack">
+            <strong>{t.conflict}</strong>
+            {Object.entries(conflicts).map(([name, value]) => (
+              <div key={name}>
+                {name.startsWith(METADATA) ? `${t.metadata} ${name.slice(METADATA.length)}` : label(t.fields, name)}:{' '}
+                <code>{value || common.none}</code>
+              </div>
+            ))}
+            {t.conflictChoice}
+            <div class="row">
+              <Button onClick={() => void reset()}>{t.loadStored}</Button>
+            </div>
+          </div>
+        </Notice>
+      )}
+      <ErrorNotice error={action.error} />
+    </>
+  );
+  return { submit: action.submits(save), isPending: action.isPending, notices };
+}
