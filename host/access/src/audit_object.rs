@@ -28,6 +28,7 @@ fn recognize(text: &str) -> Option<AuditObject> {
     let (word, rest) = text.split_once(' ')?;
     Some(match word {
         "configuration" => grouped("config", rest, "/", "/")?,
+        "proposal" => grouped("config", rest.strip_prefix("for configuration ")?, "/", "/")?,
         "service" => grouped("service", rest, "#", "@@")?,
         "instance" => {
             let (instance, service) = rest.split_once(" of ")?;
@@ -79,6 +80,10 @@ mod tests {
             ("instance 127.0.0.1:80 of dev#G@@a of b", instance),
             ("what operators set for instance 127.0.0.1:80 of dev#G@@a of b", overrides),
             ("quota of namespace 'dev'", json!({"kind": "quota", "namespaceId": "dev"})),
+            (
+                "proposal for configuration dev/G/a",
+                json!({"kind": "config", "namespaceId": "dev", "groupName": "G", "name": "a"}),
+            ),
             ("quota of the cluster", json!({"kind": "quota"})),
             ("health-check redis", json!({"kind": "plugin", "name": "redis", "pluginKind": "health-check"})),
             ("who administers", json!({"kind": "settings", "name": "policy"})),

@@ -31,7 +31,10 @@ export function eventDetail(event: NodeEvent, namespaceName: string | null | und
 export function eventHref({ kind, namespaceId: namespace, groupName: group, ...event }: NodeEvent): string {
   if (namespace && group && event.serviceName) return serviceHref({ namespace, group, name: event.serviceName });
   if (namespace && group && event.dataId)
-    return configHref({ namespace, group, name: event.dataId }, { tab: 'history' });
+    return configHref(
+      { namespace, group, name: event.dataId },
+      { tab: kind === 'release.proposed' ? null : 'history' },
+    );
   if (event.plugin) return href('plugins', { kind: event.pluginKind, name: event.plugin });
   if (event.member) return href('members', { member: event.member });
   return href({ namespace: 'namespaces', access: 'access', config: 'configs' }[kind.split('.')[0] ?? ''] ?? 'services');

@@ -10,14 +10,15 @@ import { Empty, NoMatch } from '../../ui/Empty';
 import { NamespaceName } from '../../ui/Namespace';
 import { type Column, Table } from '../../ui/Table';
 import { common } from '../../ui/text';
-import { action, actor, type Entry, objectName } from './describe';
+import { action, actor, type Entry, mainChange, objectName } from './describe';
 import { kinds, text } from './text';
 import type { Audit } from './useAudit';
 
-function Objects({ entry: { altered, more, note } }: { entry: Entry }): JSX.Element {
+function Objects({ entry }: { entry: Entry }): JSX.Element {
+  const { altered, more, note } = entry;
   const nameOf = useNamespaceName();
-  const [first] = altered;
-  const others = altered.length - 1 + more;
+  const first = mainChange(entry);
+  const others = new Set(altered.map(({ object }) => JSON.stringify(object))).size - 1 + more;
   if (!first) return <span title={note}>{note}</span>;
   return (
     <>
@@ -40,7 +41,7 @@ const COLUMNS: Column<Entry>[] = [
     ),
   },
   { id: 'who', title: text.who, width: 140, phone: 'below-right', cell: actor },
-  { id: 'action', title: text.action, width: 160, phone: 'below', cell: ({ altered }) => action(altered[0]) },
+  { id: 'action', title: text.action, width: 160, phone: 'below', cell: (entry) => action(mainChange(entry)) },
   { id: 'object', title: text.object, main: true, cell: (entry) => <Objects entry={entry} /> },
   {
     id: 'kind',

@@ -3,7 +3,7 @@ import { dotted } from '../../lib/format';
 import { label } from '../../lib/i18n';
 import { configHref, pluginHref, serviceHref } from '../../lib/links';
 import { href } from '../../lib/router';
-import { actors, kinds, settings, text } from './text';
+import { actors, kinds, proposals, settings, text } from './text';
 
 export type Entry = Schemas['AuditEntry'];
 export type Change = Schemas['AuditChange'];
@@ -30,9 +30,30 @@ function instanceAction({ was, is, fields = [] }: Change): string {
   return only.after === 'true' ? text.markedHealthy : text.markedUnhealthy;
 }
 
+function isProposal({ what }: Change): boolean {
+  return what.startsWith('proposal for ');
+}
+
+function proposalAction({ is, fields = [] }: Change): string {
+  const outcome = fields.find(({ name }) => name === 'decision.outcome')?.after;
+  return is ? label(proposals, outcome || 'waiting') : proposals.removed;
+}
+
+/** Returns the change that names an entry's action. An approval also publishes, and a publish can supersede a proposal. */
+export function mainChange({ altered }: Entry): Change | undefined {
+  const isApproval = (change: Change): boolean => isProposal(change) && proposalAction(change) === proposals.approved;
+  return (
+    altered.find(isApproval) ??
+    altered.find((change) => !isProposal(change)) ??
+    altered.findLast(({ is }) => is) ??
+    altered[0]
+  );
+}
+
 export function action(change: Change | undefined): string {
   if (!change) return text.noted;
   const { object, was, is, fields = [] } = change;
+  if (isProposal(change)) return proposalAction(change);
   if (object.overrides) return overrideAction(change);
   if (fields.some(({ name }) => name === 'because')) {
     return fields.some(({ name, after }) => name === 'healthy' && after === 'true') ? text.healthy : text.unhealthy;

@@ -22,6 +22,14 @@ export const settings = {
   'token-key': tr('Token signing key', '令牌签名密钥'),
 };
 
+export const proposals = {
+  waiting: tr('Requested approval', '申请审批'),
+  approved: tr('Approved', '批准'),
+  aborted: tr('Rejected or withdrew', '驳回或撤回'),
+  superseded: tr('Superseded a request', '使申请失效'),
+  removed: tr('Removed a request', '清除申请'),
+};
+
 /** The names under which the node records its own actions. */
 export const actors = {
   'health checks': tr('health checks', '健康检查'),

@@ -15,7 +15,14 @@ export function StopBeta({ change, events }: { change: NodeEvent; events: NodeEv
   const missing = usePermission('write', 'configs', { namespace: namespaceId, group: groupName, name: dataId });
   const latest = events.find((e) => e.dataId === dataId && e.groupName === groupName && e.namespaceId === namespaceId);
   if (beta !== 'beta' || change.kind !== 'config.published' || latest !== change) return null;
-  const stop = (): Promise<unknown> => call('delete', '/v3/admin/cs/config/beta', { namespaceId, groupName, dataId });
+  const stop = (): Promise<unknown> =>
+    call('delete', '/v3/admin/muster/config', {
+      namespaceId,
+      groupName,
+      dataId,
+      grayName: beta,
+      expectedMd5: change.md5,
+    });
   return (
     <>
       <Button icon={Undo2} missing={missing} onClick={() => setOpen(true)}>
