@@ -29,6 +29,7 @@ task_pages! {
     backup_and_recovery: "operations/backup-and-recovery.md",
     clustering: "operations/clustering.md",
     configurations: "applications/configurations.md",
+    configurations_from_git: "applications/configurations-from-git.md",
     connecting: "applications/connecting.md",
     health_checks: "operations/health-checks.md",
     install: "operations/install.md",

@@ -3,8 +3,9 @@
 
 use muster_tests::approval::{approve, author_and_approver, propose, with_rule};
 use muster_tests::login::{UserSession, bootstrap_admin};
+use muster_tests::node::binary;
 use muster_tests::ports::free_port;
-use muster_tests::process::{Process, build_dir};
+use muster_tests::process::{Process, build_dir, run};
 use muster_tests::udp::hosts;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Http, Node, Request, encode, eventually};
@@ -149,7 +150,11 @@ fn e191_e194_an_application_is_configured_and_refreshed() {
     let address = wait_registered(&node, &mut application, "configured");
     let application = Http { addr: address };
     wait_response(&application, "/configured", "first, none");
-    publish("greeting.yaml", "greeting:\n  text: second\n");
+    let checkout = node.directory().join("checkout");
+    std::fs::create_dir_all(checkout.join("G")).expect("created");
+    std::fs::write(checkout.join("G/greeting.yaml"), "greeting:\n  text: second\n").expect("written");
+    let server = format!("http://127.0.0.1:{}", node.port());
+    run(Command::new(binary()).args(["config", "apply", "--server", &server]).arg(checkout), START_TIMEOUT);
     wait_response(&application, "/configured", "second, none");
     publish("shared.yaml", "shared:\n  text: for all\n");
     wait_response(&application, "/configured", "second, for all");

@@ -44,6 +44,11 @@ impl NodeError {
             )
     }
 
+    /// Returns whether the node lacks the route. Only for routes that report no missing resources.
+    pub(crate) fn is_unknown_route(&self) -> bool {
+        matches!(self, Self::Rejected { status, .. } if [404, 405, 501].contains(&status.as_u16()))
+    }
+
     pub(crate) fn is_not_found(&self) -> bool {
         // The client API reports it with status 200.
         matches!(self, Self::Rejected { status: StatusCode::OK | StatusCode::NOT_FOUND, code, .. }

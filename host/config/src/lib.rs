@@ -128,7 +128,8 @@ pub(crate) async fn offload_if<T: Send + 'static>(
     if is_heavy { tokio::task::spawn_blocking(work).await } else { Ok(work()) }
 }
 
-pub(crate) fn md5_of(text: &str) -> Md5 {
+/// Returns the MD5 that identifies a content.
+pub fn md5_of(text: &str) -> Md5 {
     Md5(Hasher::digest(text.as_bytes()).into())
 }
 

@@ -89,7 +89,7 @@ fn history_shows_each_change_with_the_md5_before_and_after() {
     let output = config_ok(&node, &["history", "app.yaml"]);
     let cells = |line: &str| {
         let cells: Vec<_> = line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).collect();
-        [cells[1], cells[cells.len() - 2], cells[cells.len() - 1]].map(str::to_owned)
+        [cells[1], cells[5], cells[6]].map(str::to_owned)
     };
     let expected = [
         ["ACTION", "MD5 BEFORE", "MD5 AFTER"],
@@ -102,6 +102,38 @@ fn history_shows_each_change_with_the_md5_before_and_after() {
     ];
     assert_eq!(output.lines().map(cells).collect::<Vec<_>>(), expected, "{output}");
     assert!(output.starts_with("ID "), "{output}");
+}
+
+#[test]
+fn a_deleted_configuration_is_found_and_restored_with_a_comment() {
+    let node = Node::start();
+    let form = "dataId=app.yaml&group=DEFAULT_GROUP&content=a:%201&appName=shop&config_tags=x,y&desc=first";
+    node.http().send(&Request::new("POST", "/nacos/v1/cs/configs").form(form)).is(200, "true");
+    let file = node.directory().join("app.yaml");
+    std::fs::write(&file, "a: 2").expect("written");
+    config_ok(&node, &["set", "app.yaml", file.to_str().expect("a path"), "--comment", "\u{6269}\u{5bb9}"]);
+    let before = config_detail(&node);
+    let assert_filters = |list: &[&str]| {
+        for (flag, own, other) in
+            [("--app", "shop", "s"), ("--tag", "y", "z"), ("--type", "yml", "json"), ("-g", "DEF*", "DEF")]
+        {
+            let is_listed = |value| config_ok(&node, &[list, &[flag, value]].concat()).contains("app.yaml");
+            assert!(is_listed(own) && !is_listed(other), "{list:?} {flag}");
+        }
+    };
+    assert_filters(&["list"]);
+    config_ok(&node, &["delete", "app.yaml"]);
+    assert_filters(&["list", "--deleted", "app*"]);
+
+    let deleted = config_ok(&node, &["list", "--deleted"]);
+    let id = deleted.split_whitespace().last().expect("an ID");
+    config_ok(&node, &["rollback", "app.yaml", id, "--comment", "Still in use"]);
+    assert_eq!(config_detail(&node), before);
+    assert_eq!(config_ok(&node, &["list", "--deleted", "--json"]).trim(), "[]");
+    let history = config_ok(&node, &["history", "app.yaml"]);
+    let lines: Vec<_> = history.lines().collect();
+    assert!(lines[1].ends_with("Still in use") && lines[3].ends_with("\u{6269}\u{5bb9}"), "{history}");
+    assert!(config_ok(&node, &["history", "app.yaml", "--json"]).contains(r#""comment": "Still in use""#));
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Export and import of configuration archives.
 
 use super::{ConfigScopeArgs, read_bytes};
-use crate::node_api::Received;
+use crate::node_api::{NodeClient, Received};
+use crate::node_error::RequestFailure;
 use crate::output::OutputArgs;
 use crate::{Failure, eprint_line, namespace, print_line};
 use muster_api::configs::{ExportConfigs, ImportConfigs, ImportReport, ImportedConfig};
@@ -90,21 +91,29 @@ pub(super) async fn import(
         dry_run,
         create_namespace,
     };
+    let report = upload(&scope.server, &request, &archive).await;
+    print_report(
+        &report.map_err(|failure| Failure::failed(printable(&failure.to_string())))?,
+        dry_run,
+        output,
+    )
+}
+
+pub(super) async fn upload(
+    server: &NodeClient,
+    request: &ImportConfigs,
+    archive: &[u8],
+) -> Result<Received<ImportReport>, RequestFailure> {
     let boundary = format!("muster-{:032x}", rand::random::<u128>());
     let mut body = format!(
         "--{boundary}\r\nContent-Disposition: form-data; name=\"file\"; filename=\"configs.zip\"\r\n\
          Content-Type: application/zip\r\n\r\n"
     )
     .into_bytes();
-    body.extend_from_slice(&archive);
+    body.extend_from_slice(archive);
     body.extend_from_slice(format!("\r\n--{boundary}--\r\n").as_bytes());
     let kind = format!("multipart/form-data; boundary={boundary}");
-    let report = scope.server.upload(&request, &kind, body.into()).await;
-    print_report(
-        &report.map_err(|failure| Failure::failed(printable(&failure.to_string())))?,
-        dry_run,
-        output,
-    )
+    server.upload(request, &kind, body.into()).await
 }
 
 /// Prints the result of an import. Fails if anything was omitted that the user did not ask to skip.

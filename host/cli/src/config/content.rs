@@ -1,16 +1,16 @@
 //! Reads, publishes, deletes and rolls back a single configuration.
 
+use super::write::{self, CommentArgs};
 use super::{ConfigKeyArgs, list, read_text};
-use crate::node_api::AdminRequest;
 use crate::node_api::Received;
 use crate::output::{OutputArgs, print_raw};
 use crate::{Failure, namespace, print_line};
 use muster_api::common::Verbatim;
 use muster_api::configs::{
-    ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, ConfigTypeName,
+    ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, ConfigTerms, ConfigTypeName,
     DeleteConfig, GetConfig, GetConfigRecord, PublishConfig,
 };
-use muster_core::config::{ConfigType, GrayRule, canonical_namespace, check_rule, split_list};
+use muster_core::config::{GrayRule, canonical_namespace, check_rule, split_list};
 use std::path::PathBuf;
 
 /// Arguments of `config set`.
@@ -22,7 +22,7 @@ pub(crate) struct ConfigSetArgs {
     #[arg(value_name = "FILE|-")]
     text: Option<PathBuf>,
     /// Content type: text, properties, yaml, json, xml, html or toml
-    #[arg(long = "type", value_name = "TYPE", value_parser = kind)]
+    #[arg(long = "type", value_name = "TYPE", value_parser = super::kind)]
     kind: Option<ConfigTypeName>,
     /// Description; unchanged if omitted
     #[arg(long, value_name = "TEXT")]
@@ -42,13 +42,8 @@ pub(crate) struct ConfigSetArgs {
     /// Publish a beta release for clients with all of these connection labels, such as region=eu,zone=a
     #[arg(long, value_name = "LABELS", group = "whom", value_parser = non_blank)]
     for_labels: Option<String>,
-}
-
-/// Returns the Nacos name of a type. Validated here because a node, like Nacos, treats unknown types as
-/// `text`.
-fn kind(name: &str) -> Result<ConfigTypeName, &'static str> {
-    let kind = ConfigType::from_extension(&format!(".{name}"));
-    kind.map(Into::into).ok_or("expected text, properties, yaml, json, xml, html or toml")
+    #[command(flatten)]
+    comment: CommentArgs,
 }
 
 /// Validates a beta rule or name. A node treats a blank value, such as an unset variable, as all clients.
@@ -124,20 +119,14 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
         ..PublishConfig::default()
     };
     namespace::warn_if_missing(&set.config.scope.server, &set.config.scope.namespace).await;
-    publish(&set.config, request).await?;
+    publish(&set.config, request, set.comment.terms()).await?;
     print_line(&format!("Published {} for {}.", set.config, audience.as_deref().unwrap_or("all clients")));
     Ok(())
 }
 
 /// Publishes, and warns on standard error if the node reports a syntax error.
-async fn publish(config: &ConfigKeyArgs, mut request: PublishConfig) -> Result<(), Failure> {
-    // Nodes of every release read these from the headers.
-    let headers = [("casMd5", request.cas_md5.take()), ("betaIps", request.beta_ips.take())];
-    let headers = headers.into_iter().filter_map(|(name, text)| Some((name, text?)));
-    let add_headers = |request| {
-        headers.fold(request, |request: AdminRequest, (name, text)| request.with_header(name, text))
-    };
-    let response = config.scope.server.send(&request, add_headers).await?.headers;
+async fn publish(config: &ConfigKeyArgs, request: PublishConfig, terms: ConfigTerms) -> Result<(), Failure> {
+    let response = write::publish(&config.scope.server, request, terms).await?;
     if let Some(syntax_error) = response.get("muster-syntax").and_then(|value| value.to_str().ok()) {
         crate::eprint_line(&format!("muster: published, but the content has a syntax error: {syntax_error}"));
     }
@@ -182,7 +171,11 @@ pub(super) async fn record(config: &ConfigKeyArgs, number: u64, output: OutputAr
 }
 
 /// Republishes the content and metadata from before change `number`, or deletes what it created.
-pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64) -> Result<(), Failure> {
+pub(super) async fn roll_back(
+    config: &ConfigKeyArgs,
+    number: u64,
+    terms: ConfigTerms,
+) -> Result<(), Failure> {
     let ConfigRecordDetail { record, content, encrypted_data_key, ext_info, .. } =
         fetch_record(config, number).await?.data;
     if record.publish_type == ConfigPublishType::Gray {
@@ -191,7 +184,7 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64) -> Result<(),
         ));
     }
     if record.op_type == ConfigRecordOperation::Insert {
-        return undo_creation(config, number).await;
+        return undo_creation(config, number, terms).await;
     }
     let ext_info: ConfigExtInfo = serde_json::from_str(&ext_info).unwrap_or_default();
     let request = PublishConfig {
@@ -208,13 +201,13 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64) -> Result<(),
         schema: ext_info.schema,
         ..PublishConfig::default()
     };
-    publish(config, request).await?;
+    publish(config, request, terms).await?;
     print_line(&format!("Restored {config} to its content before change {number}."));
     Ok(())
 }
 
 /// Deletes the configuration that change `number` created, unless it has changed since.
-async fn undo_creation(config: &ConfigKeyArgs, number: u64) -> Result<(), Failure> {
+async fn undo_creation(config: &ConfigKeyArgs, number: u64, terms: ConfigTerms) -> Result<(), Failure> {
     let numbers = list::formal_changes(config).await?.into_iter().map(|(number, _)| number);
     // A record holds the content that its change replaced, so the next one holds the first version.
     if let Some(next) = numbers.filter(|other| *other > number).min() {
@@ -224,5 +217,7 @@ async fn undo_creation(config: &ConfigKeyArgs, number: u64) -> Result<(), Failur
              back change {next}; to delete it, use `muster config delete`"
         )));
     }
-    delete(config, None).await
+    write::remove(&config.scope.server, config.params(), terms).await?;
+    print_line(&format!("Deleted {config}. `muster config rollback` restores it."));
+    Ok(())
 }

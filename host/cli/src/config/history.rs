@@ -3,21 +3,55 @@
 use super::{ConfigKeyArgs, list};
 use crate::Failure;
 use crate::output::{OutputArgs, date, rows};
-use muster_api::configs::{ConfigBasicInfo, ConfigPublishType, ConfigRecord, ConfigRecordOperation};
+use muster_api::configs::{
+    ConfigBasicInfo, ConfigChange, ConfigPublishType, ConfigRecord, ConfigRecordOperation, ListConfigChanges,
+};
+use serde_json::json;
+use std::collections::HashMap;
 
-/// Shown for an MD5 that the records do not reveal.
+/// The most changes whose comments a node lists.
+const MAX_CHANGES: usize = 5_000;
+/// Shown for what the records do not reveal.
 const UNKNOWN: &str = "unknown";
 
 pub(super) async fn print(config: &ConfigKeyArgs, output: OutputArgs) -> Result<(), Failure> {
-    let records = list::history_records(config).await?;
+    let mut records = list::history_records(config).await?;
+    let changes = changes(config).await?;
+    for json in records.json.as_array_mut().into_iter().flatten() {
+        if let Some(change) = json["id"].as_str().and_then(|id| changes.get(id)) {
+            (json["comment"], json["approver"]) = (json!(change.comment), json!(change.approver));
+        }
+    }
     if output.print(&records.json)? {
         return Ok(());
     }
     let namesakes = list::in_all_groups(config).await?;
     let current = namesakes.iter().find(|item| item.group_name == config.group());
-    let header = ["ID", "ACTION", "TIME", "USER", "SOURCE", "MD5 BEFORE", "MD5 AFTER"];
-    rows(header, to_rows(&records.data, current).into_iter());
+    let header = ["ID", "ACTION", "TIME", "USER", "SOURCE", "MD5 BEFORE", "MD5 AFTER", "COMMENT"];
+    let table = to_rows(&records.data, current).into_iter().zip(&records.data).map(|(mut row, record)| {
+        row.push(match changes.get(&record.basic.id) {
+            Some(change) => remark(change),
+            None if changes.len() == MAX_CHANGES => UNKNOWN.to_owned(),
+            None => String::new(),
+        });
+        row
+    });
+    rows(header, table);
     Ok(())
+}
+
+/// Returns the newest changes by ID. They have the comments, which Nacos's records lack.
+async fn changes(config: &ConfigKeyArgs) -> Result<HashMap<String, ConfigChange>, Failure> {
+    let request = ListConfigChanges { config: config.params(), limit: Some(MAX_CHANGES) };
+    match config.scope.server.call(&request).await {
+        Err(failure) if failure.error.is_unknown_route() => Ok(HashMap::new()),
+        result => Ok(result?.data.items.into_iter().map(|change| (change.id.clone(), change)).collect()),
+    }
+}
+
+fn remark(change: &ConfigChange) -> String {
+    let approver = change.approver.as_ref().map(|user| format!(" (approved by {user})")).unwrap_or_default();
+    format!("{}{approver}", change.comment.as_deref().unwrap_or_default()).trim_start().to_owned()
 }
 
 /// Formats `records`, which are sorted newest first.

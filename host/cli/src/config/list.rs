@@ -3,18 +3,36 @@
 use super::{ConfigKeyArgs, ConfigScopeArgs};
 use crate::node_api::{NodeClient, Received};
 use crate::output::{OutputArgs, date, rows};
-use crate::{Failure, print_line};
+use crate::{Failure, eprint_line, print_line};
 use muster_api::Route;
 use muster_api::common::{ConfigParams, Page};
 use muster_api::configs::{
-    ConfigBasicInfo, ConfigPublishType, ConfigRecord, ConfigRecordOperation, ConfigSearchMode, GetConfig,
-    ListConfigRecords, ListConfigs,
+    ConfigBasicInfo, ConfigFilterParams, ConfigPublishType, ConfigRecord, ConfigRecordOperation,
+    ConfigSearchMode, ConfigTypeName, GetConfig, ListConfigRecords, ListConfigs, ListDeletedConfigs,
 };
+use muster_core::config::WildcardPattern;
 use serde_json::{Value, json};
 
 /// Requested page size. It is large because the node repeats the search for each page; the node may return
 /// less.
 const PAGE_SIZE: usize = 25_000;
+
+/// The most that a node lists.
+const MAX_DELETED: usize = 100_000;
+
+/// Exact filters of a list.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct LabelFilterArgs {
+    /// List only the configurations of this application
+    #[arg(long, value_name = "NAME")]
+    app: Option<String>,
+    /// List only configurations with this tag
+    #[arg(long, value_name = "TAG")]
+    tag: Option<String>,
+    /// List only configurations of this type
+    #[arg(long = "type", value_name = "TYPE", value_parser = super::kind)]
+    kind: Option<ConfigTypeName>,
+}
 
 /// Fetches every page of a list. `request` takes the number and the size of a page.
 async fn fetch_all<T, R: Route<Response = Page<T>>>(
@@ -39,12 +57,16 @@ async fn find_configs(
     scope: &ConfigScopeArgs,
     pattern: &str,
     containing: Option<&str>,
+    labels: &LabelFilterArgs,
 ) -> Result<Received<Vec<ConfigBasicInfo<'static>>>, Failure> {
     let request = |page_no, page_size| ListConfigs {
         namespace_id: Some(scope.namespace.clone()),
         group_name: scope.group.clone(),
         data_id: Some(pattern.to_owned()),
         config_detail: containing.map(|text| format!("*{text}*")),
+        app_name: labels.app.clone(),
+        config_tags: labels.tag.clone(),
+        kind: labels.kind.as_ref().map(|kind| kind.0.to_string()),
         search: Some(ConfigSearchMode::Blur),
         page_no,
         page_size,
@@ -57,9 +79,10 @@ pub(super) async fn list(
     scope: &ConfigScopeArgs,
     pattern: &str,
     containing: Option<&str>,
+    labels: &LabelFilterArgs,
     output: OutputArgs,
 ) -> Result<(), Failure> {
-    let items = find_configs(scope, pattern, containing).await?;
+    let items = find_configs(scope, pattern, containing, labels).await?;
     let to_row = |item: ConfigBasicInfo<'_>| {
         vec![
             item.group_name.into(),
@@ -75,6 +98,53 @@ pub(super) async fn list(
     Ok(())
 }
 
+pub(super) async fn list_deleted(
+    scope: &ConfigScopeArgs,
+    pattern: &str,
+    LabelFilterArgs { app, tag, kind }: LabelFilterArgs,
+    output: OutputArgs,
+) -> Result<(), Failure> {
+    let namespace_id = Some(scope.namespace.clone());
+    let filter =
+        ConfigFilterParams { namespace_id, app_name: app, tag, kind, ..ConfigFilterParams::default() };
+    let mut deleted = match scope.server.call(&ListDeletedConfigs { filter, limit: Some(MAX_DELETED) }).await
+    {
+        Err(failure) if failure.error.is_unknown_route() => {
+            return Err(Failure::failed(format!(
+                "{failure}; a node up to release 0.3.0 cannot list deletions"
+            )));
+        }
+        result => result?.data,
+    };
+    if deleted.truncated {
+        eprint_line(&format!("muster: warning: only the newest {MAX_DELETED} deletions were searched"));
+    }
+    let [group, name] = [scope.group.as_deref().unwrap_or_default(), pattern].map(WildcardPattern::wildcard);
+    deleted.items.retain(|item| group.matches(&item.group_name) && name.matches(&item.data_id));
+    if !output.print(&json!(deleted.items))? {
+        let items = deleted.items.into_iter().map(|item| {
+            let user = item.user.as_deref().unwrap_or("-").to_owned();
+            vec![item.group_name, item.data_id, item.kind.0.into(), date(item.deleted), user, item.record]
+        });
+        rows(["GROUP", "NAME", "TYPE", "DELETED", "USER", "ID"], items);
+    }
+    Ok(())
+}
+
+/// Lists the configurations of the namespace after every acknowledged write, also through a member that lags.
+pub(super) async fn current_configs(
+    scope: &ConfigScopeArgs,
+) -> Result<Vec<ConfigBasicInfo<'static>>, Failure> {
+    let request = |page_no, page_size| ListConfigs {
+        namespace_id: Some(scope.namespace.clone()),
+        consistency: Some("strong".into()),
+        page_no,
+        page_size,
+        ..ListConfigs::default()
+    };
+    Ok(fetch_all(&scope.server, request).await?.data)
+}
+
 #[derive(serde::Serialize)]
 struct MatchingLine {
     group: String,
@@ -86,7 +156,7 @@ struct MatchingLine {
 /// Prints matching lines in the format of `grep -n`.
 pub(super) async fn search(scope: &ConfigScopeArgs, needle: &str, output: OutputArgs) -> Result<(), Failure> {
     let mut lines = Vec::new();
-    for item in find_configs(scope, "*", Some(needle)).await?.data {
+    for item in find_configs(scope, "*", Some(needle), &LabelFilterArgs::default()).await?.data {
         let config = ConfigParams {
             namespace_id: Some(scope.namespace.clone()),
             group_name: item.group_name.to_string(),

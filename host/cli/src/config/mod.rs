@@ -1,5 +1,6 @@
 //! `muster config`: manages configurations.
 
+mod apply;
 mod archive;
 mod content;
 mod diff;
@@ -8,13 +9,14 @@ mod list;
 mod listen;
 mod quota;
 mod release;
+mod write;
 
 use super::node_api::NodeClient;
 use super::{Failure, exit, namespace, runtime};
 use crate::output::OutputArgs;
 use muster_api::common::ConfigParams;
-use muster_api::configs::GetConfig;
-use muster_core::config::canonical_namespace;
+use muster_api::configs::{ConfigTypeName, GetConfig};
+use muster_core::config::{ConfigType, canonical_namespace};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -33,6 +35,11 @@ pub(super) enum Command {
     /// Reads the content from a file or from standard input: `muster config set app.yaml < app.yaml`. The
     /// type is inferred from the name's extension unless you pass --type.
     Set(content::ConfigSetArgs),
+    /// Make the configurations of a namespace match a directory
+    ///
+    /// Checks every change before the first write, and overwrites nothing that changes meanwhile. Applying a
+    /// directory again changes nothing. See "Configurations from Git" in the manual.
+    Apply(apply::ConfigApplyArgs),
     /// Delete a configuration; rollback can restore it
     Delete {
         #[command(flatten)]
@@ -51,6 +58,11 @@ pub(super) enum Command {
         /// List only configurations whose content contains this text
         #[arg(long, value_name = "TEXT")]
         containing: Option<String>,
+        /// List the deleted configurations instead, each with the ID that `muster config rollback` restores
+        #[arg(long, conflicts_with = "containing")]
+        deleted: bool,
+        #[command(flatten)]
+        labels: list::LabelFilterArgs,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -90,6 +102,8 @@ pub(super) enum Command {
         /// ID of the record, as shown by `muster config history`
         #[arg(value_name = "ID")]
         number: u64,
+        #[command(flatten)]
+        comment: write::CommentArgs,
     },
     /// List, show, approve and abort proposed changes
     #[command(subcommand)]
@@ -120,6 +134,7 @@ impl Command {
             Self::Release(release) => release.scope_mut(),
             Self::List { scope, .. }
             | Self::Search { scope, .. }
+            | Self::Apply(apply::ConfigApplyArgs { scope, .. })
             | Self::Export(archive::ConfigExportArgs { scope, .. })
             | Self::Import(archive::ConfigImportArgs { scope, .. })
             | Self::Quota(quota::QuotaArgs { scope, .. }) => scope,
@@ -190,8 +205,12 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::Get { config, output } => content::get(&config, output).await,
             Command::Set(set) => content::set(set).await,
             Command::Delete { config, gray } => content::delete(&config, gray.as_deref()).await,
-            Command::List { scope, pattern, containing, output } => {
-                list::list(&scope, &pattern, containing.as_deref(), output).await
+            Command::Apply(apply) => return apply::run(&apply).await,
+            Command::List { scope, pattern, deleted: true, labels, output, .. } => {
+                list::list_deleted(&scope, &pattern, labels, output).await
+            }
+            Command::List { scope, pattern, containing, labels, output, .. } => {
+                list::list(&scope, &pattern, containing.as_deref(), &labels, output).await
             }
             Command::Search { scope, text, output } => list::search(&scope, &text, output).await,
             Command::History { config, number: Some(number), output } => {
@@ -199,8 +218,10 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             }
             Command::History { config, number: None, output } => history::print(&config, output).await,
             Command::Diff(diff) => return diff::run(diff).await,
-            Command::Rollback { config, number } => content::roll_back(&config, number).await,
             Command::Release(release) => release::run(release).await,
+            Command::Rollback { config, number, comment } => {
+                content::roll_back(&config, number, comment.terms()).await
+            }
             Command::Export(export) => archive::export(export).await,
             Command::Import(import) => archive::import(import).await,
             Command::Quota(quota) => quota::run(quota).await,
@@ -208,6 +229,13 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
         }
         .map(|()| exit::OK)
     })
+}
+
+/// Returns the Nacos name of a type. Validated here because a node, like Nacos, treats unknown types as
+/// `text`.
+fn kind(name: &str) -> Result<ConfigTypeName, &'static str> {
+    let kind = ConfigType::from_extension(&format!(".{name}"));
+    kind.map(Into::into).ok_or("expected text, properties, yaml, json, xml, html or toml")
 }
 
 /// Returns the path that `path` finally links to, which need not exist. Replacing that file leaves the links in place.

@@ -96,7 +96,7 @@ fn file_name(raw: &[u8]) -> Option<String> {
 }
 
 /// Returns whether `name` is a README or a similar file outside every group.
-fn is_document(name: &str) -> bool {
+pub(super) fn is_document(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     !name.contains('/')
         && (name.starts_with("readme")

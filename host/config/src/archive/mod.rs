@@ -3,12 +3,14 @@
 //! Each entry `<group>/<dataId>` holds the content of a configuration. Metadata is optional, in
 //! `.metadata.yml` or, in old archives, `.meta.yml`.
 
+mod directory;
 mod entries;
 mod metadata;
 mod names;
 mod read;
 mod write;
 
+pub use directory::{DirectoryContents, read_directory};
 pub use read::{ArchiveContents, count, read, read_within};
 pub use write::{MetadataFormat, write};
 

@@ -79,7 +79,7 @@ pub fn count(archive: impl Read + Seek) -> io::Result<usize> {
 }
 
 /// Parses the metadata entry `name`, if the archive has it.
-fn parse<T>(
+pub(super) fn parse<T>(
     name: &'static str,
     text: Option<Result<String, String>>,
     parser: impl Fn(&str) -> Result<T, MetadataError>,
@@ -105,7 +105,7 @@ fn parse<T>(
 }
 
 /// Converts an entry to a configuration, or returns why it is invalid.
-fn item(
+pub(super) fn item(
     name: &str,
     text: Result<String, String>,
     listed: Option<&mut ArchiveMetadata>,

@@ -1,0 +1,122 @@
+//! Compares the files of a directory with a namespace.
+
+use crate::Failure;
+use crate::config::write::{ABSENT, formal, read_state};
+use crate::config::{ConfigScopeArgs, list};
+use muster_api::common::{ConfigParams, Verbatim};
+use muster_api::configs::{ConfigState, PublishConfig};
+use muster_config::archive::{ArchiveItem, DirectoryContents};
+use muster_config::md5_of;
+use muster_core::config::{ConfigType, PublishMetadata};
+use similar::TextDiff;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// After this time, a difference is no longer the shortest one.
+const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A configuration that differs from the directory.
+pub(super) struct Change {
+    pub(super) config: ConfigParams,
+    /// The file and what it publishes; `None` for a deletion.
+    pub(super) file: Option<(PathBuf, ArchiveItem)>,
+    /// The state that the change was planned for.
+    pub(super) state: ConfigState<'static>,
+}
+
+/// Returns the changes, with the deletions last.
+pub(super) async fn plan(
+    scope: &ConfigScopeArgs,
+    DirectoryContents { items, hidden, .. }: DirectoryContents,
+    prune: bool,
+) -> Result<Vec<Change>, Failure> {
+    let stored = list::current_configs(scope).await?.into_iter();
+    let mut stored: BTreeMap<(String, String), _> =
+        stored.map(|item| ((item.group_name.into(), item.data_id.into()), item.md5)).collect();
+    let groups: BTreeSet<_> = items.keys().map(|(group, _)| group.clone()).collect();
+    let mut candidates = Vec::new();
+    for (key, file) in items {
+        if stored.remove(&key) != Some(md5_of(&file.1.content).to_string()) {
+            candidates.push((key, Some(file)));
+        }
+    }
+    let omitted =
+        stored.into_keys().filter(|key| prune && groups.contains(&key.0) && !hidden.contains_key(key));
+    candidates.extend(omitted.map(|key| (key, None)));
+
+    let mut changes = Vec::new();
+    for ((group_name, data_id), mut file) in candidates {
+        let name = format!("{group_name}/{data_id}");
+        let config = ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name, data_id };
+        let state = read_state(&scope.server, config.clone()).await;
+        let state = state.map_err(|reason| Failure::failed(format!("cannot read {name}: {reason}")))?;
+        if state.content.as_deref() == file.as_ref().map(|(_, item)| &*item.content) {
+            continue;
+        }
+        if let (Some((_, item)), Some(current)) = (&mut file, formal(&state)) {
+            // An update changes only the content.
+            let encrypted_key = std::mem::take(&mut item.metadata.encrypted_key);
+            let kind = ConfigType::from_name(&current.kind.0);
+            item.metadata = PublishMetadata { kind, encrypted_key, ..PublishMetadata::default() };
+        }
+        changes.push(Change { config, file, state });
+    }
+    Ok(changes)
+}
+
+impl Change {
+    pub(super) fn name(&self) -> String {
+        format!("{}/{}", self.config.group_name, self.config.data_id)
+    }
+
+    pub(super) const fn action(&self) -> &'static str {
+        match (&self.state.content, &self.file) {
+            (_, None) => "delete",
+            (None, Some(_)) => "create",
+            (Some(_), Some(_)) => "update",
+        }
+    }
+
+    pub(super) fn expected_md5(&self) -> String {
+        formal(&self.state).map_or(ABSENT, |version| &version.md5).to_owned()
+    }
+
+    /// Returns the request that publishes the file.
+    pub(super) fn publication(&self) -> Option<PublishConfig> {
+        let (_, ArchiveItem { content, metadata, .. }) = self.file.as_ref()?;
+        Some(PublishConfig {
+            config: self.config.clone(),
+            content: Verbatim(content.clone()),
+            kind: metadata.kind.map(Into::into),
+            app_name: metadata.app.as_deref().map(Into::into),
+            desc: metadata.description.as_deref().map(Into::into),
+            config_tags: metadata.tags.as_ref().map(|tags| tags.join(",")),
+            encrypted_data_key: Some(metadata.encrypted_key.to_string()),
+            keep_notes: Some(true),
+            ..PublishConfig::default()
+        })
+    }
+
+    /// Returns the contents before and after an update.
+    fn contents(&self) -> Option<(&str, &str)> {
+        Some((self.state.content.as_deref()?, &self.file.as_ref()?.1.content))
+    }
+
+    /// Returns the unified difference of an update.
+    pub(super) fn diff(&self) -> Option<String> {
+        let ((old, new), (path, _)) = (self.contents()?, self.file.as_ref()?);
+        let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(old, new);
+        Some(diff.unified_diff().header(&self.name(), &path.display().to_string()).to_string())
+    }
+
+    /// Returns what a reader of the difference would miss.
+    pub(super) fn details(&self) -> Vec<String> {
+        let lines = |text| str::trim_start_matches(text, '\u{feff}').lines();
+        let is_invisible = self.contents().is_some_and(|(old, new)| lines(old).eq(lines(new)));
+        let invisible = is_invisible.then(|| "only line endings or a byte order mark differ".to_owned());
+        let betas = self.state.versions.iter().filter(|version| !version.name.is_empty());
+        let betas = betas.map(|beta| format!("the clients of the beta release {} keep it", beta.name));
+        invisible.into_iter().chain(betas).collect()
+    }
+}

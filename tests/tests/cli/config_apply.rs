@@ -1,0 +1,206 @@
+//! `muster config apply`.
+
+use super::DEADLINE;
+use super::config::config_ok;
+use muster_tests::login::{UserSession, start_with_auth};
+use muster_tests::node::binary;
+use muster_tests::process::Process;
+use muster_tests::proxy::Proxy;
+use muster_tests::{Config, Http, Node, Request, encode};
+use serde_json::{Value, json};
+use std::fs;
+use std::process::Command;
+use std::sync::Mutex;
+use tempfile::TempDir;
+
+/// A directory to apply.
+struct Checkout(TempDir);
+
+impl Checkout {
+    fn new(files: &[(&str, &str)]) -> Self {
+        let checkout = Self(TempDir::with_prefix("muster-apply-").expect("a temporary directory"));
+        files.iter().for_each(|(name, content)| checkout.write(name, content));
+        checkout
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        let path = self.0.path().join(name);
+        fs::create_dir_all(path.parent().expect("a parent")).expect("created");
+        fs::write(path, content).expect("written");
+    }
+
+    fn remove(&self, name: &str) {
+        fs::remove_file(self.0.path().join(name)).expect("removed");
+    }
+
+    /// Applies the directory, and checks the exit code and parts of the output.
+    #[track_caller]
+    fn apply_as(&self, port: u16, token: Option<&str>, args: &[&str], code: i32, parts: &[&str]) -> String {
+        let mut command = Command::new(binary());
+        command.current_dir(self.0.path()).envs(token.map(|token| ("MUSTER_TOKEN", token)));
+        command.args(["config", "apply", ".", "--server", &format!("http://127.0.0.1:{port}")]).args(args);
+        let (status, output) = Process::start(&mut command, None).finish(DEADLINE);
+        assert_eq!(status.code(), Some(code), "{args:?}: {output}");
+        parts.iter().for_each(|part| assert!(output.contains(part), "{part:?} in {output}"));
+        output
+    }
+
+    #[track_caller]
+    fn apply(&self, node: &Node, args: &[&str], code: i32, parts: &[&str]) -> String {
+        self.apply_as(node.port(), None, args, code, parts)
+    }
+}
+
+fn key(name: &str) -> String {
+    let (group, data_id) = name.split_once('/').expect("GROUP/NAME");
+    format!("groupName={group}&dataId={}", encode(data_id))
+}
+
+fn publish(http: &Http, name: &str, content: &str, extra: &str) {
+    let form = format!("{}&content={}{extra}", key(name), encode(content));
+    http.send(&Request::new("POST", "/nacos/v3/admin/cs/config").form(form)).data();
+}
+
+fn state(node: &Node, name: &str) -> Value {
+    node.get(format!("/nacos/v3/admin/muster/config?{}", key(name))).data()
+}
+
+fn history(node: &Node, name: &str) -> Value {
+    node.get(format!("/nacos/v3/admin/muster/config/history?{}", key(name))).data()
+}
+
+#[test]
+fn an_export_applies_unchanged_and_an_edit_makes_one_record() {
+    let node = Node::with(Config::new().append("[compat]\nrelaxed-names = true\n"));
+    let (chinese, notes) = ("G/\u{8ba2}\u{5355}.json", "&type=yaml&appName=shop&configTags=eu&desc=Notes");
+    publish(&node.http(), "G/app", "a: 1\r\n", notes);
+    publish(&node.http(), "G/app", "a: 9\r\n", "&tag=canary");
+    for name in [chinese, ".G/.env", "G/.git"] {
+        publish(&node.http(), name, "\u{feff}{}", "");
+    }
+    let (checkout, zip) = (Checkout::new(&[]), node.directory().join("export.zip"));
+    config_ok(&node, &["export", zip.to_str().expect("a path")]);
+    let mut archive = zip::ZipArchive::new(fs::File::open(zip).expect("a file")).expect("an archive");
+    archive.extract(checkout.0.path()).expect("unpacked");
+    checkout.apply(&node, &["--prune"], 0, &["no changes"]);
+
+    checkout.write("G/app", "a: 2\r\n");
+    checkout.write("G/new.properties", "\u{feff}b=1");
+    let parts =
+        ["done     update G/app: the clients of the beta release tag_canary keep it", "2 changes made"];
+    checkout.apply(&node, &["--prune", "--comment", "Raise a"], 0, &parts);
+    checkout.apply(&node, &["--prune", "--dry-run", "--exit-code"], 0, &["no changes"]);
+    assert_eq!([&history(&node, "G/app")["total"], &history(&node, chinese)["total"]], [3, 1]);
+    assert_eq!(history(&node, "G/app")["items"][0]["comment"], "Raise a");
+    assert_eq!(state(&node, "G/new.properties")["content"], "b=1");
+    let described = |namespace: &str| {
+        let found =
+            node.get(format!("/nacos/v3/admin/cs/config?{}&namespaceId={namespace}", key("G/app"))).data();
+        json!(["content", "type", "appName", "configTags", "desc"].map(|field| &found[field]))
+    };
+    assert_eq!(described("public"), json!(["a: 2\r\n", "yaml", "shop", "eu", "Notes"]));
+
+    checkout.apply(&node, &["-n", "qa"], 1, &["namespace qa does not exist"]);
+    node.post("/nacos/v3/admin/core/namespace?namespaceId=qa&namespaceName=qa").data();
+    checkout.apply(&node, &["-n", "qa"], 0, &["5 changes made"]);
+    assert_eq!(described("qa"), described("public"));
+}
+
+#[test]
+fn one_refused_file_prevents_all_writes() {
+    let node = Node::with(Config::new().text("config", "syntax", "refuse"));
+    let checkout =
+        Checkout::new(&[("G/a.yaml", "a: 1"), ("README.md", "#"), (".github/workflows/ci.yml", "[")]);
+    for (name, content, code, reason) in [
+        ("G/b.yaml", &b"b: 1\nb: 2"[..], 1, "G/b.yaml:2:1: error: "),
+        ("G/\u{8ba2}\u{5355}.yaml", b"b: 1", 1, "relaxed-names"),
+        ("G/b.yaml", b"b: \xD5\xC5", 2, "G/b.yaml: error: the text is not UTF-8"),
+        ("G/b.yaml", b"\n", 2, "it is empty"),
+        ("G/a.yaml~", b"a: 0", 2, "rename or remove the file"),
+        ("G/%61.yaml", b"a: 0", 2, "the same configuration"),
+        ("b.yaml", b"b: 1", 2, "it is in no group"),
+        (".metadata.yml", b"metadata: [", 2, ".metadata.yml cannot be read"),
+    ] {
+        checkout.write(name, content);
+        checkout.apply(&node, &[], code, &[reason, "nothing was changed"]);
+        checkout.remove(name);
+    }
+    std::os::unix::fs::symlink("a.yaml", checkout.0.path().join("G/link.yaml")).expect("a link");
+    checkout.write("G/nested/b.yaml", "b: 1");
+    checkout.apply(
+        &node,
+        &[],
+        2,
+        &["link.yaml: error: it is a symbolic link", "nested: error: it is not a file"],
+    );
+    assert_eq!(node.get("/nacos/v3/admin/muster/configs").data()["total"], 0);
+}
+
+#[test]
+fn drift_is_shown_and_prune_stays_within_the_groups_that_have_files() {
+    let node = Node::start();
+    for (name, content) in
+        [("G/a", "a: 2\n"), ("G/b", "b\r\n"), ("G/old", "x"), ("G/.env", "x"), ("H/c", "x")]
+    {
+        publish(&node.http(), name, content, "");
+    }
+    let checkout = Checkout::new(&[("H/.gitkeep", ""), (".git/config", "x")]);
+    checkout.apply(&node, &["--prune"], 2, &["has no files"]);
+    [("G/a", "a: 1\n"), ("G/b", "b\n"), ("G/.env", "y")]
+        .iter()
+        .for_each(|(name, text)| checkout.write(name, text));
+    let parts = ["planned  update G/a", "-a: 2\n+a: 1", "G/b: only line endings", ".env: warning: skipped"];
+    assert!(!checkout.apply(&node, &["--dry-run", "--exit-code"], 1, &parts).contains("G/old"));
+    assert_eq!(state(&node, "G/a")["content"], "a: 2\n");
+
+    checkout.apply(&node, &["--prune"], 0, &["done     delete G/old", "3 changes made"]);
+    let contents = ["G/a", "G/old", "G/.env", "H/c"].map(|name| state(&node, name)["content"].take());
+    assert_eq!(json!(contents), json!(["a: 1\n", null, "x", "x"]));
+}
+
+#[test]
+fn a_change_between_plan_and_write_is_not_overwritten() {
+    /// The configuration that a colleague publishes when the node answers the last check.
+    static CONCURRENT: Mutex<Option<(Http, &str)>> = Mutex::new(None);
+    let node = Node::start();
+    let proxy = Proxy::for_clients(node.port());
+    proxy.rewrite_responses(Some(|data| {
+        if String::from_utf8_lossy(data).contains("succCount")
+            && let Some((http, name)) = CONCURRENT.lock().expect("not poisoned").take()
+        {
+            publish(&http, name, "theirs", "");
+        }
+    }));
+    ["G/b", "G/old"].iter().for_each(|name| publish(&node.http(), name, "first", ""));
+    let checkout = Checkout::new(&[("G/a", "ours"), ("G/b", "ours"), ("G/c", "ours")]);
+    for (name, parts) in [
+        ("G/b", ["done     create G/a", "failed   update G/b", "skipped  create G/c", "1 of 4 changes made"]),
+        ("G/c", ["done     update G/b", "failed   create G/c", "skipped  delete G/old", "1 of 3"]),
+        ("G/old", ["done     update G/c", "failed   delete G/old", "cannot delete", "1 of 2"]),
+    ] {
+        *CONCURRENT.lock().expect("not poisoned") = Some((node.http(), name));
+        checkout.apply_as(proxy.port(), None, &["--prune"], 1, &parts);
+        assert_eq!(state(&node, name)["content"], "theirs");
+    }
+}
+
+#[test]
+fn under_an_approval_rule_changes_are_only_proposed() {
+    let node =
+        start_with_auth(Config::new().append("[[config.approval]]\ngroup = \"P\"\napprovers = \"owners\"\n"));
+    let admin = UserSession::admin(&node);
+    let (ann, bob) =
+        (admin.create_user("ann", &[("*:*:*", "rw")]), admin.create_user("bob", &[("*:*:*", "r")]));
+    let checkout = Checkout::new(&[("G/a", "x"), ("P/b", "y")]);
+    let apply = |user: &UserSession<'_>, args: &[&str], code, parts: &[&str]| {
+        checkout.apply_as(node.port(), Some(&user.token), args, code, parts)
+    };
+    apply(&ann, &[], 1, &["P/b: error: ", "--propose", "nothing was changed"]);
+    apply(&bob, &["--dry-run"], 0, &["P/b: warning: ", "you may not write", "2 changes planned"]);
+    apply(&ann, &["--propose", "New pool"], 0, &["waiting  create P/b", "2 changes proposed"]);
+    let waiting = admin.data("/nacos/v3/admin/muster/config/releases");
+    assert_eq!([&waiting[1]["dataId"], &waiting[1]["comment"]], ["b", "New pool"]);
+    apply(&ann, &["--propose", "New pool"], 0, &[]);
+    assert_eq!(admin.data("/nacos/v3/admin/muster/config/releases"), waiting);
+    apply(&ann, &["--dry-run", "--exit-code"], 1, &["2 changes planned"]);
+}
