@@ -1,7 +1,7 @@
 //! SDK for writing Muster plugins in Rust. Each plugin kind has one trait and one export macro.
 //!
-//! See [`health_check`], [`member_lookup`], [`push_filter`] and [`event_hook`]. This is a complete health
-//! check:
+//! See [`health_check`], [`member_lookup`], [`push_filter`], [`event_hook`] and [`config_validator`]. This is
+//! a complete health check:
 //!
 //! ```
 //! use muster_sdk::health_check::*;
@@ -41,6 +41,7 @@
 )]
 #[doc(hidden)]
 pub mod bindings;
+pub mod config_validator;
 mod describe;
 pub mod event_hook;
 pub mod fake;
@@ -74,4 +75,5 @@ pub mod assert_part {
     pub const fn lookup<T: bindings::lookup::exports::muster::plugin::lookup::Guest>() {}
     pub const fn filter<T: bindings::filter::exports::muster::plugin::filter::Guest>() {}
     pub const fn hook<T: bindings::hook::exports::muster::plugin::hook::Guest>() {}
+    pub const fn validator<T: bindings::validator::exports::muster::plugin::validator::Guest>() {}
 }

@@ -96,5 +96,8 @@ async fn validate_plugins(settings: &Settings, secrets: Option<SecretStore>, fin
     findings.record(
         HookRunner { plugins: host.clone(), secrets: secrets.clone() }.validate(&settings.hooks).await,
     );
+    let warnings =
+        findings.record(muster_server::node::prepare_validators(&host, &settings.validators).await);
+    findings.warnings.extend(warnings.into_iter().flatten());
     findings.record(PluginSource::new(&host, &secrets, settings, granted, "127.0.0.1", 8848).await);
 }

@@ -1,10 +1,22 @@
 //! Errors of reading and changing configurations.
 
 use crate::syntax::ContentSyntaxError;
+use muster_api::configs::ConfigFinding;
 use muster_core::config::{ApprovalDenied, ApprovalRequired, ConfigType, InvalidConfig, QuotaExceeded};
 use muster_core::migration::ReadOnly;
 use muster_core::validate::InvalidParam;
 use muster_raft::{GetError, ProposeError};
+
+/// Maximum number of findings in an error message or a header.
+const MAX_SUMMARISED_FINDINGS: usize = 5;
+
+/// Formats the first findings on one line.
+pub(crate) fn summarise_findings(findings: &[ConfigFinding]) -> String {
+    let mut parts: Vec<_> = findings.iter().take(MAX_SUMMARISED_FINDINGS).map(ToString::to_string).collect();
+    let more = findings.len() - parts.len();
+    parts.extend((more > 0).then(|| format!("and {more} more, which `muster config check` lists")));
+    parts.join("; ")
+}
 
 /// Error from publishing or another write.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +35,9 @@ pub enum PublishError {
         /// The syntax error.
         syntax_error: ContentSyntaxError,
     },
+    /// A validator refuses the content.
+    #[error("validation failed: {}", summarise_findings(.0))]
+    Validation(Vec<ConfigFinding>),
     /// The blocking task that checks or hashes the content failed.
     #[error("failed to check the content's syntax")]
     TaskFailed,

@@ -30,6 +30,7 @@ mod release;
 pub mod syntax;
 pub mod transfer;
 mod upload;
+mod validation;
 mod write;
 
 pub use error::{PublishError, ReadError};
@@ -40,7 +41,8 @@ pub use options::ConfigOptions;
 pub use poll::{PollClient, WatchedConfig};
 pub use proposal_index::ProposalIndex;
 pub use read::LoadedVersion;
-pub use write::{Author, Publication};
+pub use validation::ValidatorPlugins;
+pub use write::{Author, Publication, PublishWarnings};
 
 use cache::ContentCache;
 use history_limit::HistoryLimit;
@@ -79,6 +81,7 @@ pub struct ConfigService {
     history_limit: Arc<HistoryLimit>,
     listener_limit: Arc<ListenerLimit>,
     syntax_checks: Arc<Semaphore>,
+    validators: Arc<validation::Validators>,
     clock: Clock,
     options: ConfigOptions,
 }
@@ -101,6 +104,7 @@ impl ConfigService {
             history_limit: Arc::new(HistoryLimit::new(store.clone(), options.history_bytes)),
             listener_limit: Arc::new(ListenerLimit::new(options.max_listeners_per_client)),
             syntax_checks: Arc::new(Semaphore::new(MAX_SYNTAX_CHECKS)),
+            validators: Arc::default(),
             store,
             uploader: Arc::default(),
             history_append_enabled: Arc::default(),

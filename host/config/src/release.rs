@@ -1,8 +1,9 @@
 //! Promotes beta releases, and proposes, approves and aborts changes.
 
 use crate::cache::LARGE_CONTENT_BYTES;
-use crate::syntax::ContentSyntaxError;
-use crate::{Author, ConfigService, Publication, PublishError, ReadError, md5_of, offload_if};
+use crate::{
+    Author, ConfigService, Publication, PublishError, PublishWarnings, ReadError, md5_of, offload_if,
+};
 use muster_core::access::Principal;
 use muster_core::config::{
     ApprovalKind, ApprovalRequired, ApprovalRules, ConfigKey, ConfigOp, EditTerms, MAX_PROPOSALS,
@@ -60,7 +61,7 @@ impl ConfigService {
         publication: Publication,
         author: Author,
         mut terms: EditTerms,
-    ) -> Result<(Box<str>, Option<ContentSyntaxError>), PublishError> {
+    ) -> Result<(Box<str>, PublishWarnings), PublishError> {
         let proposals = self.index.proposals();
         if proposals.waiting().iter().filter(|(key, _)| *key != publication.key).count() >= MAX_PROPOSALS {
             return Err(PublishError::TooManyProposals);
@@ -125,7 +126,8 @@ impl ConfigService {
         metadata: &PublishMetadata,
     ) -> Result<(), PublishError> {
         let size = content.len() as u64;
-        self.check_syntax(key, content, metadata).await?;
+        let (content, _) = self.check_syntax(key, content, metadata).await?;
+        self.validate(key, &content, metadata).await?;
         self.history_limit.before_write(self.largest_version(key).max(size)).await;
         Ok(())
     }

@@ -76,10 +76,13 @@ async fn syntax_error_is_reported_or_rejected() {
         metadata: PublishMetadata { kind: Some(ConfigType::Json), ..PublishMetadata::default() },
         ..publication("{\n  a}")
     };
-    let syntax_error = configs.publish(json(), Author::default()).await.unwrap().unwrap();
+    let syntax_error = configs.publish(json(), Author::default()).await.unwrap().syntax_error.unwrap();
     assert_eq!((syntax_error.line, syntax_error.column), (2, 3));
     let again = Publication { metadata: PublishMetadata::default(), ..json() };
-    assert!(configs.publish(again, Author::default()).await.unwrap().is_some(), "it is still JSON");
+    assert!(
+        configs.publish(again, Author::default()).await.unwrap().syntax_error.is_some(),
+        "it is still JSON"
+    );
     configs.options.syntax.fallback = SyntaxCheck::Reject;
     let long =
         Publication { content: format!("{{\"a\": \"{}\"", "x".repeat(2 * LARGE_CONTENT_BYTES)), ..json() };
@@ -93,7 +96,11 @@ async fn syntax_error_is_reported_or_rejected() {
         ..PublishMetadata::default()
     };
     assert_eq!(
-        configs.publish(Publication { metadata: secret, ..json() }, Author::default()).await.unwrap(),
+        configs
+            .publish(Publication { metadata: secret, ..json() }, Author::default())
+            .await
+            .unwrap()
+            .syntax_error,
         None
     );
 }

@@ -1,8 +1,9 @@
 //! Bulk export to an archive, and import from an archive or another namespace.
 
 use crate::archive::{self, ArchiveItem, MetadataFormat};
+use crate::error::summarise_findings;
 use crate::syntax::ContentSyntaxError;
-use crate::{Author, ConfigService, Publication, PublishError, ReadError};
+use crate::{Author, ConfigService, Publication, PublishError, PublishWarnings, ReadError};
 use futures_util::future::join_all;
 use muster_core::config::{ConfigKey, ConfigVersion, PublishMetadata, QuotaScope, check};
 use muster_core::name_rules::NameRules;
@@ -65,6 +66,8 @@ pub struct ImportSummary {
     pub failed: Vec<ConfigKey>,
     /// Syntax errors that the settings allow with a warning.
     pub syntax_errors: Vec<(ConfigKey, ContentSyntaxError)>,
+    /// Summaries of the findings that validators allow with a warning.
+    pub findings: Vec<(ConfigKey, String)>,
 }
 
 /// Why an import failed.
@@ -147,9 +150,12 @@ impl ConfigService {
                 outcome.failed.push(key);
             } else {
                 match self.validate_content(&key, &mut item).await {
-                    Ok(syntax_error) => outcome
-                        .syntax_errors
-                        .extend(syntax_error.map(|syntax_error| (key.clone(), syntax_error))),
+                    Ok(PublishWarnings { syntax_error, findings }) => {
+                        outcome.syntax_errors.extend(syntax_error.map(|error| (key.clone(), error)));
+                        outcome.findings.extend(
+                            (!findings.is_empty()).then(|| (key.clone(), summarise_findings(&findings))),
+                        );
+                    }
                     Err(error) => problems.push(format!("{}: {error}", display_name(&key))),
                 }
                 pending.push((key, item));
@@ -208,19 +214,22 @@ impl ConfigService {
         Ok(outcome)
     }
 
-    /// Runs the size and syntax checks of a publish, without publishing.
+    /// Runs the size checks, the syntax check and the validators of a publish, without publishing.
     async fn validate_content(
         &self,
         key: &ConfigKey,
         item: &mut ArchiveItem,
-    ) -> Result<Option<ContentSyntaxError>, PublishError> {
+    ) -> Result<PublishWarnings, PublishError> {
         // Short contents are parsed on this thread, and an archive can have thousands.
         tokio::task::yield_now().await;
         self.index().check_quota(key, item.content.len())?;
         let (content, syntax_error) =
             self.check_syntax(key, std::mem::take(&mut item.content), &item.metadata).await?;
         item.content = content;
-        Ok(syntax_error)
+        Ok(PublishWarnings {
+            syntax_error,
+            findings: self.validate(key, &item.content, &item.metadata).await?,
+        })
     }
 
     /// Describes the first quota that `keys` would exceed together.

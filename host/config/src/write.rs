@@ -63,12 +63,21 @@ pub struct Publication {
     pub cas_md5: Option<String>,
 }
 
+/// Problems that did not prevent a publish.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PublishWarnings {
+    /// The first syntax error.
+    pub syntax_error: Option<ContentSyntaxError>,
+    /// The findings of validators.
+    pub findings: Vec<muster_api::configs::ConfigFinding>,
+}
+
 /// Larger content is parsed on a blocking thread.
 const MAX_INLINE_CHECK_BYTES: usize = 8 << 10;
 
 impl ConfigService {
-    /// Publishes a configuration. On return it is durable and visible on this node. Returns any syntax error
-    /// that is only a warning.
+    /// Publishes a configuration. On return it is durable and visible on this node. Returns the problems
+    /// that are only warnings.
     ///
     /// # Errors
     /// See [`PublishError`].
@@ -76,7 +85,7 @@ impl ConfigService {
         &self,
         publication: Publication,
         author: Author,
-    ) -> Result<Option<ContentSyntaxError>, PublishError> {
+    ) -> Result<PublishWarnings, PublishError> {
         self.write(publication, author, EditTerms::default()).await
     }
 
@@ -86,7 +95,7 @@ impl ConfigService {
         publication: Publication,
         author: Author,
         terms: EditTerms,
-    ) -> Result<Option<ContentSyntaxError>, PublishError> {
+    ) -> Result<PublishWarnings, PublishError> {
         let Publication { key, content, metadata, gray, cas_md5 } = publication;
         if terms.proposal.is_none() {
             self.options.approval.admit_publish(&key, &author.principal)?;
@@ -100,6 +109,7 @@ impl ConfigService {
         check(&content, &metadata, gray.as_ref())?;
         let _reservation = self.index.reserve(&key, content.len())?;
         let (content, syntax_error) = self.check_syntax(&key, content, &metadata).await?;
+        let findings = self.validate(&key, &content, &metadata).await?;
         if let Some(syntax_error) = &syntax_error {
             tracing::warn!(%key, %syntax_error, "publishing content with a syntax error");
         }
@@ -123,7 +133,7 @@ impl ConfigService {
             PublishOutcome::Exists => Err(PublishError::ProposalExists),
             PublishOutcome::TooMany => Err(PublishError::TooManyGrayVersions),
             PublishOutcome::IncompleteUpload => Err(PublishError::IncompleteUpload),
-            PublishOutcome::Done => Ok(syntax_error),
+            PublishOutcome::Done => Ok(PublishWarnings { syntax_error, findings }),
         }
     }
 

@@ -141,11 +141,14 @@ pub enum PluginKind {
     PushFilter,
     /// Delivers events to an external system.
     EventHook,
+    /// Checks a configuration before it is stored.
+    ConfigValidator,
 }
 
 impl PluginKind {
     /// All kinds.
-    pub const ALL: [Self; 4] = [Self::HealthCheck, Self::MemberLookup, Self::PushFilter, Self::EventHook];
+    pub const ALL: [Self; 5] =
+        [Self::HealthCheck, Self::MemberLookup, Self::PushFilter, Self::EventHook, Self::ConfigValidator];
 
     /// Returns the kind whose WIT world has this name.
     pub fn from_world(name: &str) -> Option<Self> {
@@ -159,6 +162,7 @@ impl PluginKind {
             Self::MemberLookup => "member-lookup",
             Self::PushFilter => "push-filter",
             Self::EventHook => "event-hook",
+            Self::ConfigValidator => "config-validator",
         }
     }
 

@@ -118,11 +118,15 @@ impl EncodedCommand {
         // No string contains this, because its quotes would be escaped.
         let audited =
             (kind == Some("Recorded")).then(|| self.text().split_once(r#","command":{""#)).flatten();
-        // Earlier releases cannot decode this plugin kind.
+        // Earlier releases cannot decode these plugin kinds.
         let unwrapped =
             audited.map_or_else(|| self.text().get(2..).unwrap_or_default(), |(_, command)| command);
         if unwrapped.starts_with(r#"Plugin":{"kind":"event-hook""#) {
             return 7;
+        }
+        let plugin = unwrapped.strip_prefix("PluginReview").or_else(|| unwrapped.strip_prefix("Plugin"));
+        if plugin.is_some_and(|fields| fields.starts_with(r#"":{"kind":"config-validator""#)) {
+            return 9;
         }
         level_of(kind).max(level_of(audited.and_then(|(_, command)| command.split('"').next())))
     }
@@ -185,16 +189,20 @@ mod tests {
     }
 
     #[test]
-    fn only_commands_for_event_hooks_need_an_upgraded_cluster() {
+    fn only_commands_for_newer_plugin_kinds_need_an_upgraded_cluster() {
         use muster_core::plugin::PluginKind;
         for kind in PluginKind::ALL {
             let op = muster_core::rollout::PluginOp::Activate { serial: 1 };
             let plain = Command::Plugin { kind, name: "event-hook".into(), op };
-            let is_hook = kind == PluginKind::EventHook;
-            assert_eq!(plain.level(), if is_hook { 7 } else { 0 });
+            let level = match kind {
+                PluginKind::HealthCheck | PluginKind::MemberLookup | PluginKind::PushFilter => 0,
+                PluginKind::EventHook => 7,
+                PluginKind::ConfigValidator => 9,
+            };
+            assert_eq!(plain.level(), level);
             assert_eq!(EncodedCommand::new(&plain).unwrap().level(), plain.level());
             let audited = Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(plain) }));
-            assert_eq!(EncodedCommand::new(&audited).unwrap().level(), if is_hook { 7 } else { 3 });
+            assert_eq!(EncodedCommand::new(&audited).unwrap().level(), level.max(3));
         }
     }
 

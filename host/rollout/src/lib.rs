@@ -15,7 +15,7 @@
 //! - `directory_watcher`, `file_transfer`, `backup`: get files from `plugins.directory`, other members and
 //!   backups.
 //! - `desired_state`: the replicated state of each plugin.
-//! - `registry`: the interface to the service registry.
+//! - `registry`: the interfaces to the service registry and the configuration centre.
 //! - `samples`: recorded probes, on which a health check's next version is tested.
 //! - `preparation`, `validation`: fetch, compile and validate a candidate, and compare it with the active version.
 //! - `candidate`, `trial`: the state of a candidate, and its calls in shadow, canary and probation.
@@ -48,7 +48,7 @@ pub use error::RolloutError;
 pub use file_transfer::{FETCH_FILE, PluginChunkRequest, PluginFileChunk};
 pub use handle::{RolloutHandle, RolloutInbox, RolloutRequest};
 pub use package::PluginPackage;
-pub use registry::RolloutRegistry;
+pub use registry::{RolloutConfigs, RolloutRegistry};
 pub use report::{PLUGIN_VERSIONS, VersionReporter, VersionsRequest};
 pub use samples::{ProbeSample, ProbeSamples, SampleKey};
 pub use selection::{PluginSelection, SkippedFile};

@@ -1,12 +1,19 @@
-//! The interface between a rollout and the service registry, which depends on this crate.
+//! The interface between a rollout and the users of plugins: the service registry and the configuration centre.
 
 use crate::plugins::PluginIdentity;
 use futures_util::future::BoxFuture;
+use muster_core::config::ValidatorInput;
 use muster_core::health::{CheckRules, ServiceScope};
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
 use muster_core::rollout::Comparison;
 use muster_wasm::PluginVersion;
 use std::sync::Arc;
+
+/// The configurations that validators check.
+pub trait RolloutConfigs: Send + Sync {
+    /// Returns calls of the validator `name` for a sample of the stored configurations that it is bound to.
+    fn validator_inputs<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Vec<ValidatorInput>>;
+}
 
 /// The services and push filters that use plugins.
 pub trait RolloutRegistry: Send + Sync {

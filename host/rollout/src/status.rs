@@ -143,6 +143,7 @@ impl CandidateView {
                     PluginKind::MemberLookup => "a lookup of the members",
                     PluginKind::PushFilter => "a list to filter",
                     PluginKind::EventHook => "a delivered batch of events",
+                    PluginKind::ConfigValidator => "a configuration to validate",
                 };
                 ("calls", format!("{call}; the version is active meanwhile"))
             }

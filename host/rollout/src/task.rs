@@ -8,7 +8,7 @@ use crate::history::{HistoryEvent, HistorySnapshot};
 use crate::package::VersionOrigin;
 use crate::plugins::{self, PluginIdentity};
 use crate::preparation::PendingStep;
-use crate::registry::RolloutRegistry;
+use crate::registry::{RolloutConfigs, RolloutRegistry};
 use crate::status::RolloutView;
 use crate::version_store::{PluginEntry, PluginStore, STORE_DIRECTORY};
 use crate::{RolloutHandle, RolloutInbox};
@@ -52,6 +52,8 @@ pub struct RolloutContext {
     pub links: Option<MemberLinks>,
     /// The services and push filters that use the plugins.
     pub registry: Arc<dyn RolloutRegistry>,
+    /// The configurations that validators check.
+    pub configs: Arc<dyn RolloutConfigs>,
     /// The clock.
     pub clock: Clock,
 }

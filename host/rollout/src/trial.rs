@@ -4,6 +4,7 @@
 mod hooks;
 mod probation;
 mod probes;
+mod validators;
 
 pub use probation::TrialInput;
 pub use probes::ProbeRoute;

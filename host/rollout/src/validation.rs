@@ -1,15 +1,17 @@
 //! Validates a candidate against the plugin's current users and their settings.
 
 mod checks;
+mod configs;
 mod hooks;
 mod traces;
 
 #[cfg(test)]
 pub(crate) use checks::simulated_target;
+pub(crate) use configs::{error_paths, verdict_difference};
 pub(crate) use hooks::compare_deliveries;
 pub(crate) use traces::VersionFiles;
 
-use crate::registry::RolloutRegistry;
+use crate::registry::{RolloutConfigs, RolloutRegistry};
 use crate::samples::ProbeSample;
 use muster_core::health::{CheckRules, ServiceScope};
 use muster_core::naming::ServiceSnapshot;
@@ -30,6 +32,8 @@ pub(crate) struct PluginUsers {
     pub(crate) has_instances: bool,
     /// Recorded probes of a health check.
     pub(crate) samples: Vec<Arc<ProbeSample>>,
+    /// The configurations that a validator checks.
+    pub(crate) configs: Option<Arc<dyn RolloutConfigs>>,
 }
 
 impl PluginUsers {
@@ -40,13 +44,19 @@ impl PluginUsers {
         registry: &dyn RolloutRegistry,
         filters: &[settings::FilterSettings],
         lookup: &settings::LookupSettings,
-        hooks: &[settings::HookSettings],
+        settings::Settings { hooks, validators, .. }: &settings::Settings,
     ) -> Self {
         match kind {
             PluginKind::HealthCheck => Self::collect_for_check(name, registry),
             PluginKind::EventHook => {
                 let used = hooks.iter().filter(|hook| hook.plugin == name);
                 let settings = used.map(|hook| (hook.settings.clone(), format!("hook {}", hook.name)));
+                Self { settings: settings.collect(), ..Self::default() }
+            }
+            PluginKind::ConfigValidator => {
+                let used = validators.iter().filter(|binding| binding.plugin == name);
+                let settings =
+                    used.map(|binding| (Settings::clone(&binding.settings), "a [[validator]]".to_owned()));
                 Self { settings: settings.collect(), ..Self::default() }
             }
             PluginKind::MemberLookup => {
@@ -108,6 +118,10 @@ impl PluginUsers {
                 None => checks::test_alone(&check).await.map(|()| Comparison::default()),
             };
         }
+        if let Some((stored, active)) = self.configs.as_ref().zip(active) {
+            let inputs = stored.validator_inputs(&candidate.descriptor().name).await;
+            return configs::compare_validators([active, candidate], inputs).await;
+        }
         match (candidate.manifest().plugin.kind, active) {
             (PluginKind::PushFilter, Some(active)) => registry.compare_filters(candidate, active).await,
             (PluginKind::MemberLookup, Some(active)) => registry.compare_lookups(candidate, active).await,
@@ -138,9 +152,10 @@ impl PluginUsers {
             let invalid = |reason: String| format!("the settings of {user} are not accepted: {reason}");
             let resolved = match version.manifest().plugin.kind {
                 PluginKind::HealthCheck => secrets.resolve_granted(&descriptor, settings),
-                PluginKind::MemberLookup | PluginKind::PushFilter | PluginKind::EventHook => {
-                    secrets.resolve(&descriptor, settings)
-                }
+                PluginKind::MemberLookup
+                | PluginKind::PushFilter
+                | PluginKind::EventHook
+                | PluginKind::ConfigValidator => secrets.resolve(&descriptor, settings),
             };
             match resolved {
                 // Any service can reference an ungranted secret, and the active version does not get it

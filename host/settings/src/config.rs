@@ -67,7 +67,7 @@ impl ConfigSettings {
 words!(SyntaxCheck { "off" => SyntaxCheck::Off, "warn" => SyntaxCheck::Warn, "refuse" => SyntaxCheck::Reject });
 
 /// Reads the patterns for the namespace, the group and the data id.
-fn patterns(section: &mut SectionReader<'_>) -> [WildcardPattern; 3] {
+pub(super) fn patterns(section: &mut SectionReader<'_>) -> [WildcardPattern; 3] {
     let mut pattern = |key| {
         section.optional::<String>(key).map(|text| WildcardPattern::wildcard(&text)).unwrap_or_default()
     };

@@ -28,6 +28,7 @@ mod renamed;
 mod secrets;
 mod shared;
 mod tree;
+mod validators;
 mod values;
 
 pub use access::{AccessMode, AccessSettings};
@@ -103,6 +104,8 @@ pub struct Settings {
     pub subscribers: Vec<SubscriberSettings>,
     /// `[[hook]]`
     pub hooks: Vec<HookSettings>,
+    /// `[[validator]]`.
+    pub validators: std::sync::Arc<[muster_core::config::ValidatorBinding]>,
     /// `[secrets]`
     pub secrets: BTreeMap<String, SecretSource>,
     /// `[log]`
@@ -321,6 +324,7 @@ impl Settings {
             filters: root.list("filter", FilterSettings::read),
             subscribers: root.list("subscriber", SubscriberSettings::read).into_iter().flatten().collect(),
             hooks: hooks::read(&mut root),
+            validators: validators::read(&mut root),
             secrets: secrets::read(&mut root),
             log: root.section("log", LogSettings::read),
             compat: root.section("compat", CompatSettings::read),

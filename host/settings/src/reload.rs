@@ -60,7 +60,7 @@ fn parts(path: &[String]) -> Vec<&str> {
 fn is_reloadable(path: &[String]) -> bool {
     match parts(path)[..] {
         ["health", "targets" | "max-in-flight" | "max-in-flight-per-host"] => false,
-        ["health" | "filter" | "subscriber" | "hook" | "secrets", ..]
+        ["health" | "filter" | "subscriber" | "hook" | "validator" | "secrets", ..]
         | ["http" | "grpc", "tls", ..]
         | ["plugins", "grants", _, "hosts" | "secrets"]
         | ["log", "level" | "access"] => true,
@@ -99,6 +99,7 @@ impl Settings {
         next.filters = newer.filters;
         next.subscribers = newer.subscribers;
         next.hooks = newer.hooks;
+        next.validators = newer.validators;
         next.secrets = newer.secrets;
         next.http.tls = newer.http.tls;
         next.grpc.tls = newer.grpc.tls;

@@ -53,6 +53,7 @@ impl Settings {
             ("filter", &self.filters),
             ("subscriber", &self.subscribers),
             ("hook", &hooks.collect::<BTreeMap<_, _>>()),
+            ("validator", &self.validators),
             ("compat.client", &self.compat.client),
             ("compat.admin", &self.compat.admin),
             ("compat.console", &self.compat.console),
@@ -78,6 +79,9 @@ mod tests {
         assert_eq!(differing("", local), [""; 0]);
         let shared = "[access]\nclients = 'login'\n[naming]\nprotection = 'off'";
         assert_eq!(differing("", shared), ["access.clients", "naming.protection"]);
+        let validator = "[[validator]]\nplugin = 'json-schema'\n";
+        assert_eq!(differing("", validator), ["validator"]);
+        assert_eq!(differing(validator, &format!("{validator}mode = 'refuse'")), ["validator"]);
     }
 
     #[test]

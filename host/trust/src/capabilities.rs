@@ -371,7 +371,7 @@ fn is_granted(manifest: &PluginManifest, import: &str) -> bool {
 fn cpu_limit(kind: PluginKind, configured: Option<Duration>) -> Duration {
     configured.unwrap_or(Duration::from_millis(match kind {
         PluginKind::HealthCheck => 50,
-        PluginKind::MemberLookup | PluginKind::EventHook => 200,
+        PluginKind::MemberLookup | PluginKind::EventHook | PluginKind::ConfigValidator => 200,
         PluginKind::PushFilter => 10,
     }))
 }

@@ -268,9 +268,10 @@ impl PluginError {
     ///
     /// Bad settings do not: one tenant's mistake must not disable the plugin for all others. Nor do faults
     /// reported by a member lookup: they mean that its source is unavailable, and recovery must be noticed
-    /// immediately.
+    /// immediately. A validator is never quarantined automatically, because any publisher could cause that.
     pub const fn counts_toward_quarantine(&self, kind: PluginKind) -> bool {
         match self {
+            _ if matches!(kind, PluginKind::ConfigValidator) => false,
             Self::Fault { .. } if matches!(kind, PluginKind::MemberLookup) => false,
             Self::Trap { .. }
             | Self::Deadline { .. }

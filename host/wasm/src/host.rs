@@ -42,6 +42,8 @@ const BACKGROUND_NICENESS: i32 = 10;
 /// Maximum number of plugins loaded concurrently. Cached code loads in milliseconds, and a starting node
 /// serves no clients yet.
 const MAX_CONCURRENT_LOADS: usize = 4;
+/// Maximum number of blocking threads of the guest runtime. Validators may use half of them.
+const MAX_BLOCKING_THREADS: usize = 8;
 /// Interval between sweeps for idle instances.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -118,6 +120,8 @@ impl PluginHost {
             hooks: PluginRegistry::default(),
             lookups: PluginRegistry::default(),
             filters: PluginRegistry::default(),
+            validators: PluginRegistry::default(),
+            validating: Arc::new(Semaphore::new(options.guest_threads.clamp(2, MAX_BLOCKING_THREADS / 2))),
             max_in_flight,
             handle,
             runtime: Some(runtime),
@@ -201,6 +205,10 @@ impl PluginHost {
                 PluginKind::EventHook => {
                     PluginVersion::hook(inner.load(&inner.hooks, wasm, manifest, known).await?, inner)
                 }
+                PluginKind::ConfigValidator => PluginVersion::validator(
+                    inner.load(&inner.validators, wasm, manifest, known).await?,
+                    inner,
+                ),
             })
         };
         self.0.handle.spawn(loading).await.map_err(|_| LoadError::Stopped)?
@@ -220,6 +228,9 @@ impl PluginHost {
             PluginKind::MemberLookup => PluginVersion::lookup(slot(&self.0.lookups, name)?.current(), inner),
             PluginKind::PushFilter => PluginVersion::filter(slot(&self.0.filters, name)?.current(), inner),
             PluginKind::EventHook => PluginVersion::hook(slot(&self.0.hooks, name)?.current(), inner),
+            PluginKind::ConfigValidator => {
+                PluginVersion::validator(slot(&self.0.validators, name)?.current(), inner)
+            }
         })
     }
 
@@ -266,6 +277,7 @@ impl PluginHost {
             PluginKind::MemberLookup => names(&self.0.lookups),
             PluginKind::PushFilter => names(&self.0.filters),
             PluginKind::EventHook => names(&self.0.hooks),
+            PluginKind::ConfigValidator => names(&self.0.validators),
         }
     }
 
@@ -282,6 +294,7 @@ impl HostInner {
         all.extend(infos(&self.lookups));
         all.extend(infos(&self.filters));
         all.extend(infos(&self.hooks));
+        all.extend(infos(&self.validators));
         all
     }
 
@@ -349,7 +362,7 @@ impl HostInner {
 fn runtime(threads: usize) -> Result<Runtime, HostError> {
     Builder::new_multi_thread()
         .worker_threads(threads.max(1))
-        .max_blocking_threads(8)
+        .max_blocking_threads(MAX_BLOCKING_THREADS)
         // A guest may run for a whole epoch between polls of timers and I/O, so poll more often than the
         // default.
         .event_interval(8)

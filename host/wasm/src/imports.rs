@@ -13,4 +13,4 @@ pub(crate) mod tls;
 pub(crate) mod udp;
 pub(crate) mod wasi_http;
 
-impl crate::bindings::since_v0_1_5::types::Host for crate::sandbox::guest_state::GuestState {}
+impl crate::bindings::since_v0_1_6::types::Host for crate::sandbox::guest_state::GuestState {}

@@ -6,13 +6,14 @@ use crate::input::requests::{FilterCall, HookCall, LookupCall};
 use crate::kinds::event_hook::{self, Delivery};
 use crate::kinds::health_check::HealthCheck;
 use crate::kinds::simulated_receiver::{self, SimulatedDelivery, SimulatedReceiver};
-use crate::kinds::{member_lookup, push_filter};
+use crate::kinds::{config_validator, member_lookup, push_filter};
 use crate::policy::manifest::PluginManifest;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::{self, HostInner, PluginInfo, VersionRef};
 use crate::runtime::validation;
-use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld};
+use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld, ValidatorWorld};
 use futures_util::future::BoxFuture;
+use muster_core::config::{ValidatorFinding, ValidatorInput};
 use muster_core::plugin::{Descriptor, LookupResponse, Selection, SettingError, Settings};
 use std::sync::Arc;
 
@@ -31,6 +32,7 @@ pub(crate) enum AnyPlugin {
     Lookup(Arc<LoadedPlugin<LookupWorld>>),
     Filter(Arc<LoadedPlugin<FilterWorld>>),
     Hook(Arc<LoadedPlugin<HookWorld>>),
+    Validator(Arc<LoadedPlugin<ValidatorWorld>>),
 }
 
 /// Evaluates an expression on the loaded plugin, whatever its kind.
@@ -41,6 +43,7 @@ macro_rules! each {
             AnyPlugin::Lookup($plugin) => $what,
             AnyPlugin::Filter($plugin) => $what,
             AnyPlugin::Hook($plugin) => $what,
+            AnyPlugin::Validator($plugin) => $what,
         }
     };
 }
@@ -69,6 +72,10 @@ impl PluginVersion {
         Self { plugin: AnyPlugin::Hook(plugin), host }
     }
 
+    pub(crate) fn validator(plugin: Arc<LoadedPlugin<ValidatorWorld>>, host: Arc<HostInner>) -> Self {
+        Self { plugin: AnyPlugin::Validator(plugin), host }
+    }
+
     pub(crate) fn register(&self, host: &Arc<HostInner>) -> Option<Self> {
         let plugin = match &self.plugin {
             AnyPlugin::Check(plugin) => {
@@ -81,6 +88,9 @@ impl PluginVersion {
                 AnyPlugin::Filter(registry::register(&host.filters, Arc::clone(plugin))?)
             }
             AnyPlugin::Hook(plugin) => AnyPlugin::Hook(registry::register(&host.hooks, Arc::clone(plugin))?),
+            AnyPlugin::Validator(plugin) => {
+                AnyPlugin::Validator(registry::register(&host.validators, Arc::clone(plugin))?)
+            }
         };
         Some(Self { plugin, host: Arc::clone(host) })
     }
@@ -127,7 +137,9 @@ impl PluginVersion {
             AnyPlugin::Check(plugin) => {
                 Some(HealthCheck::new(Arc::clone(&self.host), VersionRef::Pinned(Arc::clone(plugin))))
             }
-            AnyPlugin::Lookup(_) | AnyPlugin::Filter(_) | AnyPlugin::Hook(_) => None,
+            AnyPlugin::Lookup(_) | AnyPlugin::Filter(_) | AnyPlugin::Hook(_) | AnyPlugin::Validator(_) => {
+                None
+            }
         }
     }
 
@@ -179,6 +191,20 @@ impl PluginVersion {
         })
     }
 
+    /// Checks a configuration with this version.
+    ///
+    /// # Errors
+    /// Returns [`PluginError`] if the call failed, or this is not a validator.
+    pub fn inspect(
+        &self,
+        input: ValidatorInput,
+    ) -> BoxFuture<'_, Result<Vec<ValidatorFinding>, PluginError>> {
+        Box::pin(async move {
+            let AnyPlugin::Validator(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            config_validator::inspect(Arc::clone(&self.host), plugin, input).await
+        })
+    }
+
     /// Runs a call on the guest threads.
     async fn run<T: Send + 'static>(
         &self,
@@ -195,6 +221,11 @@ impl PluginVersion {
     /// Drops its idle instances, because it will not be called for now.
     pub fn retire(&self) {
         each!(&self.plugin, plugin => drop(plugin.retire()));
+    }
+
+    /// Returns whether an operator has disabled this version.
+    pub fn is_disabled(&self) -> bool {
+        each!(&self.plugin, plugin => plugin.is_disabled())
     }
 
     /// Disables or re-enables this version. While it is disabled, every call fails immediately.

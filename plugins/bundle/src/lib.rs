@@ -5,7 +5,7 @@
 pub struct BundledPlugin {
     /// Name that selects the plugin, such as `TCP`.
     pub name: &'static str,
-    /// Plugin kind: `health-check`, `member-lookup`, `push-filter` or `event-hook`.
+    /// Plugin kind, such as `health-check`.
     pub kind: &'static str,
     /// The compiled component.
     pub wasm: &'static [u8],

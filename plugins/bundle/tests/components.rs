@@ -16,7 +16,7 @@ const INERT_IMPORTS: [&str; 6] = [
     "wasi:clocks/",
     "wasi:random/",
     "wasi:filesystem/",
-    "muster:plugin/types@0.1.5",
+    "muster:plugin/types@0.1.6",
 ];
 
 /// Every component is compiled on a cold start; a larger one would delay it noticeably.
@@ -28,10 +28,10 @@ fn names(resolve: &Resolve, world: WorldId) -> (BTreeSet<String>, BTreeSet<Strin
     (key_names(world.imports.keys().collect()), key_names(world.exports.keys().collect()))
 }
 
-/// Returns the imports and exports of a world in `wit/since_v0.1.5`.
+/// Returns the imports and exports of a world in `wit/since_v0.1.6`.
 fn world_interfaces(kind: &str) -> (BTreeSet<String>, BTreeSet<String>) {
     let mut resolve = Resolve::default();
-    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.5");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../wit/since_v0.1.6");
     let (package, _) = resolve.push_dir(&dir).unwrap();
     let world = resolve.packages[package].worlds[kind];
     names(&resolve, world)
@@ -73,8 +73,8 @@ fn checks_import_only_the_network_interface_they_use() {
         ("MYSQL", "dial", "fetch"),
         ("GRPC", "dial", "fetch"),
     ] {
-        assert!(imports(name).contains(&format!("muster:plugin/{used}@0.1.5")), "{name}");
-        assert!(!imports(name).contains(&format!("muster:plugin/{unused}@0.1.5")), "{name}");
+        assert!(imports(name).contains(&format!("muster:plugin/{used}@0.1.6")), "{name}");
+        assert!(!imports(name).contains(&format!("muster:plugin/{unused}@0.1.6")), "{name}");
     }
 }
 
@@ -84,7 +84,7 @@ fn all_plugins_are_bundled_and_within_the_size_limit() {
     let checks = ["TCP", "HTTP", "MYSQL", "GRPC", "POSTGRES", "REDIS", "DNS"].into_iter();
     let lookups = ["standalone", "file", "address-server", "dns", "kubernetes"];
     let filters = ["same-cluster-first", "canary", "version-match", "subset"];
-    let expected = checks.chain(lookups).chain(filters).chain(["webhook"]).collect();
+    let expected = checks.chain(lookups).chain(filters).chain(["webhook", "json-schema"]).collect();
     assert_eq!(names, expected);
     for plugin in plugins() {
         assert!(plugin.wasm.len() < MAX_COMPONENT_BYTES, "{} has {} bytes", plugin.name, plugin.wasm.len());

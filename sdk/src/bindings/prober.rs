@@ -2,7 +2,7 @@
 // Options used:
 //   * runtime_path: "crate::rt"
 //   * additional derives ["PartialEq"]
-//   * with "muster:plugin/types@0.1.5" = "crate::bindings::about::muster::plugin::types"
+//   * with "muster:plugin/types@0.1.6" = "crate::bindings::about::muster::plugin::types"
 //   * default-bindings-module: "muster_sdk::bindings::prober"
 //   * pub-export-macro
 #[allow(unfulfilled_lint_expectations, unused_imports)]
@@ -11,8 +11,8 @@ use crate::bindings::about::muster::plugin::types as __with_name0;
 #[allow(dead_code, clippy::all)]
 pub mod muster {
     pub mod plugin {
-        /// What a plugin wishes of a TLS handshake. Certificates and keys are named by the settings that hold them, so that a plugin can
-        /// use them without being told them.
+        /// TLS options. Certificates and keys are referenced by the settings that hold them, so a plugin can use them
+        /// without reading them.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod tls {
             #[used]
@@ -57,8 +57,8 @@ pub mod muster {
                         .finish()
                 }
             }
-            /// Where nothing is wished, the server's certificate has to be one of a public authority, and for the name of the target or of
-            /// the URL.
+            /// Options of a handshake. By default, the server's certificate must be issued by a public CA, for the
+            /// host name of the target or URL.
             #[derive(Debug)]
             #[repr(transparent)]
             pub struct Wishes {
@@ -84,7 +84,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "[resource-drop]wishes"]
                         fn drop(_: i32);
@@ -104,7 +104,7 @@ pub mod muster {
                 pub fn new() -> Self {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[constructor]wishes"]
                             fn wit_import0() -> i32;
@@ -120,7 +120,7 @@ pub mod muster {
             }
             impl Wishes {
                 #[allow(unused_unsafe, clippy::all)]
-                /// The name that the server is told and that its certificate has to be for.
+                /// Sets the name that is sent by SNI and verified against the certificate.
                 #[allow(async_fn_in_trait)]
                 pub fn server_name(&self, name: &str) -> () {
                     unsafe {
@@ -128,7 +128,7 @@ pub mod muster {
                         let ptr0 = vec0.as_ptr().cast::<u8>();
                         let len0 = vec0.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.server-name"]
                             fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -143,12 +143,12 @@ pub mod muster {
             }
             impl Wishes {
                 #[allow(unused_unsafe, clippy::all)]
-                /// Its certificate may be for any other name.
+                /// Disables host name verification.
                 #[allow(async_fn_in_trait)]
                 pub fn any_name(&self) -> () {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.any-name"]
                             fn wit_import0(_: i32);
@@ -163,12 +163,12 @@ pub mod muster {
             }
             impl Wishes {
                 #[allow(unused_unsafe, clippy::all)]
-                /// Any certificate will do: secrecy on the wire, and no proof of who is there.
+                /// Accepts any certificate: the connection is encrypted, but the server is not authenticated.
                 #[allow(async_fn_in_trait)]
                 pub fn any_certificate(&self) -> () {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.any-certificate"]
                             fn wit_import0(_: i32);
@@ -183,8 +183,8 @@ pub mod muster {
             }
             impl Wishes {
                 #[allow(unused_unsafe, clippy::all)]
-                /// `setting` has the certificates (PEM) of those who may have issued the server's, instead of the public authorities. While it
-                /// is empty, these count. A server's own certificate may be in it, too.
+                /// Trusts the PEM certificates in `setting` instead of the public CAs, unless the setting is empty.
+                /// They may include the server's own certificate.
                 #[allow(async_fn_in_trait)]
                 pub fn authorities(&self, setting: &str) -> () {
                     unsafe {
@@ -192,7 +192,7 @@ pub mod muster {
                         let ptr0 = vec0.as_ptr().cast::<u8>();
                         let len0 = vec0.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.authorities"]
                             fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -207,8 +207,8 @@ pub mod muster {
             }
             impl Wishes {
                 #[allow(unused_unsafe, clippy::all)]
-                /// What is shown to a server that asks for a certificate: `certificate` is the setting with it and those between it and its
-                /// authority, `key` the one with its private key (PEM); both may be the same. While the first is empty, nothing is shown.
+                /// Sets the client certificate. The setting `certificate` holds its PEM chain, and the setting `key`
+                /// its private key; they may be the same setting. No certificate is sent if the first is empty.
                 #[allow(async_fn_in_trait)]
                 pub fn identity(&self, certificate: &str, key: &str) -> () {
                     unsafe {
@@ -219,7 +219,7 @@ pub mod muster {
                         let ptr1 = vec1.as_ptr().cast::<u8>();
                         let len1 = vec1.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.identity"]
                             fn wit_import2(
@@ -252,7 +252,8 @@ pub mod muster {
             }
             impl Wishes {
                 #[allow(unused_unsafe, clippy::all)]
-                /// What to agree on by ALPN, the most wanted first, such as `h2`. Of no use to `fetch`, which speaks HTTP/1.1.
+                /// Sets the ALPN protocols in order of preference, such as `h2`. Has no effect on `fetch`, which uses
+                /// HTTP/1.1.
                 #[allow(async_fn_in_trait)]
                 pub fn protocols(&self, names: &[_rt::String]) -> () {
                     unsafe {
@@ -278,7 +279,7 @@ pub mod muster {
                             }
                         }
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.protocols"]
                             fn wit_import2(_: i32, _: *mut u8, _: usize);
@@ -292,7 +293,7 @@ pub mod muster {
                 }
             }
         }
-        /// A connection to the target of the running check, and to nothing else: there is no address to give.
+        /// TCP connections to the target of the running check. No other address can be reached.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod dial {
             #[used]
@@ -308,7 +309,7 @@ pub mod muster {
                 TimedOut,
                 Unreachable,
                 Closed,
-                /// over the connections or bytes that one check may use, or not granted
+                /// Access is not granted, or the check has exceeded its limit of connections or bytes.
                 Denied,
                 Tls(_rt::String),
                 Other(_rt::String),
@@ -350,7 +351,7 @@ pub mod muster {
             impl ::core::error::Error for DialError {}
             #[derive(Clone, PartialEq)]
             pub enum SecureError {
-                /// a setting does not hold what it should: that says nothing of the target
+                /// A setting is invalid. This says nothing about the target.
                 Settings(Problem),
                 Failed(DialError),
             }
@@ -403,7 +404,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "[resource-drop]connection"]
                         fn drop(_: i32);
@@ -419,7 +420,8 @@ pub mod muster {
             }
             impl Connection {
                 #[allow(unused_unsafe, clippy::all)]
-                /// At least one byte, at most `max` (and 64 KiB); empty at the end of the stream.
+                /// Reads at least one byte, and at most `max` or 64 KiB. Returns an empty list at the end of the
+                /// stream.
                 #[allow(async_fn_in_trait)]
                 pub fn read(&self, max: u32) -> Result<_rt::Vec<u8>, DialError> {
                     unsafe {
@@ -436,7 +438,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.read"]
                             fn wit_import1(_: i32, _: i32, _: *mut u8);
@@ -524,7 +526,7 @@ pub mod muster {
             }
             impl Connection {
                 #[allow(unused_unsafe, clippy::all)]
-                /// Writes all of it.
+                /// Writes all bytes.
                 #[allow(async_fn_in_trait)]
                 pub fn write(&self, bytes: &[u8]) -> Result<(), DialError> {
                     unsafe {
@@ -544,7 +546,7 @@ pub mod muster {
                         let len0 = vec0.len();
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.write"]
                             fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -626,8 +628,8 @@ pub mod muster {
             }
             impl Connection {
                 #[allow(unused_unsafe, clippy::all)]
-                /// Goes on with TLS from here; the host holds the trust store. `verify` false accepts any
-                /// certificate: for servers with self-signed ones, where only secrecy on the wire is wanted.
+                /// Upgrades the connection to TLS, using the host's trust store. If `verify` is false, any
+                /// certificate is accepted: the connection is encrypted, but the server is not authenticated.
                 #[allow(async_fn_in_trait)]
                 pub fn start_tls(
                     &self,
@@ -657,7 +659,7 @@ pub mod muster {
                         };
                         let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.start-tls"]
                             fn wit_import3(
@@ -758,7 +760,8 @@ pub mod muster {
             }
             impl Connection {
                 #[allow(unused_unsafe, clippy::all)]
-                /// Goes on with TLS from here, as it is wished. Answers the protocol that both ends agreed on, if they did.
+                /// Upgrades the connection to TLS with the given options. Returns the protocol negotiated by ALPN, if
+                /// any.
                 #[allow(async_fn_in_trait)]
                 pub fn secure(
                     &self,
@@ -778,7 +781,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.secure"]
                             fn wit_import1(_: i32, _: i32, _: *mut u8);
@@ -944,7 +947,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.peer-certificate"]
                             fn wit_import1(_: i32, _: *mut u8);
@@ -1063,7 +1066,7 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Connects to the target; no timeout means the rest of the call's time.
+            /// Connects to the target. Without a timeout, waits until the call's deadline.
             #[allow(async_fn_in_trait)]
             pub fn connect(timeout_ms: Option<u32>) -> Result<Connection, DialError> {
                 unsafe {
@@ -1084,7 +1087,7 @@ pub mod muster {
                     };
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "connect"]
                         fn wit_import2(_: i32, _: i32, _: *mut u8);
@@ -1164,8 +1167,8 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The connection to the target that a check with the same settings left to this one; none when there is none, or the
-            /// target has closed it. What fails on it may only mean that it was too old: ask again on a new one.
+            /// Returns the connection that an earlier check of this target with the same settings pooled, unless the
+            /// target has closed it. It may be stale, so retry a failed request on a new connection.
             #[allow(async_fn_in_trait)]
             pub fn kept() -> Option<Connection> {
                 unsafe {
@@ -1174,7 +1177,7 @@ pub mod muster {
                     let mut ret_area = RetArea([::core::mem::MaybeUninit::uninit(); 8]);
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "kept"]
                         fn wit_import1(_: *mut u8);
@@ -1200,8 +1203,9 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Leaves a connection to the next check of the target with the same settings, instead of closing it. Every answer has to
-            /// be read to its end. After a minute, or sooner, the host sends `farewell` (at most 256 bytes; more is a trap) and closes it.
+            /// Pools a connection for the next check of this target with the same settings. All responses must have
+            /// been read completely. After at most a minute, the host sends `farewell` and closes the connection. A
+            /// `farewell` above 256 bytes causes a trap.
             #[allow(async_fn_in_trait)]
             pub fn keep(connection: Connection, farewell: &[u8]) -> () {
                 unsafe {
@@ -1209,7 +1213,7 @@ pub mod muster {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "keep"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -1226,8 +1230,8 @@ pub mod muster {
                 }
             }
         }
-        /// One HTTP exchange. In a health check it goes to the target; in a lookup to the endpoint that the
-        /// settings name and the manifest allows. The host does HTTP/1.1, TLS and limits; no redirects.
+        /// HTTP requests to the target of a health check, or to a URL in a setting that the manifest grants. The host
+        /// handles HTTP/1.1, TLS and limits, and follows no redirects.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod fetch {
             #[used]
@@ -1260,7 +1264,7 @@ pub mod muster {
                         .finish()
                 }
             }
-            /// The body is cut at 64 KiB in a health check and 1 MiB in a lookup.
+            /// The body is truncated to 64 KiB in a health check and 1 MiB in a lookup; `cut` tells whether it was.
             #[derive(Clone, PartialEq)]
             pub struct Response {
                 pub status: u16,
@@ -1332,7 +1336,7 @@ pub mod muster {
             impl ::core::error::Error for FetchError {}
             #[derive(Clone, PartialEq)]
             pub enum SecureError {
-                /// a setting does not hold what it should: that says nothing of the server
+                /// A setting is invalid. This says nothing about the server.
                 Settings(Problem),
                 Failed(FetchError),
             }
@@ -1442,7 +1446,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "send"]
                         fn wit_import12(
@@ -1651,7 +1655,7 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The same for who wants to know the status alone.
+            /// Like `send`, but returns only the status.
             #[allow(async_fn_in_trait)]
             pub fn status(
                 endpoint: Option<&str>,
@@ -1731,7 +1735,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "status"]
                         fn wit_import12(
@@ -1875,7 +1879,7 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// As `send`, over TLS as it is wished. Of an endpoint the URL has to begin with `https:`.
+            /// Like `send`, with TLS options. An endpoint's URL must start with `https:`.
             #[allow(async_fn_in_trait)]
             pub fn send_secure(
                 endpoint: Option<&str>,
@@ -1956,7 +1960,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "send-secure"]
                         fn wit_import12(
@@ -2215,7 +2219,7 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// The same for who wants to know the status alone.
+            /// Like `send-secure`, but returns only the status.
             #[allow(async_fn_in_trait)]
             pub fn status_secure(
                 endpoint: Option<&str>,
@@ -2296,7 +2300,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "status-secure"]
                         fn wit_import12(
@@ -2507,7 +2511,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "peer-certificate"]
                         fn wit_import1(_: *mut u8);
@@ -2659,7 +2663,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/udp@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/udp@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "[resource-drop]socket"]
                         fn drop(_: i32);
@@ -2695,7 +2699,7 @@ pub mod muster {
                         let len0 = vec0.len();
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/udp@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/udp@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]socket.send"]
                             fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -2803,7 +2807,7 @@ pub mod muster {
                         };
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/udp@0.1.5")]
+                        #[link(wasm_import_module = "muster:plugin/udp@0.1.6")]
                         unsafe extern "C" {
                             #[link_name = "[method]socket.receive"]
                             fn wit_import2(_: i32, _: i32, _: i32, _: *mut u8);
@@ -2913,7 +2917,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/udp@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/udp@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "open"]
                         fn wit_import1(_: *mut u8);
@@ -2994,7 +2998,7 @@ pub mod muster {
                 }
             }
         }
-        /// What a probe is asked. Handed over only when it is looked at: texts cost more than many a check.
+        /// The input of a probe. It is copied only on request, because copying can cost more than the check itself.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod question {
             #[used]
@@ -3003,7 +3007,7 @@ pub mod muster {
             use super::super::super::_rt;
             #[derive(Clone, PartialEq)]
             pub struct Target {
-                /// a literal IPv4 or IPv6 address, or a host name where the instance was registered with one
+                /// An IPv4 or IPv6 address, or a host name if the instance was registered with one.
                 pub address: _rt::String,
                 pub port: u16,
                 pub namespace: _rt::String,
@@ -3045,7 +3049,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "get-target"]
                         fn wit_import1(_: *mut u8);
@@ -3153,7 +3157,7 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// As `types.settings`.
+            /// Returns the settings, in the format of `types.settings`.
             #[allow(async_fn_in_trait)]
             pub fn get_settings() -> _rt::Vec<(_rt::String, _rt::String)> {
                 unsafe {
@@ -3170,7 +3174,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "get-settings"]
                         fn wit_import1(_: *mut u8);
@@ -3219,13 +3223,13 @@ pub mod muster {
                 }
             }
             #[allow(unused_unsafe, clippy::all)]
-            /// Another number whenever the settings are not those that this instance was asked with before. Who keeps the
-            /// settings has to ask for them again only then.
+            /// Returns a number that changes whenever the settings differ from those of this instance's previous
+            /// call, so that a plugin can cache them.
             #[allow(async_fn_in_trait)]
             pub fn settings_stamp() -> u32 {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.5")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.6")]
                     unsafe extern "C" {
                         #[link_name = "settings-stamp"]
                         fn wit_import0() -> i32;
@@ -3246,8 +3250,8 @@ pub mod muster {
 pub mod exports {
     pub mod muster {
         pub mod plugin {
-            /// Exported by a health check: looks at one instance once and says what it saw. As `checker`, but the texts of the question
-            /// are not part of every call: see `question`.
+            /// Exported by a health check: probes one instance once and returns a verdict. Unlike `checker`, it takes no
+            /// arguments and reads its input from `question`.
             #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
             pub mod prober {
                 #[used]
@@ -3259,13 +3263,13 @@ pub mod exports {
                 #[derive(Clone, Copy, Eq, Ord, PartialEq, PartialOrd)]
                 pub enum Outcome {
                     Passed,
-                    /// healthy, but worth showing
+                    /// Healthy, with a warning to show.
                     Warning,
-                    /// counts towards the threshold
+                    /// Counts towards the failure threshold.
                     Failed,
-                    /// turns the instance unhealthy at once
+                    /// Makes the instance unhealthy immediately.
                     FailedNow,
-                    /// the check could not tell: health stays as it is, and it is not a fault of the plugin
+                    /// The check could not decide. Health is unchanged, and this does not count as a fault of the plugin.
                     Inconclusive,
                 }
                 impl ::core::fmt::Debug for Outcome {
@@ -3304,15 +3308,15 @@ pub mod exports {
                         }
                     }
                 }
-                /// Time is measured by the host.
+                /// The result of a check. The host measures its duration.
                 #[derive(Clone, PartialEq)]
                 pub struct Verdict {
                     pub outcome: Outcome,
-                    /// a short stable dotted word for metrics and alerts, such as `mysql.read-only`; at most 64 bytes
+                    /// A short, stable identifier for metrics and alerts, such as `mysql.read-only`. At most 64 bytes.
                     pub code: _rt::String,
-                    /// for people; kept to 256 bytes
+                    /// A description for people, truncated to 256 bytes.
                     pub message: _rt::String,
-                    /// what was learnt about the instance, such as `role` = `primary`; at most 16 pairs of 256 bytes
+                    /// Facts about the instance, such as `role` = `primary`. At most 16 pairs of 256 bytes.
                     pub facts: _rt::Vec<(_rt::String, _rt::String)>,
                 }
                 impl ::core::fmt::Debug for Verdict {
@@ -3582,19 +3586,19 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_muster_plugin_prober_0_1_5_cabi {
+                macro_rules! __export_muster_plugin_prober_0_1_6_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "muster:plugin/prober@0.1.5#probe")] unsafe extern "C" fn
+                        "muster:plugin/prober@0.1.6#probe")] unsafe extern "C" fn
                         export_probe() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_probe_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_muster:plugin/prober@0.1.5#probe")] unsafe extern "C"
+                        "cabi_post_muster:plugin/prober@0.1.6#probe")] unsafe extern "C"
                         fn _post_return_probe(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_probe::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_muster_plugin_prober_0_1_5_cabi;
+                pub use __export_muster_plugin_prober_0_1_6_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -3815,7 +3819,7 @@ macro_rules! __export_prober_part_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::muster::plugin::prober::__export_muster_plugin_prober_0_1_5_cabi!($ty
+        exports::muster::plugin::prober::__export_muster_plugin_prober_0_1_6_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::muster::plugin::prober); const _
         : () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:muster:sdk@0.1.0:prober-part:imports and exports")]
@@ -3830,7 +3834,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.5\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.6\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -3839,7 +3843,7 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.5\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.6\x05\x01\x02\x03\0\0\x07problem\x02\x03\
 \0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B'\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunre\
@@ -3855,7 +3859,7 @@ k\x05\x01@\x01\x04self\x0b\0\x16\x04\0#[method]connection.peer-certificate\x01\x
 \x01ky\x01i\x0a\x01j\x01\x19\x01\x07\x01@\x01\x0atimeout-ms\x18\0\x1a\x04\0\x07c\
 onnect\x01\x1b\x01k\x19\x01@\0\0\x1c\x04\0\x04kept\x01\x1d\x01@\x02\x0aconnectio\
 n\x19\x08farewell\x0c\x01\0\x04\0\x04keep\x01\x1e\x03\0\x18muster:plugin/dial@0.\
-1.5\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
+1.6\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
 \x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01\
 o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04p\
 aths\x07headers\x08\x04body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01\
@@ -3869,21 +3873,21 @@ end\x01\x15\x01j\x01{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\
 uest\x0c\x03how\x18\0\x19\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\
 \x08endpoint\x13\x07request\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01\
 k\x05\x01@\0\0\x1d\x04\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetc\
-h@0.1.5\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
+h@0.1.6\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
 dial-error\x03\0\0\x04\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\
 \x04self\x03\x08datagram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01\
 j\x01\x04\x01\x01\x01@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]\
 socket.receive\x01\x09\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\
-\x0c\x03\0\x17muster:plugin/udp@0.1.5\x05\x08\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\
+\x0c\x03\0\x17muster:plugin/udp@0.1.6\x05\x08\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\
 \x07addresss\x04port{\x09namespaces\x05groups\x07services\x07clusters\x08metadat\
 a\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-target\x01\x04\x01@\0\0\
 \x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esettings-stamp\x01\x06\x03\
-\0\x1cmuster:plugin/question@0.1.5\x05\x09\x02\x03\0\0\x05fault\x01B\x0b\x02\x03\
+\0\x1cmuster:plugin/question@0.1.6\x05\x09\x02\x03\0\0\x05fault\x01B\x0b\x02\x03\
 \x02\x01\x0a\x04\0\x05fault\x03\0\0\x01m\x05\x06passed\x07warning\x06failed\x0af\
 ailed-now\x0cinconclusive\x04\0\x07outcome\x03\0\x02\x01o\x02ss\x01p\x04\x01r\x04\
 \x07outcome\x03\x04codes\x07messages\x05facts\x05\x04\0\x07verdict\x03\0\x06\x01\
 j\x01\x07\x01\x01\x01@\0\0\x08\x04\0\x05probe\x01\x09\x04\0\x1amuster:plugin/pro\
-ber@0.1.5\x05\x0b\x04\0\x1cmuster:sdk/prober-part@0.1.0\x04\0\x0b\x11\x01\0\x0bp\
+ber@0.1.6\x05\x0b\x04\0\x1cmuster:sdk/prober-part@0.1.0\x04\0\x0b\x11\x01\0\x0bp\
 rober-part\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070\
 .254.2\x10wit-bindgen-rust\x060.60.0";
         };
@@ -3907,7 +3911,7 @@ ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.5\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.6\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -3916,7 +3920,7 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.5\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.6\x05\x01\x02\x03\0\0\x07problem\x02\x03\
 \0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B'\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunre\
@@ -3932,7 +3936,7 @@ k\x05\x01@\x01\x04self\x0b\0\x16\x04\0#[method]connection.peer-certificate\x01\x
 \x01ky\x01i\x0a\x01j\x01\x19\x01\x07\x01@\x01\x0atimeout-ms\x18\0\x1a\x04\0\x07c\
 onnect\x01\x1b\x01k\x19\x01@\0\0\x1c\x04\0\x04kept\x01\x1d\x01@\x02\x0aconnectio\
 n\x19\x08farewell\x0c\x01\0\x04\0\x04keep\x01\x1e\x03\0\x18muster:plugin/dial@0.\
-1.5\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
+1.6\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
 \x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01\
 o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04p\
 aths\x07headers\x08\x04body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01\
@@ -3946,16 +3950,16 @@ end\x01\x15\x01j\x01{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\
 uest\x0c\x03how\x18\0\x19\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\
 \x08endpoint\x13\x07request\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01\
 k\x05\x01@\0\0\x1d\x04\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetc\
-h@0.1.5\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
+h@0.1.6\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
 dial-error\x03\0\0\x04\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\
 \x04self\x03\x08datagram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01\
 j\x01\x04\x01\x01\x01@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]\
 socket.receive\x01\x09\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\
-\x0c\x03\0\x17muster:plugin/udp@0.1.5\x05\x08\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\
+\x0c\x03\0\x17muster:plugin/udp@0.1.6\x05\x08\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\
 \x07addresss\x04port{\x09namespaces\x05groups\x07services\x07clusters\x08metadat\
 a\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-target\x01\x04\x01@\0\0\
 \x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esettings-stamp\x01\x06\x03\
-\0\x1cmuster:plugin/question@0.1.5\x05\x09\x04\0<muster:sdk/prober-part-with-all\
+\0\x1cmuster:plugin/question@0.1.6\x05\x09\x04\0<muster:sdk/prober-part-with-all\
 -of-its-exports-removed@0.1.0\x04\0\x0b1\x01\0+prober-part-with-all-of-its-expor\
 ts-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070\
 .254.2\x10wit-bindgen-rust\x060.60.0";

@@ -11,7 +11,7 @@ use std::{
 };
 
 /// The guest directories, one per world.
-pub const KINDS: [&str; 5] = ["check", "probe", "lookup", "filter", "hook"];
+pub const KINDS: [&str; 6] = ["check", "probe", "lookup", "filter", "hook", "validator"];
 
 /// Returns the component of a guest, by file name. `NAME:DEFECT` returns it patched to have that defect.
 ///

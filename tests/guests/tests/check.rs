@@ -56,6 +56,12 @@ fn assert_violates(guest: &str, kind: &str, settings: &str, rules: &[(&str, &str
 
 #[test]
 fn each_rule_detects_a_violating_plugin() {
+    assert_violates(
+        "forbids:crashing",
+        "config-validator",
+        "{}",
+        &[("inspects", "plugin.trap"), ("broken-rules", "trapped")],
+    );
     let health = "health-check";
     assert_violates(
         "does_nothing",
@@ -174,6 +180,7 @@ fn the_bundled_plugins_conform() {
         ("kubernetes", r#"{"url":"https://127.0.0.1:1","namespace":"infra","service":"muster"}"#),
         ("standalone", "{}"),
         ("webhook", "{}"),
+        ("json-schema", "{}"),
         ("same-cluster-first", "{}"),
         ("canary", "{}"),
         ("version-match", "{}"),

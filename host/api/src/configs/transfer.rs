@@ -66,12 +66,15 @@ types! {
         /// Configurations that are published despite a syntax error.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub syntax_data: Vec<ImportedConfig>,
+        /// Configurations that are published despite the findings of a validator.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub validation_data: Vec<ImportedConfig>,
     }
 
     pub struct ImportedConfig {
         pub data_id: String,
         pub group: String,
-        /// The syntax error.
+        /// The syntax error or the findings.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub message: Option<String>,
     }

@@ -149,6 +149,10 @@ fn print_report(
         let message = printable(item.message.as_deref().unwrap_or_default());
         eprint_line(&format!("muster: warning: {} has a syntax error: {message}", name(item)));
     }
+    for item in &report.validation_data {
+        let message = printable(item.message.as_deref().unwrap_or_default());
+        eprint_line(&format!("muster: warning: {}: {message}", name(item)));
+    }
     if is_aborted {
         return Err(Failure::failed(
             "import aborted at a configuration that already exists: pass --policy skip or overwrite",

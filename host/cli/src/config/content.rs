@@ -130,6 +130,9 @@ async fn publish(config: &ConfigKeyArgs, request: PublishConfig, terms: ConfigTe
     if let Some(syntax_error) = response.get("muster-syntax").and_then(|value| value.to_str().ok()) {
         crate::eprint_line(&format!("muster: published, but the content has a syntax error: {syntax_error}"));
     }
+    if let Some(findings) = response.get("muster-validation").and_then(|value| value.to_str().ok()) {
+        crate::eprint_line(&format!("muster: published, but validation found: {findings}"));
+    }
     Ok(())
 }
 

@@ -53,7 +53,7 @@ async fn fetch_all<T, R: Route<Response = Page<T>>>(
     Ok(Received { data, json: json.into(), headers: http::HeaderMap::new() })
 }
 
-async fn find_configs(
+pub(super) async fn find_configs(
     scope: &ConfigScopeArgs,
     pattern: &str,
     containing: Option<&str>,

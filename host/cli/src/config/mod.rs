@@ -2,6 +2,7 @@
 
 mod apply;
 mod archive;
+mod check;
 mod content;
 mod diff;
 mod history;
@@ -40,6 +41,11 @@ pub(super) enum Command {
     /// Checks every change before the first write, and overwrites nothing that changes meanwhile. Applying a
     /// directory again changes nothing. See "Configurations from Git" in the manual.
     Apply(apply::ConfigApplyArgs),
+    /// Check a configuration's syntax and run its validators, without publishing; exits with 1 on an error
+    ///
+    /// `check NAME --file app.yaml` checks a file as a new version of NAME, and `check --all` everything that is
+    /// stored. Validators run only if you may write the configuration.
+    Check(check::ConfigCheckArgs),
     /// Delete a configuration; rollback can restore it
     Delete {
         #[command(flatten)]
@@ -135,6 +141,7 @@ impl Command {
             Self::List { scope, .. }
             | Self::Search { scope, .. }
             | Self::Apply(apply::ConfigApplyArgs { scope, .. })
+            | Self::Check(check::ConfigCheckArgs { scope, .. })
             | Self::Export(archive::ConfigExportArgs { scope, .. })
             | Self::Import(archive::ConfigImportArgs { scope, .. })
             | Self::Quota(quota::QuotaArgs { scope, .. }) => scope,
@@ -217,6 +224,7 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
                 content::record(&config, number, output).await
             }
             Command::History { config, number: None, output } => history::print(&config, output).await,
+            Command::Check(check) => return check::run(check).await,
             Command::Diff(diff) => return diff::run(diff).await,
             Command::Release(release) => release::run(release).await,
             Command::Rollback { config, number, comment } => {

@@ -1,6 +1,6 @@
 //! `muster plugin bench`: measures load time and call latency.
 
-use super::call::{LoadedPlugin, filter_call, synthetic_target, this_node};
+use super::call::{LoadedPlugin, filter_call, synthetic_target, this_node, validator_unsupported};
 use super::check::{SECRET_MARKER, closing_target};
 use super::list::CandidateList;
 use super::{Failure, load_one};
@@ -83,14 +83,14 @@ async fn measure(bench: &BenchArgs, overrides: Settings) -> Result<(Vec<Measurem
     });
     let target = closing_target().await.map_err(Failure::failed)?;
     let new_call = || build_call(&loaded, &settings, target);
-    let first = loaded.host.record(loaded.name(), new_call(), false).await.map_err(Failure::failed)?;
+    let first = loaded.host.record(loaded.name(), new_call()?, false).await.map_err(Failure::failed)?;
     for (label, reuse) in
         [("call in a fresh instance, recorded", false), ("call in a reused instance, recorded", true)]
     {
         let mut times = Vec::new();
         for _ in 0..bench.calls {
             times.push(
-                loaded.host.record(loaded.name(), new_call(), reuse).await.map_err(Failure::failed)?.took,
+                loaded.host.record(loaded.name(), new_call()?, reuse).await.map_err(Failure::failed)?.took,
             );
         }
         measurements.push(Measurement { label, times });
@@ -98,7 +98,7 @@ async fn measure(bench: &BenchArgs, overrides: Settings) -> Result<(Vec<Measurem
     if let Some(check) = loaded.host.health_check(loaded.name()) {
         let mut times = Vec::new();
         for _ in 0..bench.calls {
-            if let LiveCall::Check(call) = new_call() {
+            if let LiveCall::Check(call) = new_call()? {
                 times.push(check.check(call).await.took);
             }
         }
@@ -129,9 +129,14 @@ async fn load(loaded: &LoadedPlugin, cache: Option<&tempfile::TempDir>) -> Resul
     Ok(times)
 }
 
-fn build_call(loaded: &LoadedPlugin, settings: &Arc<Settings>, target: std::net::SocketAddr) -> LiveCall {
+fn build_call(
+    loaded: &LoadedPlugin,
+    settings: &Arc<Settings>,
+    target: std::net::SocketAddr,
+) -> Result<LiveCall, Failure> {
     let (settings, deadline) = (Arc::clone(settings), Duration::from_secs(3));
-    match loaded.kind {
+    Ok(match loaded.kind {
+        PluginKind::ConfigValidator => return Err(validator_unsupported()),
         PluginKind::HealthCheck => {
             let instance = synthetic_target(&target.ip().to_string(), target.port());
             LiveCall::Check(CheckCall { target: instance, address: target, settings, deadline, trace: false })
@@ -159,5 +164,5 @@ fn build_call(loaded: &LoadedPlugin, settings: &Arc<Settings>, target: std::net:
             let labels = [("zone".to_owned(), "x".to_owned()), ("cluster".to_owned(), "a".to_owned())].into();
             LiveCall::Select(filter_call(CandidateList::generate(1000, true), labels, settings, deadline))
         }
-    }
+    })
 }

@@ -60,6 +60,13 @@ fn label(text: &str) -> Result<(String, String), String> {
     Ok((key.to_owned(), value.to_owned()))
 }
 
+/// Returns the error of the commands that record calls. A validator makes no host calls to record.
+pub(super) fn validator_unsupported() -> Failure {
+    Failure::usage(
+        "this command does not apply to a config-validator; try it with `muster plugin check --content FILE`",
+    )
+}
+
 /// A plugin loaded into its own host.
 pub(super) struct LoadedPlugin {
     pub(super) host: PluginHost,
@@ -94,20 +101,7 @@ impl LoadedPlugin {
         plugin_settings: &plugin::Settings,
     ) -> Result<Vec<SettingError>, PluginError> {
         let stopped = || PluginError::Stopped { plugin: self.name().to_owned() };
-        match self.kind {
-            PluginKind::HealthCheck => {
-                self.host.health_check(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
-            }
-            PluginKind::MemberLookup => {
-                self.host.member_lookup(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
-            }
-            PluginKind::PushFilter => {
-                self.host.push_filter(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
-            }
-            PluginKind::EventHook => {
-                self.host.event_hook(self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
-            }
-        }
+        self.host.active(self.kind, self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
     }
 }
 
@@ -193,6 +187,7 @@ impl PluginCallArgs {
                 let events = self.events.as_deref().map_or_else(|| Ok(events::samples(1)), events::read)?;
                 LiveCall::Deliver(HookCall { events, settings, deadline, proxy: None })
             }
+            PluginKind::ConfigValidator => return Err(validator_unsupported()),
         })
     }
 

@@ -26,6 +26,8 @@ pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
     "src/bindings/hook.rs",
     "src/bindings/lookup.rs",
     "src/bindings/prober.rs",
+    "src/bindings/validator.rs",
+    "src/config_validator.rs",
     "src/describe.rs",
     "src/event_hook.rs",
     "src/fake.rs",
@@ -52,7 +54,7 @@ pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
 );
 
 /// The current WIT files, which every project gets. A test ensures that they are the newest.
-pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.5":
+pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.6":
     "about.wit",
     "candidates.wit",
     "checker.wit",
@@ -69,6 +71,7 @@ pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.5":
     "tls.wit",
     "types.wit",
     "udp.wit",
+    "validator.wit",
     "worlds.wit",
 );
 
@@ -115,6 +118,10 @@ pub(super) const PUSH_FILTER: RustTemplate = template!(
 pub(super) const EVENT_HOOK: RustTemplate = template!(
     "event-hook",
     "muster plugin run dist/{{name}}.wasm --settings '{\"url\":\"http://127.0.0.1:8080/events\"}'"
+);
+pub(super) const CONFIG_VALIDATOR: RustTemplate = template!(
+    "config-validator",
+    "muster plugin check dist/{{name}}.wasm --content new.properties --previous old.properties   # its findings"
 );
 
 #[cfg(test)]

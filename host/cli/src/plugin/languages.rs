@@ -193,7 +193,7 @@ impl KindTemplate {
             PluginKind::HealthCheck => Some(&PROBE),
             PluginKind::MemberLookup => Some(&LOOKUP),
             PluginKind::PushFilter => Some(&FILTER),
-            PluginKind::EventHook => None,
+            PluginKind::EventHook | PluginKind::ConfigValidator => None,
         }
     }
 }
@@ -247,7 +247,7 @@ impl LanguageTemplate {
             PluginKind::HealthCheck => self.probe,
             PluginKind::MemberLookup => self.lookup,
             PluginKind::PushFilter => self.filter,
-            PluginKind::EventHook => &[],
+            PluginKind::EventHook | PluginKind::ConfigValidator => &[],
         }
     }
 
@@ -433,7 +433,9 @@ mod tests {
                 PluginKind::HealthCheck => "`redis-role.mismatch`",
                 PluginKind::MemberLookup => "| `interval` | `5000` |",
                 PluginKind::PushFilter => "| `key` | `zone` |",
-                PluginKind::EventHook => panic!("hooks have only a Rust template"),
+                PluginKind::EventHook | PluginKind::ConfigValidator => {
+                    panic!("{kind:?} has only a Rust template")
+                }
             };
             let world = format!("A {} plugin for Muster in {}.", kind.world(), language.title);
             for part in [behavior, &world, "What `build` runs", "plugin.toml", "muster plugin check ."] {

@@ -39,7 +39,7 @@ pub(super) enum Command {
     ///
     /// A Rust project needs only cargo: the SDK is included and has no dependencies. For other languages, the
     /// project's README lists the prerequisites. JavaScript does not support push filters, and only Rust has a
-    /// template for event hooks.
+    /// template for event hooks and validators.
     New(new::NewProjectArgs),
     /// Build a project into dist/NAME.wasm and its manifest dist/NAME.toml
     ///

@@ -30,6 +30,7 @@ enum ProjectKind {
     MemberLookup,
     PushFilter,
     EventHook,
+    ConfigValidator,
 }
 
 impl ProjectKind {
@@ -39,6 +40,7 @@ impl ProjectKind {
             Self::MemberLookup => PluginKind::MemberLookup,
             Self::PushFilter => PluginKind::PushFilter,
             Self::EventHook => PluginKind::EventHook,
+            Self::ConfigValidator => PluginKind::ConfigValidator,
         }
     }
 
@@ -48,6 +50,7 @@ impl ProjectKind {
             Self::MemberLookup => &embedded::MEMBER_LOOKUP,
             Self::PushFilter => &embedded::PUSH_FILTER,
             Self::EventHook => &embedded::EVENT_HOOK,
+            Self::ConfigValidator => &embedded::CONFIG_VALIDATOR,
         }
     }
 }
@@ -221,7 +224,9 @@ fn type_name(name: &str) -> String {
         "Answer",
         "Box",
         "Certificate",
+        "Change",
         "Column",
+        "ConfigValidator",
         "Connection",
         "Content",
         "Datagrams",
@@ -232,6 +237,7 @@ fn type_name(name: &str) -> String {
         "Event",
         "EventHook",
         "Fault",
+        "Finding",
         "Instance",
         "Kind",
         "Level",

@@ -42,7 +42,7 @@ pub(crate) struct PluginNameArgs {
     /// Name of the plugin
     #[arg(value_name = "NAME")]
     name: String,
-    /// health-check, member-lookup, push-filter or event-hook, if the name is ambiguous
+    /// health-check, member-lookup, push-filter, event-hook or config-validator, if the name is ambiguous
     #[arg(long)]
     kind: Option<String>,
     #[command(flatten)]

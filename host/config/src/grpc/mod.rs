@@ -311,9 +311,10 @@ impl From<PublishError> for HandlerError {
         Self::Typed(match error {
             PublishError::Name(problem) => return problem.into(),
             PublishError::Invalid(invalid_config) => invalid(invalid_config.to_string()),
-            PublishError::Syntax { .. } | PublishError::ReadOnly(_) | PublishError::ApprovalRequired(_) => {
-                invalid(error.to_string())
-            }
+            PublishError::Syntax { .. }
+            | PublishError::Validation(_)
+            | PublishError::ReadOnly(_)
+            | PublishError::ApprovalRequired(_) => invalid(error.to_string()),
             PublishError::Quota(exceeded) => GrpcFailure::with_error_code(
                 quota_error_code(&exceeded).number.cast_signed(),
                 exceeded.to_string(),

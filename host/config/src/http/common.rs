@@ -1,9 +1,9 @@
 //! Request parsing and operations shared by all API versions.
 
 use super::Call;
+use crate::error::summarise_findings;
 use crate::guards::{GuardError, WriteGuards};
-use crate::syntax::ContentSyntaxError;
-use crate::{Author, LoadedVersion, Publication, PublishError, version_of};
+use crate::{Author, LoadedVersion, Publication, PublishError, PublishWarnings, version_of};
 use ::http::{HeaderName, HeaderValue};
 use muster_core::config::{
     BETA, ConfigKey, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace, parse_tags,
@@ -114,13 +114,13 @@ pub(super) fn publication(call: &Call<'_>) -> Result<Publication, ApiError> {
     Ok(Publication { key, content: text.to_owned(), metadata, gray, cas_md5 })
 }
 
-/// Reports a syntax error in accepted content in a header of `response`.
-pub(super) fn with_warning(mut response: HttpResponse, warning: Option<ContentSyntaxError>) -> HttpResponse {
-    if let Some(syntax_error) = warning {
-        response
-            .headers_mut()
-            .extend(ascii_header(&syntax_error.to_string()).map(|text| (SYNTAX_HEADER, text)));
-    }
+/// Reports the warnings of a publish in headers.
+pub(super) fn with_warning(mut response: HttpResponse, warnings: PublishWarnings) -> HttpResponse {
+    let syntax = warnings.syntax_error.map(|error| (SYNTAX_HEADER, error.to_string()));
+    let findings =
+        (!warnings.findings.is_empty()).then(|| (VALIDATION_HEADER, summarise_findings(&warnings.findings)));
+    let headers = syntax.into_iter().chain(findings);
+    response.headers_mut().extend(headers.filter_map(|(name, text)| Some((name, ascii_header(&text)?))));
     response
 }
 
@@ -132,6 +132,8 @@ pub(super) fn ascii_header(message: &str) -> Option<HeaderValue> {
 
 /// Response header that reports a syntax error in published content.
 const SYNTAX_HEADER: HeaderName = HeaderName::from_static("muster-syntax");
+/// Response header that reports the findings of validators.
+const VALIDATION_HEADER: HeaderName = HeaderName::from_static("muster-validation");
 
 /// Returns the given type, or infers it from the data id's extension. An unknown type means text (C-017).
 pub(crate) fn kind(name: Option<&str>, key: &ConfigKey) -> Option<ConfigType> {

@@ -13,6 +13,7 @@ use muster_api::configs::{
 };
 use muster_cluster::Aggregated;
 use muster_cluster::missing_members;
+use muster_core::access::Action;
 use muster_core::config::{
     Config, ConfigKey, ConfigReader, ConfigVersion, GrayRule, HistoryOp, PublishMetadata, SyntaxCheck, check,
 };
@@ -26,7 +27,7 @@ const MAX_HISTORY_LIMIT: usize = 5_000;
 /// The handlers read the key as Nacos's routes do, which authorizes it before other parameters are validated.
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.route::<GetConfigState>(V3, async_handler!(state));
-    route!(table, V3, untyped CheckConfig => async check_syntax);
+    route!(table, V3, untyped CheckConfig => async check_content);
     route!(table, V3, untyped ListConfigChanges => async history);
     table.route::<GetConfigAudience>(V3, async_handler!(audience));
 }
@@ -93,8 +94,8 @@ async fn state(call: &Call<'_>) -> HttpResult {
     }
 }
 
-/// Checks the syntax of a content, whose parameters are read as those of a publish.
-async fn check_syntax(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
+/// Checks a content, whose parameters are read as those of a publish.
+async fn check_content(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
     let key = common::key(call)?;
     let content = call.params.raw("content").ok_or_else(|| ApiError::missing("content"))?;
     let metadata =
@@ -102,16 +103,20 @@ async fn check_syntax(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
     check(content, &metadata, None).map_err(PublishError::from)?;
     let configs = &call.app.configs;
     let (_, kind, error) = configs.find_syntax_error(&key, content.to_owned(), metadata.kind).await?;
+    // Validators cost CPU, and their messages may quote the rules.
+    let may_write = call.principal.allows(Action::Write, &(&key).into());
+    let validation = configs.run_validators(&key, content, &metadata, may_write).await;
     Ok(ConfigCheck {
         kind: kind.into(),
-        rejected: error.is_some() && configs.options.syntax.resolve(&key) == SyntaxCheck::Reject,
+        rejected: validation.refuses()
+            || (error.is_some() && configs.options.syntax.resolve(&key) == SyntaxCheck::Reject),
         error: error.map(|error| ConfigSyntaxError {
             line: error.line,
             column: error.column,
             message: error.message,
         }),
-        findings: Vec::new(),
-        skipped: Vec::new(),
+        findings: validation.findings,
+        skipped: validation.skipped,
     })
 }
 

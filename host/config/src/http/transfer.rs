@@ -88,6 +88,11 @@ fn report_response(
         unrecognized_data: reported_entries(unrecognised),
         ignored_data: reported_entries(ignored),
         syntax_data: warnings.collect(),
+        validation_data: summary
+            .findings
+            .iter()
+            .map(|(key, text)| reported_config(key, Some(text.clone())))
+            .collect(),
     };
     let reply = match call.version {
         ApiVersion::V1 => reply::json(&json!({"code": 200, "message": message, "data": report})),

@@ -17,6 +17,7 @@ mod record;
 mod search;
 mod syntax;
 mod terms;
+mod validator;
 mod visible;
 
 pub use approval::{ApprovalDenied, ApprovalKind, ApprovalRequired, ApprovalRule, ApprovalRules};
@@ -38,6 +39,7 @@ pub use record::{
 pub use search::{ConfigSearch, WildcardPattern};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
 pub use terms::{EditTerms, ExpectedVersion};
+pub use validator::{RulesName, ValidatorBinding, ValidatorFinding, ValidatorInput, ValidatorMode};
 pub use visible::VisibleVersion;
 
 /// Maximum number of gray versions per configuration. Source: Nacos `nacos.config.gray.version.max.count`.

@@ -435,6 +435,8 @@ impl Command {
         match self {
             Self::ReviewedConfig(_) => 9,
             Self::Migration { .. } | Self::ForgetBases(_) => 8,
+            Self::Plugin { kind: PluginKind::ConfigValidator, .. }
+            | Self::PluginReview { kind: PluginKind::ConfigValidator, .. } => 9,
             Self::Plugin { kind: PluginKind::EventHook, .. } | Self::PluginReview { .. } => 7,
             Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
             Self::SetFacts { .. } | Self::RemoveCluster { .. } => 7,

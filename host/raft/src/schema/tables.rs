@@ -366,6 +366,7 @@ const fn kind_part(kind: PluginKind) -> &'static str {
     match kind {
         PluginKind::HealthCheck | PluginKind::MemberLookup | PluginKind::PushFilter => kind.world(),
         PluginKind::EventHook => "~event-hook",
+        PluginKind::ConfigValidator => "~validator",
     }
 }
 

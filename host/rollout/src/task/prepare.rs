@@ -183,11 +183,12 @@ impl RolloutTask {
             &*self.context.registry,
             &filters,
             &self.lookup,
-            &settings.hooks,
+            &settings,
         );
         if identity.0 == PluginKind::HealthCheck {
             users.samples = self.shared.0.trials.collect_samples(&identity.1).all();
         }
+        users.configs = (identity.0 == PluginKind::ConfigValidator).then(|| self.context.configs.clone());
         users
     }
 }

@@ -1,4 +1,4 @@
-//! The probation of a filter or lookup: its results are used only where the previous version confirms them.
+//! The probation of a filter, lookup or validator: its results are used only where the previous version confirms them.
 
 use super::{TrialCall, VersionTrial};
 use futures_util::future::BoxFuture;

@@ -51,6 +51,9 @@ pub enum StartError {
     /// An event hook cannot be used.
     #[error(transparent)]
     Hook(#[from] muster_events::hooks::InvalidHook),
+    /// A validator cannot be used.
+    #[error(transparent)]
+    Validator(#[from] super::validators::InvalidValidator),
     /// The files for TLS cannot be used.
     #[error(transparent)]
     Tls(#[from] TlsError),
@@ -120,6 +123,7 @@ impl StartError {
             | Self::Filter(_)
             | Self::NamedChecks(_)
             | Self::Hook(_)
+            | Self::Validator(_)
             | Self::Plugins(_)
             | Self::Tls(_)
             | Self::ClusterSecret(_)

@@ -19,6 +19,7 @@ mod reload;
 mod renewals;
 mod secret_files;
 mod setup;
+mod validators;
 
 pub use data_dir::DataDirError;
 pub use data_dir::{DATA_FILE, DataDir, LOCK_FILE, ReadOnlyDataDir};
@@ -26,6 +27,7 @@ pub use error::{RunError, StartError};
 pub use limits::rate_limits;
 pub use reload::SettingsReloader;
 pub use setup::{bootstrap_password, grpc_tls, http_tls, member_key, nacos_tokens};
+pub use validators::{InvalidValidator, prepare_validators};
 
 use assemble::OpenedNode;
 use muster_base::status::NodeStatus;

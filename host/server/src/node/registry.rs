@@ -2,6 +2,7 @@
 
 use super::error::StartError;
 use super::setup::{self, LoadedPlugins, StartContext};
+use super::validators::{self, NodeValidators, StoredConfigs};
 use crate::http::LoaderApi;
 use crate::survey::activity::ActivityMonitor;
 use arc_swap::ArcSwap;
@@ -86,9 +87,10 @@ pub(super) async fn start(
     let LoadedPlugins { host: plugins, granted, installed } = plugins;
     let (rollouts, rollout_requests) = RolloutHandle::new();
     let parts = create_parts(context, plugins, rollouts, inputs.requests, tls).await?;
+    start_validators(context, &parts, configs).await?;
     let dns = dns_responder(context, &parts);
     let active_lookup = ActiveLookup::new(parts.members.clone(), parts.rollouts.trials().clone());
-    let rollout_context = rollout_context(context, &parts, active_lookup.clone());
+    let rollout_context = rollout_context(context, &parts, active_lookup.clone(), configs);
     let files = installed.files();
     start_tasks(context, &parts, inputs.rows, inputs.inbox, &rollout_context, configs).await?;
 
@@ -198,10 +200,25 @@ async fn create_parts(
     })
 }
 
+async fn start_validators(
+    context: &StartContext<'_>,
+    parts: &RegistryParts,
+    configs: &ConfigService,
+) -> Result<(), StartError> {
+    validators::prepare(&parts.plugins, &context.settings.validators).await?;
+    configs.set_validators(Arc::new(NodeValidators {
+        settings: context.current_settings.clone(),
+        plugins: parts.plugins.clone(),
+        trials: parts.rollouts.trials().clone(),
+    }));
+    Ok(())
+}
+
 fn rollout_context(
     context: &StartContext<'_>,
     parts: &RegistryParts,
     lookup: ActiveLookup,
+    configs: &ConfigService,
 ) -> RolloutContext {
     RolloutContext {
         settings: context.current_settings.clone(),
@@ -216,6 +233,7 @@ fn rollout_context(
             grpc: parts.server.clone(),
             lookup,
         }),
+        configs: Arc::new(StoredConfigs(configs.clone())),
         clock: context.clock.clone(),
     }
 }

@@ -4,7 +4,7 @@
 //! Certificates are read again in either case, so that a mistake elsewhere in the file cannot hold up their renewal.
 
 use super::error::StartError;
-use super::{PortsTls, limits, setup};
+use super::{PortsTls, limits, setup, validators};
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
 use muster_events::hooks::{Hooks, PreparedHooks};
@@ -115,6 +115,7 @@ impl SettingsReloader {
         named_checks::validate(settings, plugins, secrets).await?;
         let filters = LocalFilters::load(plugins, secrets, &settings.filters, &settings.subscribers).await?;
         let hooks = self.hooks.prepare_with(secrets, &settings.hooks).await?;
+        validators::prepare(plugins, &settings.validators).await?;
         self.rollouts.compile_checks(settings).await;
         Ok((filters, hooks))
     }

@@ -3,9 +3,9 @@
 //!
 //! Recorded and replayed calls get no pooled connection, so traces never contain `kept` or `keep`.
 
-use crate::bindings::since_v0_1_5::dial::{DialError, Host, HostConnection, SecureError};
-use crate::bindings::since_v0_1_5::tls::Certificate;
-use crate::bindings::since_v0_1_5::types::Problem;
+use crate::bindings::since_v0_1_6::dial::{DialError, Host, HostConnection, SecureError};
+use crate::bindings::since_v0_1_6::tls::Certificate;
+use crate::bindings::since_v0_1_6::types::Problem;
 use crate::net::connection::connect_tcp;
 use crate::net::connection::{TargetConnection, TargetStream};
 use crate::net::tls::{self, GuestTlsOptions, TlsHandshake};

@@ -9,8 +9,8 @@ mod proxied;
 mod request;
 mod transport;
 
-use crate::bindings::since_v0_1_5::fetch::{FetchError, Host, Request, Response, SecureError};
-use crate::bindings::since_v0_1_5::tls::Certificate;
+use crate::bindings::since_v0_1_6::fetch::{FetchError, Host, Request, Response, SecureError};
+use crate::bindings::since_v0_1_6::tls::Certificate;
 use crate::input::sealed_secrets::{self, CallSecrets};
 use crate::net::tls::{AbortOnDrop, GuestTlsOptions, TlsHandshake};
 use crate::policy::call_scope::CallScope;

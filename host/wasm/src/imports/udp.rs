@@ -1,8 +1,8 @@
 //! The `udp` interface: datagrams to the target of the current check, within the limits of `dial`.
 
 use super::dial::{DialResult, describe_result, dial_error};
-use crate::bindings::since_v0_1_5::dial::DialError;
-use crate::bindings::since_v0_1_5::udp::{Host, HostSocket};
+use crate::bindings::since_v0_1_6::dial::DialError;
+use crate::bindings::since_v0_1_6::udp::{Host, HostSocket};
 use crate::net::datagram::{TargetSocket, is_unicast};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::trace::HostCallSource;

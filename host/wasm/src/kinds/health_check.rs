@@ -6,8 +6,8 @@ mod recording;
 pub use fault_injection::FaultInjectionError;
 pub use recording::RecordedProbe;
 
-use crate::bindings::since_v0_1_5::health_check::exports::muster::plugin::checker;
-use crate::bindings::since_v0_1_5::health_probe::exports::muster::plugin::prober;
+use crate::bindings::since_v0_1_6::health_check::exports::muster::plugin::checker;
+use crate::bindings::since_v0_1_6::health_probe::exports::muster::plugin::prober;
 use crate::error::PluginError;
 use crate::input::requests::{CheckCall, CheckInput};
 use crate::input::sealed_secrets::guest_settings;

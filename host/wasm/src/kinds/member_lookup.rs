@@ -1,6 +1,6 @@
 //! Calls member-lookup plugins, using the core crate's types.
 
-use crate::bindings::since_v0_1_5::member_lookup::exports::muster::plugin::lookup as wit;
+use crate::bindings::since_v0_1_6::member_lookup::exports::muster::plugin::lookup as wit;
 use crate::error::PluginError;
 use crate::input::requests::{LookupCall, LookupFiles, LookupNames, ThisNode};
 use crate::input::sealed_secrets::guest_settings;
@@ -135,7 +135,7 @@ impl GuestExport<LookupWorld> for FindExport<'_> {
     async fn call(
         &self,
         store: &mut Store<GuestState>,
-        exports: &crate::bindings::since_v0_1_5::member_lookup::MemberLookup,
+        exports: &crate::bindings::since_v0_1_6::member_lookup::MemberLookup,
     ) -> wasmtime::Result<Result<LookupResponse, GuestError>> {
         let settings = guest_settings(&self.plugin.descriptor, &self.plugin.sealed, self.settings);
         let ThisNode { address, port, standalone } = self.node;

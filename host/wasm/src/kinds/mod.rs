@@ -1,5 +1,6 @@
 //! The typed interface of each kind of plugin.
 
+pub(crate) mod config_validator;
 pub(crate) mod event_hook;
 pub(crate) mod health_check;
 pub(crate) mod member_lookup;

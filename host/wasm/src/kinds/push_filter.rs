@@ -1,6 +1,6 @@
 //! Calls push-filter plugins, using the core crate's types.
 
-use crate::bindings::since_v0_1_5::push_filter::exports::muster::plugin::filter as wit;
+use crate::bindings::since_v0_1_6::push_filter::exports::muster::plugin::filter as wit;
 use crate::error::PluginError;
 use crate::input::candidates::{FilterView, SubscriberReads};
 use crate::input::requests::FilterCall;
@@ -174,7 +174,7 @@ impl GuestExport<FilterWorld> for SelectExport<'_> {
     async fn call(
         &self,
         store: &mut Store<GuestState>,
-        exports: &crate::bindings::since_v0_1_5::push_filter::PushFilter,
+        exports: &crate::bindings::since_v0_1_6::push_filter::PushFilter,
     ) -> wasmtime::Result<Result<Selection, GuestError>> {
         // A filter's manifest cannot have sealed secrets.
         let no_secrets = SealedSecrets::default();

@@ -253,11 +253,13 @@ impl PluginManifest {
                     .into(),
             ),
             _ if !is_check && !hosts.is_empty() => unsupported("hosts"),
-            PluginKind::PushFilter if !sealed_secrets.is_empty() => unsupported("sealed-secrets"),
+            PluginKind::PushFilter | PluginKind::ConfigValidator if !sealed_secrets.is_empty() => {
+                unsupported("sealed-secrets")
+            }
             _ if !is_lookup && !names.is_empty() => unsupported("names"),
             _ if !is_check && *dial => unsupported("dial"),
             _ if !is_check && *wasi_sockets => unsupported("wasi-sockets"),
-            PluginKind::PushFilter if !fetch.is_empty() => unsupported("fetch"),
+            PluginKind::PushFilter | PluginKind::ConfigValidator if !fetch.is_empty() => unsupported("fetch"),
             _ if !is_lookup && !files.is_empty() => unsupported("files"),
             _ if !is_check && !privileged_settings.is_empty() => unsupported("privileged-settings"),
             _ => Ok(()),
@@ -268,7 +270,7 @@ impl PluginManifest {
     pub(crate) fn cpu(&self) -> Duration {
         self.limits.cpu.unwrap_or(Duration::from_millis(match self.plugin.kind {
             PluginKind::HealthCheck => 50,
-            PluginKind::MemberLookup | PluginKind::EventHook => 200,
+            PluginKind::MemberLookup | PluginKind::EventHook | PluginKind::ConfigValidator => 200,
             PluginKind::PushFilter => 10,
         }))
     }
@@ -282,7 +284,7 @@ fn kind<'de, D: Deserializer<'de>>(input: D) -> Result<PluginKind, D::Error> {
     let word = String::deserialize(input)?;
     PluginKind::from_world(&word).ok_or_else(|| {
         D::Error::custom(format!(
-            "kind must be health-check, member-lookup, push-filter or event-hook, got {word:?}"
+            "kind must be health-check, member-lookup, push-filter, event-hook or config-validator, got {word:?}"
         ))
     })
 }

@@ -11,12 +11,13 @@ pub const MAX_COMPONENT_BYTES: usize = 64 << 20;
 /// Major and minor version of `muster:plugin` that this host supports.
 pub(crate) const API: (u64, u64) = (0, 1);
 /// The exported interface that identifies each plugin kind, and its world.
-const EXPORTS: [(&str, PluginKind, &str); 5] = [
+const EXPORTS: [(&str, PluginKind, &str); 6] = [
     ("muster:plugin/prober", PluginKind::HealthCheck, "health-probe"),
     ("muster:plugin/checker", PluginKind::HealthCheck, "health-check"),
     ("muster:plugin/lookup", PluginKind::MemberLookup, "member-lookup"),
     ("muster:plugin/filter", PluginKind::PushFilter, "push-filter"),
     ("muster:plugin/hook", PluginKind::EventHook, "event-hook"),
+    ("muster:plugin/validator", PluginKind::ConfigValidator, "config-validator"),
 ];
 
 /// Static properties of a component.

@@ -13,7 +13,7 @@ use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use crate::sandbox::linker;
 use crate::sandbox::world::PluginWorld;
 use crate::{ComponentInfo, LoadError, PluginManifest};
-use muster_core::plugin::Descriptor;
+use muster_core::plugin::{Descriptor, PluginKind};
 use wasmtime::component::Component;
 
 /// Runs all checks that do not require compiling.
@@ -106,6 +106,11 @@ pub(crate) fn finish<W: PluginWorld>(
     plugin: LoadedPlugin<W>,
     descriptor: Descriptor,
 ) -> Result<LoadedPlugin<W>, LoadError> {
+    if let Some(key) = descriptor.secrets().next().filter(|_| W::KIND == PluginKind::ConfigValidator) {
+        let text =
+            format!("setting {key:?}: a validator cannot have secrets, because publishers read its messages");
+        return Err(LoadError::InvalidDescriptor { plugin: plugin.name.to_string(), text });
+    }
     let sealed = SealedSecrets::new(&plugin.manifest.grants.sealed_secrets, &descriptor)
         .map_err(LoadError::Manifest)?;
     // A misspelt key would leave the setting unprotected.

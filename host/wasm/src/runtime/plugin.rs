@@ -15,7 +15,7 @@ use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::ProbeReplayCache;
 use crate::sandbox::world::PluginWorld;
 use crate::{FaultKind, PluginError};
-use muster_core::{Millis, plugin::Descriptor};
+use muster_core::{Millis, plugin::Descriptor, plugin::PluginKind};
 use parking_lot::{Mutex, MutexGuard};
 use std::{
     collections::BTreeMap,
@@ -232,6 +232,8 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         guest.idle_since = now;
         // WASI sockets could still be connected to the previous target.
         let is_single_use = policy.mode == InstanceMode::Fresh || self.manifest.grants.wasi_sockets;
+        // A validator could show one publisher the content of another.
+        let is_single_use = is_single_use || W::KIND == PluginKind::ConfigValidator;
         let state = guest.store.data();
         let is_exhausted = guest.calls >= policy.calls
             || state.memory.is_over_half_full()

@@ -5,7 +5,7 @@ use crate::runtime::code_cache::CodeCache;
 use crate::runtime::inspect::ComponentInfo;
 use crate::runtime::metrics::PluginCounters;
 use crate::runtime::plugin::{HostShared, LoadedPlugin};
-use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld, PluginWorld};
+use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld, PluginWorld, ValidatorWorld};
 use arc_swap::ArcSwap;
 use muster_core::plugin::{Descriptor, PluginKind};
 use parking_lot::RwLock;
@@ -25,6 +25,9 @@ pub(crate) struct HostInner {
     pub(crate) hooks: PluginRegistry<HookWorld>,
     pub(crate) lookups: PluginRegistry<LookupWorld>,
     pub(crate) filters: PluginRegistry<FilterWorld>,
+    pub(crate) validators: PluginRegistry<ValidatorWorld>,
+    /// Permits for calls of validators, each of which occupies a blocking thread.
+    pub(crate) validating: Arc<Semaphore>,
     pub(crate) max_in_flight: usize,
     pub(crate) handle: Handle,
     pub(crate) runtime: Option<Runtime>,
@@ -84,14 +87,17 @@ impl HostInner {
         plugin: &str,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, PluginError> {
-        self.handle.spawn(task).await.map_err(|error| {
-            let plugin = plugin.to_owned();
-            if error.is_panic() {
-                PluginError::Trap { plugin, text: "the host's own function failed".into() }
-            } else {
-                PluginError::Stopped { plugin }
-            }
-        })
+        self.handle.spawn(task).await.map_err(|error| task_error(plugin, &error))
+    }
+}
+
+/// Returns the error for a call whose task did not finish.
+pub(crate) fn task_error(plugin: &str, error: &tokio::task::JoinError) -> PluginError {
+    let plugin = plugin.to_owned();
+    if error.is_panic() {
+        PluginError::Trap { plugin, text: "the host's own function failed".into() }
+    } else {
+        PluginError::Stopped { plugin }
     }
 }
 

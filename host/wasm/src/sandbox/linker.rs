@@ -1,6 +1,6 @@
 //! Links the host functions that a manifest grants.
 
-use crate::bindings::since_v0_1_5::{candidates, dial, fetch, files, host, names, question, tls, udp};
+use crate::bindings::since_v0_1_6::{candidates, dial, fetch, files, host, names, question, tls, udp};
 use crate::policy::manifest::PluginManifest;
 use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::PluginKind;
@@ -91,7 +91,7 @@ pub(crate) fn linker(engine: &Engine, manifest: &PluginManifest) -> wasmtime::Re
         PluginKind::PushFilter => {
             candidates::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
         }
-        PluginKind::HealthCheck => {}
+        PluginKind::HealthCheck | PluginKind::ConfigValidator => {}
     }
     if grants.dial || !grants.fetch.is_empty() {
         wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;

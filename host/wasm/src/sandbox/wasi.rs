@@ -27,8 +27,8 @@ pub(crate) fn wasi(
 ) -> (WasiCtx, Option<SocketPolicy>) {
     let mut builder = WasiCtxBuilder::new();
     builder.stderr(stderr).max_random_size(MAX_RANDOM_BYTES);
-    if manifest.plugin.kind == PluginKind::PushFilter {
-        // Filters must be deterministic so that their selections can be cached.
+    if matches!(manifest.plugin.kind, PluginKind::PushFilter | PluginKind::ConfigValidator) {
+        // These must be deterministic, because their results are cached or compared.
         builder
             .wall_clock(WallClock(|| Duration::ZERO))
             // Go's runtime does not start if the clock reads zero.

@@ -1,7 +1,7 @@
 //! One trait for all worlds, so that loading, pooling and limits are implemented once.
 
-use crate::bindings::since_v0_1_5::{
-    event_hook, health_check, health_probe, member_lookup, push_filter, types,
+use crate::bindings::since_v0_1_6::{
+    config_validator, event_hook, health_check, health_probe, member_lookup, push_filter, types,
 };
 use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::PluginKind;
@@ -142,4 +142,8 @@ world! {
 world! {
     /// Event hooks.
     HookWorld, EventHook, event_hook::EventHook, EventHookPre
+}
+world! {
+    /// Configuration validators.
+    ValidatorWorld, ConfigValidator, config_validator::ConfigValidator, ConfigValidatorPre
 }

@@ -32,6 +32,11 @@ fn every_guest_on_disk_has_a_test() {
 }
 
 guests! {
+    forbids {
+        async fn reports_findings_and_is_never_quarantined(stage) {
+            crate::validators::reports_findings_and_is_never_quarantined(stage, component("forbids").await).await;
+        }
+    }
     posts {
         async fn delivers_and_classifies_failures(stage) {
             crate::hooks::delivers_and_classifies_failures(stage, component("posts").await).await;

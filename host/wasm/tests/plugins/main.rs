@@ -20,4 +20,5 @@ mod support;
 mod tls;
 mod traces;
 mod udp;
+mod validators;
 mod wasi_http;

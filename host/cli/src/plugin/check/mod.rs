@@ -10,6 +10,7 @@ mod lookup;
 mod report;
 mod settings;
 mod targets;
+mod validator;
 
 use super::call::LoadedPlugin;
 use super::{Failure, events};
@@ -39,6 +40,8 @@ pub(crate) struct PluginCheckArgs {
     #[arg(long, value_name = "FILE")]
     events: Option<PathBuf>,
     #[command(flatten)]
+    sample: validator::SampleArgs,
+    #[command(flatten)]
     output: OutputArgs,
 }
 
@@ -63,6 +66,7 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
             PluginKind::HealthCheck => health::check(&loaded, &plugin_settings, &mut report).await?,
             PluginKind::MemberLookup => lookup::check(&loaded, &plugin_settings, &mut report).await?,
             PluginKind::EventHook => hook::check(&loaded, &plugin_settings, events, &mut report).await?,
+            PluginKind::ConfigValidator => validator::check(&loaded, &plugin_settings, &check.sample, &mut report).await?,
             PluginKind::PushFilter => filter::check(&loaded, &plugin_settings, &mut report).await?,
         }
         Ok((loaded.name().to_owned(), report))

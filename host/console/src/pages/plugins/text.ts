@@ -6,12 +6,14 @@ export const t = {
     'push-filter': tr('Push filters', '推送过滤器'),
     'member-lookup': tr('Member lookups', '节点发现'),
     'event-hook': tr('Event hooks', '事件钩子'),
+    'config-validator': tr('Configuration validators', '配置校验器'),
   },
   kind: {
     'health-check': tr('Health check', '健康检查'),
     'push-filter': tr('Push filter', '推送过滤器'),
     'member-lookup': tr('Member lookup', '节点发现'),
     'event-hook': tr('Event hook', '事件钩子'),
+    'config-validator': tr('Configuration validator', '配置校验器'),
   },
   states: {
     active: tr('Active', '生效中'),

@@ -140,8 +140,11 @@ async fn submit(
 fn plugin_id(call: &HttpCall<'_, PluginApi>, plugin: PluginParams) -> Result<(PluginKind, String), ApiError> {
     let PluginParams { name, kind } = plugin;
     let kind = kind.as_deref().map(|kind_name| {
-        let unknown =
-            || ApiError::illegal("kind: must be health-check, member-lookup, push-filter or event-hook");
+        let unknown = || {
+            ApiError::illegal(
+                "kind: must be health-check, member-lookup, push-filter, event-hook or config-validator",
+            )
+        };
         PluginKind::from_world(kind_name).ok_or_else(unknown)
     });
     let kind = kind.transpose()?;

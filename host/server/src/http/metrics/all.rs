@@ -43,6 +43,7 @@ metrics! { CURRENT:
     // Configurations.
     CONFIGS = Gauge "muster_configurations" [] "Configurations with a regular version or a beta release";
     CONFIGS_LISTENED = Gauge "muster_configurations_listened" [] "Configurations that a client of this node listens to";
+    CONFIG_VALIDATIONS = Counter "muster_config_validations_total" ["plugin", "result"] "Contents that were given to a validator: valid, invalid, failed or skipped";
     CONFIG_CLIENTS = Gauge "muster_configuration_clients" ["protocol"] "Clients that listen to configurations: long polls for http, connections for grpc";
     MIGRATION_LAG = Gauge "muster_migration_lag_seconds" [] "Age of the oldest change that the link to Nacos may not have seen; only during a migration";
     MIGRATION_CONFLICTS = Gauge "muster_migration_conflicts" [] "Configurations that were changed on the side that follows; only during a migration";

@@ -192,6 +192,10 @@ impl HealthCounts {
 fn write_configs(scrape: &mut Scrape, configs: &ConfigService) {
     scrape.add_single(&all::CONFIGS, configs.index().len());
     scrape.add_single(&all::CONFIGS_LISTENED, configs.index().listened_count());
+    let mut validations = scrape.metric(&all::CONFIG_VALIDATIONS);
+    for ((plugin, result), count) in configs.validation_counts() {
+        validations.add(&[&plugin, result], count);
+    }
     let listeners = configs.index().listener_counts();
     let mut clients = scrape.metric(&all::CONFIG_CLIENTS);
     clients.add(&["http"], listeners.long_polls);

@@ -1,6 +1,6 @@
 //! Where a request goes: the target of a check, or a URL from the settings.
 
-use crate::bindings::since_v0_1_5::fetch::FetchError;
+use crate::bindings::since_v0_1_6::fetch::FetchError;
 use crate::net::tls::{GuestTlsOptions, TlsHandshake};
 use http::Uri;
 use std::net::SocketAddr;

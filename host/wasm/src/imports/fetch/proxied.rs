@@ -4,7 +4,7 @@
 use super::destination::FetchPeer;
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
 use super::transport::{connect_error, exchange_on, resolve_system};
-use crate::bindings::since_v0_1_5::fetch::{FetchError, Response, SecureError};
+use crate::bindings::since_v0_1_6::fetch::{FetchError, Response, SecureError};
 use crate::net::connection::connect_tcp;
 use crate::net::proxy::HttpProxy;
 use crate::net::tls::TlsHandshake;

@@ -1,7 +1,7 @@
 //! Validates the path and headers of a plugin's request, and builds the HTTP request.
 
 use super::destination::FetchDestination;
-use crate::bindings::since_v0_1_5::fetch::{FetchError, Request};
+use crate::bindings::since_v0_1_6::fetch::{FetchError, Request};
 use crate::sanitize::one_line;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::Full;

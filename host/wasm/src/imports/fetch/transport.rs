@@ -2,7 +2,7 @@
 
 use super::destination::{FetchPeer, MAX_CHECK_BODY_BYTES};
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
-use crate::bindings::since_v0_1_5::fetch::{FetchError, Response, SecureError};
+use crate::bindings::since_v0_1_6::fetch::{FetchError, Response, SecureError};
 use crate::net::connection::connect_tcp;
 use crate::net::dns::{self, DnsError};
 use crate::net::resolver::{ResolveError, resolve};
@@ -194,7 +194,7 @@ async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) ->
 }
 
 pub(super) fn connect_error(error: io::Error) -> FetchError {
-    use crate::bindings::since_v0_1_5::dial::DialError;
+    use crate::bindings::since_v0_1_6::dial::DialError;
     match crate::imports::dial::dial_error(error) {
         DialError::Refused => FetchError::Refused,
         DialError::TimedOut => FetchError::TimedOut,

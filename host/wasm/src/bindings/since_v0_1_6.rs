@@ -1,4 +1,4 @@
-//! Bindings for `muster:plugin@0.1.5`: five worlds that share one set of types. Wasmtime also links
+//! Bindings for `muster:plugin@0.1.6`: six worlds that share one set of types. Wasmtime also links
 //! components of every older 0.1 version against them.
 
 #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic, reason = "generated code")]
@@ -6,7 +6,7 @@
 /// The `health-check` world. Defines `types`, `host`, `tls`, `dial`, `udp` and `fetch`.
 pub mod health_check {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.5",
+        path: "../../wit/since_v0.1.6",
         world: "muster:plugin/health-check",
         imports: {
             "muster:plugin/host": trappable,
@@ -26,7 +26,7 @@ pub mod health_check {
 /// The `health-probe` world. Defines `question`.
 pub mod health_probe {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.5",
+        path: "../../wit/since_v0.1.6",
         world: "muster:plugin/health-probe",
         imports: { "muster:plugin/question": trappable, default: async | trappable },
         exports: { default: async },
@@ -45,7 +45,7 @@ pub mod health_probe {
 /// The `member-lookup` world. Defines `files` and `names`.
 pub mod member_lookup {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.5",
+        path: "../../wit/since_v0.1.6",
         world: "muster:plugin/member-lookup",
         imports: { default: async | trappable },
         exports: { default: async },
@@ -62,7 +62,7 @@ pub mod member_lookup {
 /// The `push-filter` world. Defines `candidates`.
 pub mod push_filter {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.5",
+        path: "../../wit/since_v0.1.6",
         world: "muster:plugin/push-filter",
         imports: { default: trappable },
         exports: { default: async },
@@ -79,7 +79,7 @@ pub mod push_filter {
 /// The `event-hook` world.
 pub mod event_hook {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.5",
+        path: "../../wit/since_v0.1.6",
         world: "muster:plugin/event-hook",
         imports: { default: async | trappable },
         exports: { default: async },
@@ -89,6 +89,21 @@ pub mod event_hook {
             "muster:plugin/host": super::health_check::muster::plugin::host,
             "muster:plugin/tls": super::health_check::muster::plugin::tls,
             "muster:plugin/fetch": super::health_check::muster::plugin::fetch,
+        },
+    });
+}
+
+/// The `config-validator` world.
+pub mod config_validator {
+    wasmtime::component::bindgen!({
+        path: "../../wit/since_v0.1.6",
+        world: "muster:plugin/config-validator",
+        imports: { default: async | trappable },
+        exports: { default: async },
+        ownership: Borrowing { duplicate_if_necessary: true },
+        with: {
+            "muster:plugin/types": super::health_check::muster::plugin::types,
+            "muster:plugin/host": super::health_check::muster::plugin::host,
         },
     });
 }

@@ -1,0 +1,155 @@
+use super::*;
+
+const SCHEMA: &str = r##"{
+  "type": "object",
+  "properties": {
+    "db": {
+      "type": "object", "required": ["url"], "additionalProperties": false,
+      "properties": {
+        "url": {"type": "string", "pattern": "^jdbc:"},
+        "pool-size": {"$ref": "#/$defs/size"},
+        "ports": {"type": "array", "items": {"$ref": "#/$defs/size"}},
+        "tls": {"type": "boolean"}
+      }
+    }
+  },
+  "$defs": {"size": {"type": "integer", "minimum": 1, "maximum": 200}}
+}"##;
+
+fn run(style: &str, schema: &str, name: &str, content: &str) -> Result<Vec<String>, Fault> {
+    let settings = Settings::with_defaults(&JsonSchema::describe(), &[("style", style)]);
+    let findings = JsonSchema::inspect(&Change::new(name, content).with_rules(schema), &settings)?;
+    Ok(findings
+        .iter()
+        .map(|found| format!("{} {}: {}", found.line.unwrap(), found.path, found.message))
+        .collect())
+}
+
+fn spring(name: &str, content: &str) -> Vec<String> {
+    run("spring", SCHEMA, name, content).unwrap()
+}
+
+#[test]
+fn every_spelling_of_the_same_settings_gets_the_same_findings() {
+    for (name, content) in [
+        ("a.yaml", "db:\n  url: jdbc:x\n  pool-size: 500\n  ports: [1, x]\n  tsl: on\n"),
+        ("a.YML", "\u{feff}#\ndb.url: jdbc:x\ndb.pool-size: '500'\ndb.ports: 1, x\ndb: {tsl: on}\n"),
+        (
+            "a.properties",
+            "db.ports[0]=1\r\ndb.url jdbc\\:x\r\ndb.pool-size = 500\r\ndb.ports[1]:x\r\ndb.t\\u0073l=\\\r\n on",
+        ),
+        (
+            "a.json",
+            "{\"db\": {\n\t\"url\": \"jdbc:\\ud83d\\ude00\",\n\"pool-size\": /* a */ 500, // b\n\"ports\": [1, \"x\"],\n\"tsl\": true}}",
+        ),
+    ] {
+        let expected = [
+            "3 db.pool-size: must be at most 200, not 500",
+            "4 db.ports[1]: must be of type integer, not \"x\"",
+            "5 db.tsl: is not allowed by the schema",
+        ];
+        assert_eq!(spring(name, content), expected, "{name}");
+    }
+}
+
+#[test]
+fn spring_style_converts_text_and_accepts_placeholders() {
+    let content = "db.url=${URL}\ndb.pool-size=${PORT:80}\ndb.tls=Yes\ndb.ports=\nlog.a=1\nlog.a.b=2";
+    assert_eq!(spring("a.properties", content), [""; 0]);
+    let plain = run("plain", SCHEMA, "a.yaml", "db: {url: 'jdbc:', pool-size: '5'}\ndb.tls: 7");
+    assert_eq!(plain.unwrap(), ["1 db.pool-size: must be of type integer, not \"5\""]);
+    let schema = r#"{"additionalProperties": {"not": {"const": 1}, "oneOf": [{"type": "integer"}, {"type": "string"}]}}"#;
+    assert_eq!(run("spring", schema, "a.yaml", "a: ${A}\nb: 2\nc: 1").unwrap(), ["3 c: must not be \"1\""]);
+}
+
+#[test]
+fn later_documents_are_merged_over_the_first() {
+    let yaml = "db: {url: 'jdbc:', ports: [1, 0]}\n---\ndb.pool-size: 0\n---\ndb: {ports: [300]}\n---\n";
+    let expected = [
+        "1 db.ports[1]: must be at least 1, not 0",
+        "3 db.pool-size: must be at least 1, not 0",
+        "5 db.ports[0]: must be at most 200, not 300",
+    ];
+    assert_eq!(spring("a.yaml", yaml), expected);
+    let properties = "db.url=x\n#---\ndb.url=jdbc:";
+    assert_eq!(spring("a.properties", properties), ["1 db.url: must match ^jdbc:, not \"x\""]);
+}
+
+#[test]
+fn aliases_and_merge_keys_are_expanded() {
+    let yaml = "base: &base {pool-size: 900, tls: 7}\ndb:\n  <<: *base\n  tls: true";
+    assert_eq!(
+        spring("a.yaml", yaml),
+        ["1 db.pool-size: must be at most 200, not 900", "2 db.url: is required"]
+    );
+}
+
+#[test]
+fn each_keyword_accepts_and_rejects() {
+    for (schema, valid, invalid) in [
+        (r#""type": ["null", "integer"]"#, "2.0", "2.5"),
+        (r#""enum": [1, {"a": [true]}]"#, r#"{"a": [true]}"#, r#""1""#),
+        (r#""exclusiveMinimum": 1"#, "1.5", "1"),
+        (r#""exclusiveMaximum": 1"#, r#""5""#, "1"),
+        (r#""multipleOf": 0.1"#, "0.3", "0.35"),
+        (r#""maxLength": 2"#, r#""配置""#, r#""abc""#),
+        (r#""minItems": 1"#, "[0]", "[]"),
+        (r#""maxProperties": 0"#, "{}", r#"{"a": 1}"#),
+        (r#""uniqueItems": true"#, r#"[1, "1"]"#, "[1, 1.0]"),
+        (r#""prefixItems": [true], "items": false"#, "[1]", "[1, 2]"),
+        (r#""items": [{"const": 1}], "additionalItems": {"const": 2}"#, "[1, 2]", "[1, 1]"),
+        (r#""contains": {"const": 1}"#, "[2, 1]", "[2]"),
+        (r#""contains": {"const": 1}, "maxContains": 1"#, "[1]", "[1, 1]"),
+        (
+            r#""patternProperties": {"^x-": true}, "additionalProperties": false"#,
+            r#"{"x-a": 1}"#,
+            r#"{"a": 1}"#,
+        ),
+        (r#""propertyNames": {"maxLength": 1}"#, r#"{"a": 1}"#, r#"{"ab": 1}"#),
+        (r#""dependentRequired": {"a": ["b"]}"#, r#"{"b": 1}"#, r#"{"a": 1}"#),
+        (r#""dependencies": {"a": {"required": ["b"]}}"#, "{}", r#"{"a": 1}"#),
+        (r#""anyOf": [{"const": 1}, {"const": 2}]"#, "2", "3"),
+        (r#""oneOf": [{"minimum": 1}, {"minimum": 2}]"#, "1", "2"),
+        (r#""if": {"minimum": 5}, "then": {"const": 7}, "else": {"const": 1}"#, "7", "2"),
+        (r##""type": "array", "items": {"$ref": "#"}"##, "[[[]]]", "[[1]]"),
+    ] {
+        let count = |content| run("plain", &format!("{{{schema}}}"), "a.json", content).unwrap().len();
+        assert_eq!((count(valid), count(invalid)), (0, 1), "{schema}");
+    }
+}
+
+#[test]
+fn a_schema_that_cannot_be_enforced_is_a_fault() {
+    for (schema, expected) in [
+        ("{\n\"type\": }", "line 2: expected a value"),
+        ("type: int", "type must be one of"),
+        (r#"{"properties": {"a": {"maximum": "5"}}}"#, "expected a number"),
+        (r#"{"pattern": "(?=a)"}"#, "unsupported pattern"),
+        (r#"{"$ref": "other.json"}"#, "must point into this schema"),
+        (r##"{"$ref": "#/$defs/a"}"##, "does not exist"),
+        (r#"{"unevaluatedProperties": false}"#, "is not supported"),
+    ] {
+        let fault = format!("{:?}", run("spring", schema, "a.yaml", "").unwrap_err());
+        assert!(fault.contains(expected), "{fault}");
+    }
+    assert!(run("spring", r##"{"$ref": "#"}"##, "a.yaml", "a: 1").is_err());
+    assert!(run("spring", "{}", "a.xml", "<a/>").is_err());
+}
+
+#[test]
+fn unreadable_content_is_a_finding() {
+    let level = |n: usize| format!("a{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9));
+    let aliases = format!("a0: &a0 x\n{}", (1..12).map(level).collect::<String>());
+    for (name, content, expected) in [
+        ("a.yaml", aliases, "too many values"),
+        ("a.yaml", "a: &a [*a]".to_owned(), "its own parent"),
+        ("a.yaml", "a: [".to_owned(), "cannot be parsed"),
+        ("a.json", "[".repeat(10_000), "deeper than"),
+        ("a.json", "{\"a\": 1,}".to_owned(), "expected a key"),
+        ("a.properties", "a.".repeat(10_000), "deeper than"),
+        ("a.properties", "a=\\u12".to_owned(), "four hexadecimal digits"),
+    ] {
+        let findings = spring(name, &content);
+        assert!(findings.len() == 1 && findings[0].contains(expected), "{findings:?}");
+    }
+}
