@@ -15,6 +15,7 @@ TIMEOUT_SECONDS = 10 * 60
 # With second opinions a node compiles all health checks before it is ready.
 SETTINGS = """\
 filter = [{{ plugin = "same-cluster-first" }}, {{ plugin = "canary" }}, {{ plugin = "version-match" }}]
+validator = [{{ plugin = "json-schema" }}]
 node = {{ address = "127.0.0.1", data-dir = "data" }}
 http = {{ bind = "127.0.0.1:0" }}
 grpc = {{ enabled = false }}

@@ -7,7 +7,7 @@ use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
 /// Writes an archive into the node's directory and returns its path.
-fn write_archive(node: &Node, entries: &[(&str, &[u8])]) -> String {
+pub(super) fn write_archive(node: &Node, entries: &[(&str, &[u8])]) -> String {
     let path = node.directory().join("import.zip");
     let mut writer = ZipWriter::new(std::fs::File::create(&path).expect("a file"));
     for (name, content) in entries {

@@ -19,6 +19,7 @@ mod relaxed_names;
 mod signals;
 mod trust;
 mod user_errors;
+mod validators;
 mod verify;
 
 use muster_tests::node::{binary, command};

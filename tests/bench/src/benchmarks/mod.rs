@@ -14,6 +14,7 @@ mod restart;
 mod swap;
 mod targets;
 mod tokens;
+mod validator;
 
 use crate::context::Context;
 use tokio::runtime::{Builder, Runtime};
@@ -46,6 +47,8 @@ pub(crate) enum Benchmark {
     Lists,
     /// Requests with a token against requests without
     Tokens,
+    /// The schema validator against native code
+    Validator,
 }
 
 impl Benchmark {
@@ -71,6 +74,7 @@ impl Benchmark {
             Self::Hooks => Runtime::new()?.block_on(hooks::run(context)),
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
             Self::Tokens => Runtime::new()?.block_on(tokens::run(context)),
+            Self::Validator => validator::run(context),
         }
     }
 }
