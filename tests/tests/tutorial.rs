@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 const MARK: &str = "<!-- test:tutorial -->";
 
-/// Three builds on a busy machine.
+/// Five builds on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(540);
 
 fn root() -> PathBuf {
@@ -77,7 +77,7 @@ fn tutorial_works_from_an_empty_directory() {
     let output = bash(dir.path(), &blocks().concat(), &environment);
     for line in [
         "test result: ok. 3 passed",
-        "muster:plugin/health-probe@0.1.5",
+        "muster:plugin/health-probe@0.1.6",
         "ping: conforms",
         "verdict   passed",
         "dial.write",
@@ -89,6 +89,9 @@ fn tutorial_works_from_an_empty_directory() {
         "taken, it is signed by our team",
         "does not match these files",
         "refused, it was changed after it was signed",
+        "keep-keys: conforms",
+        "new.properties: error: port: must not be removed",
+        "validation failed: port: must not be removed (keep-keys)",
     ] {
         assert!(output.contains(line), "no {line:?} in {output}");
     }
