@@ -1,6 +1,7 @@
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
 import type { Named } from '../lib/links';
+import { matchesWildcards } from '../lib/search';
 import { ApiError, type Schemas } from './client';
 
 export type Session = Schemas['Session'];
@@ -22,19 +23,6 @@ function resourceName(kind: ResourceKind, object: Named | string = '*'): string 
   return `${namespace}:${group}:${kind === 'services' ? 'naming' : 'config'}/${name}`;
 }
 
-function matches(pattern: string, resource: string): boolean {
-  const [first = '', ...parts] = pattern.replace(/^:/, 'public:').split('*');
-  const last = parts.pop();
-  if (last === undefined) return resource === first;
-  let at = first.length;
-  for (const part of parts) {
-    at = resource.indexOf(part, at);
-    if (at < 0) return false;
-    at += part.length;
-  }
-  return resource.startsWith(first) && resource.endsWith(last) && at <= resource.length - last.length;
-}
-
 /**
  * Returns the permission that the user lacks for an action, or `undefined` if it seems allowed. It only disables
  * controls in advance; the node decides. For services and configurations, a string `object` names a namespace.
@@ -48,7 +36,8 @@ export function missingPermission(
   const scope = session.access[kind][action];
   const resource = resourceName(kind, object);
   const isGranted = (permission: Session['permissions'][number]): boolean =>
-    permission.action.includes(action.charAt(0)) && matches(permission.resource, resource);
+    permission.action.includes(action.charAt(0)) &&
+    matchesWildcards(permission.resource.replace(/^:/, 'public:'), resource);
   const isAllowed =
     scope === 'all' || (scope === 'some' && (resource.endsWith('*') || session.permissions.some(isGranted)));
   return isAllowed ? undefined : `${action} ${resource}`;

@@ -19,6 +19,7 @@ interface FieldProps {
   placeholder?: string;
   autocomplete?: string;
   accept?: string;
+  maxLength?: number;
   min?: number;
   max?: number;
   step?: number | 'any';

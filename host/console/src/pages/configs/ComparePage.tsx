@@ -2,6 +2,7 @@ import { CircleCheck, GitCompareArrows } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { Schemas } from '../../api/client';
+import { useNamespaceName } from '../../api/namespaces';
 import { useApi } from '../../api/query';
 import { Page } from '../../app/Page';
 import { time, UNKNOWN } from '../../lib/format';
@@ -13,13 +14,13 @@ import { Card } from '../../ui/Card';
 import { Empty, NoMatch } from '../../ui/Empty';
 import { FilterInput } from '../../ui/FilterInput';
 import { Heading } from '../../ui/Heading';
+import { NamespaceField } from '../../ui/Namespace';
 import { Segmented } from '../../ui/Segmented';
 import { Status } from '../../ui/Status';
 import { type Column, Table } from '../../ui/Table';
 import { common } from '../../ui/text';
 import type { Tone } from '../../ui/tone';
 import { listText } from './list/text';
-import { NamespaceField } from './NamespaceField';
 import { text } from './text';
 
 type Row = Schemas['ComparedConfig'];
@@ -72,6 +73,7 @@ export function ComparePage(): JSX.Element {
   const [target, setTarget] = useParam('with');
   const [shown, setShown] = useParam('show', 'differences');
   const [filter] = useParam('q');
+  const nameOf = useNamespaceName();
   const query = useApi(
     '/v3/admin/muster/configs/compare',
     { namespaceId: source, targetNamespaceId: target },
@@ -108,7 +110,7 @@ export function ComparePage(): JSX.Element {
             {() => (
               <Table
                 label={listText.compareTitle}
-                columns={columns(source, target)}
+                columns={columns(nameOf(source), nameOf(target))}
                 rows={rows}
                 rowKey={(row) => `${row.groupName}/${row.dataId}`}
                 href={rowHref}

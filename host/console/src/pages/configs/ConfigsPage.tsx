@@ -2,9 +2,12 @@ import { Download, FileCode, GitCompareArrows, Plus, Upload } from 'lucide-preac
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { useAction } from '../../api/action';
+import { useDefaultNamespace, useNamespaceName } from '../../api/namespaces';
+import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
 import { Page } from '../../app/Page';
 import { href, useNamespace, useParam } from '../../lib/router';
+import { useScrollRestoration } from '../../lib/scroll';
 import { Async } from '../../ui/Async';
 import { Button } from '../../ui/Button';
 import { Card } from '../../ui/Card';
@@ -13,29 +16,46 @@ import { ErrorNotice } from '../../ui/ErrorState';
 import { FilterInput } from '../../ui/FilterInput';
 import { Heading } from '../../ui/Heading';
 import { Menu } from '../../ui/Menu';
+import { Segmented } from '../../ui/Segmented';
 import { DeleteDialog } from './DeleteDialog';
 import { CloneDialog } from './list/CloneDialog';
 import { ConfigTable } from './list/ConfigTable';
 import { CreateDialog } from './list/CreateDialog';
-import { DraftLinks } from './list/DraftLinks';
+import { DeletedTable } from './list/DeletedTable';
 import { exportNamespace } from './list/export';
+import { FilterSelects } from './list/FilterSelects';
+import { FILTER_NAMES, useFilters } from './list/filters';
 import { ImportDialog } from './list/ImportDialog';
+import { PendingLinks } from './list/PendingLinks';
 import { SelectionActions } from './list/SelectionActions';
 import { listText } from './list/text';
 import { useConfigs } from './list/useConfigs';
+import { resource } from './model';
 import { text } from './text';
+
+const VIEWS = [
+  { id: 'existing', label: listText.existing },
+  { id: 'deleted', label: listText.deletedConfigs },
+];
 
 export function ConfigsPage(): JSX.Element {
   const namespace = useNamespace();
   const term = useParam('q')[0].trim();
-  const { all, rows, isSearching, isTruncated, searchError } = useConfigs(namespace, term);
+  const nameOf = useNamespaceName();
+  const filters = useFilters();
+  const [view, setView] = useParam('show', 'existing');
+  const showsDeleted = view === 'deleted';
+  const { all, rows, isSearching, isTruncated, searchError } = useConfigs(namespace, showsDeleted ? '' : term, filters);
+  useScrollRestoration('configs', !showsDeleted && !!all.data && !isSearching);
+  const proposals = useApi('/v3/admin/muster/config/releases', { namespaceId: namespace });
+  const proposed = useMemo(() => new Set(proposals.data?.map(resource)), [proposals.data]);
   const [selection, setSelection] = useState<ReadonlySet<string>>(new Set());
   // Actions apply only to rows that the filter shows.
   const selected = useMemo(() => rows.filter(({ id }) => selection.has(id)), [rows, selection]);
   const [dialog, setDialog] = useState<'create' | 'import' | 'clone' | 'delete'>();
   const exporting = useAction();
   const missing = usePermission('write', 'configs');
-  const target = namespace ?? 'public';
+  const target = useDefaultNamespace('configs');
   const close = (): void => setDialog(undefined);
 
   const importButton = (
@@ -43,13 +63,14 @@ export function ConfigsPage(): JSX.Element {
       {listText.import}
     </Button>
   );
-  const empty = term ? (
-    !isSearching && <NoMatch />
-  ) : (
-    <Empty icon={FileCode} title={listText.empty(namespace ?? '')}>
-      <p>{listText.emptyHint}</p>
-    </Empty>
-  );
+  const empty =
+    term || Object.values(filters).some(Boolean) ? (
+      !isSearching && <NoMatch clears={['q', ...FILTER_NAMES]} />
+    ) : (
+      <Empty icon={FileCode} title={listText.empty(namespace ? nameOf(namespace) : '')}>
+        <p>{listText.emptyHint}</p>
+      </Empty>
+    );
   const footer = isSearching ? listText.searching : isTruncated ? listText.truncated : undefined;
   return (
     <Page title={text.configs} namespaced>
@@ -62,36 +83,47 @@ export function ConfigsPage(): JSX.Element {
           items={[
             { label: listText.compareTitle, icon: GitCompareArrows, href: href('configs/compare', { ns: target }) },
             {
-              label: listText.exportAll(target),
+              label: listText.exportAll(nameOf(target)),
               icon: Download,
               onClick: () => void exporting.run(() => exportNamespace(target)),
             },
           ]}
         />
       </Heading>
-      <DraftLinks />
+      <PendingLinks proposals={proposals.data ?? []} />
       <div class="row between">
-        <FilterInput label={listText.search} />
-        {selected.length > 0 && <SelectionActions configs={selected} exporting={exporting} onOpen={setDialog} />}
+        <div class="row grow">
+          <FilterInput label={showsDeleted ? listText.filter : listText.search} />
+          <FilterSelects rows={all.data?.items ?? []} />
+          <Segmented label={text.view} choices={VIEWS} value={view} onChange={setView} />
+        </div>
+        {!showsDeleted && selected.length > 0 && (
+          <SelectionActions configs={selected} exporting={exporting} onOpen={setDialog} />
+        )}
       </div>
-      <ErrorNotice error={exporting.error ?? searchError} />
-      <Card flush footer={footer}>
-        <Async query={all}>
-          {() => (
-            <ConfigTable
-              rows={rows}
-              term={term}
-              showsNamespace={!namespace}
-              selection={selection}
-              onSelect={setSelection}
-              empty={empty}
-            />
-          )}
-        </Async>
-      </Card>
-      {dialog === 'create' && <CreateDialog namespace={target} onClose={close} />}
-      {dialog === 'import' && <ImportDialog namespace={target} onClose={close} />}
-      {dialog === 'clone' && <CloneDialog configs={selected} namespace={target} onClose={close} />}
+      <ErrorNotice error={exporting.error ?? searchError ?? (all.error ? null : proposals.error)} />
+      {showsDeleted ? (
+        <DeletedTable namespaceId={namespace} term={term} filters={filters} />
+      ) : (
+        <Card flush footer={footer}>
+          <Async query={all}>
+            {() => (
+              <ConfigTable
+                rows={rows}
+                term={term}
+                showsNamespace={!namespace}
+                proposed={proposed}
+                selection={selection}
+                onSelect={setSelection}
+                empty={empty}
+              />
+            )}
+          </Async>
+        </Card>
+      )}
+      {dialog === 'create' && <CreateDialog group={filters.groupName} onClose={close} />}
+      {dialog === 'import' && <ImportDialog onClose={close} />}
+      {dialog === 'clone' && <CloneDialog configs={selected} onClose={close} />}
       {dialog === 'delete' && <DeleteDialog configs={selected} onClose={close} />}
     </Page>
   );

@@ -1,6 +1,7 @@
 // Drafts belong to the browser tab. They survive navigation, a reload and a new login, but are not left on the disk
 // of a shared computer; closing the tab asks first.
 import { createStore, useStore } from '../../lib/store';
+import { endingOf, type LineEnding } from './editor/lines';
 import {
   ABSENT,
   type BetaRule,
@@ -8,6 +9,7 @@ import {
   type ConfigState,
   type ConfigType,
   editable,
+  isSameRule,
   published,
   resource,
   typeOfName,
@@ -20,6 +22,9 @@ export interface Snapshot {
   type: ConfigType;
 }
 
+/** What describes a configuration, as the API's parameters. */
+export type Details = Partial<Record<'appName' | 'configTags' | 'desc' | 'use' | 'effect' | 'schema', string>>;
+
 export interface Draft {
   key: ConfigKey;
   content: string;
@@ -28,14 +33,16 @@ export interface Draft {
   base: Snapshot;
   /** The `betasOf` the configuration when the draft began. */
   betas: string;
-  /** The beta whose content the draft began with. */
+  /** The beta that the draft continues. It ends when the draft is published to everyone. */
   source?: Snapshot & { name: string; rule: BetaRule };
-  /** The published version from which that beta was started, if another one has replaced it. */
-  forkedFrom?: Snapshot;
+  /** The published version from which that beta was started, if another one has or may have replaced it. */
+  forkedFrom?: Snapshot | 'unknown';
   /** Limits the publish to some clients. */
   rule?: BetaRule;
-  /** The beta version that ends when the draft is published to everyone. */
-  promotes?: string;
+  /** Chosen or pasted. Otherwise, the draft has that of the version that it began from. */
+  lineEnding?: LineEnding;
+  details?: Details;
+  comment?: string;
 }
 
 const STORAGE_KEY = 'muster.drafts';
@@ -60,6 +67,12 @@ export function setDraft(key: ConfigKey, draft: Draft | undefined): void {
   }
 }
 
+/** Changes the stored draft, or else `initial`. A draft without changes is removed. */
+export function changeDraft(initial: Draft, changes: Partial<Draft>): void {
+  const next = { ...(drafts.value[resource(initial.key)] ?? initial), ...changes };
+  setDraft(next.key, isChanged(next) ? next : undefined);
+}
+
 /** Removes a draft that was published, unless the user has typed more since. */
 export function removePublishedDraft({ key, content }: Draft): void {
   if (drafts.value[resource(key)]?.content === content) setDraft(key, undefined);
@@ -76,7 +89,9 @@ export function betasOf({ versions }: ConfigState): string {
 export function betaSource(response: ConfigState, name: string): Draft['source'] {
   const version = response.versions.find((one) => one.name === name);
   if (!version?.rule || version.encrypted || response.content === null) return undefined;
-  return { name, rule: version.rule, md5: version.md5, content: response.content, type: editable(version.type) };
+  // Text is the default of a beta that names no format. A promotion then keeps the published one.
+  const type = editable(editable(version.type) === 'text' ? (published(response)?.type ?? 'text') : version.type);
+  return { name, rule: version.rule, md5: version.md5, content: response.content, type };
 }
 
 /** Returns a draft without changes. */
@@ -86,7 +101,22 @@ export function newDraft(key: ConfigKey, state: ConfigState): Draft {
   return { key, content, type, base: { md5: version?.md5 ?? ABSENT, content, type }, betas: betasOf(state) };
 }
 
-/** A rule counts as a change, so that a draft keeps its audience whatever its text is. */
-export function isChanged({ content, type, base, rule, promotes }: Draft): boolean {
-  return content !== base.content || type !== base.type || rule !== undefined || promotes !== undefined;
+export function lineEndingOf({ lineEnding, content, source, base }: Draft): LineEnding {
+  return lineEnding ?? endingOf(content.includes('\n') ? content : (source ?? base).content);
+}
+
+/** A beta counts as a change, so that a draft keeps its audience whatever its text is. */
+export function isChanged(draft: Draft): boolean {
+  const { content, type, base, rule, source, details } = draft;
+  const hasOtherEnding = lineEndingOf(draft) !== endingOf(base.content);
+  return content !== base.content || type !== base.type || hasOtherEnding || !!(rule ?? source ?? details);
+}
+
+export function differsFromSource({ content, type, source }: Draft): boolean {
+  return content !== source?.content || type !== source.type;
+}
+
+/** Returns the version that the draft's audience had when the draft began. */
+export function comparedVersion({ rule, source, base }: Draft): Snapshot {
+  return source && isSameRule(rule, source.rule) ? source : base;
 }

@@ -1,23 +1,17 @@
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
 import { Page } from '../../app/Page';
 import { useRoute } from '../../lib/router';
 import { Skeleton } from '../../ui/Async';
 import { ComparePage } from './ComparePage';
 import { ConfigsPage } from './ConfigsPage';
 import { type ConfigKey, resource } from './model';
+import { useLazy } from './useLazy';
 import './configs.css';
 
-type DetailModule = typeof import('./detail/ConfigPage');
+const loadDetail = (): Promise<typeof import('./detail/ConfigPage')> => import('./detail/ConfigPage');
 
-let loaded: DetailModule | undefined;
-
-/** The editor is larger than the rest of the console, so it is loaded only when a configuration is opened. */
 function LazyConfigPage({ config }: { config: ConfigKey }): JSX.Element {
-  const [module, setModule] = useState<DetailModule | Error | undefined>(loaded);
-  useEffect(() => void import('./detail/ConfigPage').then(setModule, setModule), []);
-  if (module instanceof Error) throw module;
-  loaded = module;
+  const module = useLazy(loadDetail);
   return module ? (
     <module.ConfigPage config={config} />
   ) : (

@@ -5,6 +5,7 @@ export type ConfigType = Schemas['ConfigType'];
 export type ConfigVersion = Schemas['ConfigVersion'];
 export type ConfigState = Schemas['ConfigState'];
 export type BetaRule = Schemas['BetaRule'];
+export type Release = Schemas['ConfigRelease'];
 
 /** A configuration's identity, as the API's parameters. */
 export interface ConfigKey {
@@ -13,8 +14,8 @@ export interface ConfigKey {
   dataId: string;
 }
 
-/** As `casMd5`, it matches no content, so that a publish can only create. */
-export const ABSENT = '0';
+/** The MD5 of a version that does not exist, in the conditions of a write. */
+export const ABSENT = 'none';
 
 export const TYPE_NAMES: Record<ConfigType, string> = {
   yaml: 'YAML',
@@ -51,6 +52,24 @@ export function resource({ namespaceId, groupName, dataId }: ConfigKey): string 
 /** Returns the version for all clients. */
 export function published(state: ConfigState): ConfigVersion | undefined {
   return state.versions.find(({ rule }) => !rule);
+}
+
+export function hasBetas(state: ConfigState, except?: string): boolean {
+  return state.versions.some(({ rule, name }) => rule && name !== except);
+}
+
+export function waitingProposal({ release }: ConfigState): Release | undefined {
+  return release?.state === 'waiting' ? release : undefined;
+}
+
+export function isSameRule(a: BetaRule | undefined, b: BetaRule): boolean {
+  return a?.kind === b.kind && a.expression === b.expression;
+}
+
+/** Returns a rule's expression at a length that fits a button. */
+export function shortRule(rule: BetaRule | null): string {
+  const expression = rule?.expression.trim() || '…';
+  return expression.length > 40 ? `${expression.slice(0, 39)}…` : expression;
 }
 
 export function ruleParameters(rule: BetaRule | undefined): { betaIps?: string; tag?: string; grayLabels?: string } {

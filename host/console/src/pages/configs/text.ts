@@ -38,11 +38,15 @@ export const text = {
   unified: tr('Unified', '合并显示'),
   draftBadge: tr('Draft, not published', '草稿，未发布'),
   newBadge: tr('Not published', '未发布'),
-  forEveryone: tr('For everyone', '面向全部客户端'),
-  forBeta: tr(
-    (rule: string) => `Beta, only for ${rule || '…'}`,
-    (rule) => `灰度，仅面向 ${rule || '…'}`,
+  forEveryone: tr(
+    (namespace: string) => `For everyone in ${namespace}`,
+    (namespace) => `面向 ${namespace} 的全部客户端`,
   ),
+  forBeta: tr(
+    (rule: string, namespace: string) => `Beta in ${namespace}, only for ${rule}`,
+    (rule, namespace) => `${namespace} 的灰度，仅面向 ${rule}`,
+  ),
+  whenYouBegan: tr('when you began', '你开始编辑时'),
   published: tr('Published', '已发布'),
   byAt: tr(
     (user: string, time: string) => `by ${user}, ${time}`,
@@ -58,7 +62,24 @@ export const text = {
     (line: number, column: number) => `Line ${line}, column ${column}`,
     (line, column) => `第 ${line} 行，第 ${column} 列`,
   ),
-  noProblems: tr('No problems', '没有问题'),
+  line: tr(
+    (line: number) => `Line ${line}`,
+    (line) => `第 ${line} 行`,
+  ),
+  lineEnding: tr('Line ending', '换行符'),
+  existingFinding: tr(
+    (plugin: string) => `${plugin}; in the published version too`,
+    (plugin) => `${plugin}；已发布的版本中也存在`,
+  ),
+  skipped: tr(
+    (plugin: string, reason: string) => `Not checked by ${plugin}: ${reason}`,
+    (plugin, reason) => `未经 ${plugin} 校验：${reason}`,
+  ),
+  skipReasons: {
+    'no-rules': tr('it has no rules for this configuration', '此配置没有对应的校验规则'),
+    quarantined: tr('it is quarantined', '插件已被隔离'),
+    'not-permitted': tr('it runs only for users who may write', '仅对有写权限的用户运行'),
+  },
   notChecked: tr('Syntax not checked', '未检查语法'),
   leaveEditor: tr('Esc, then Tab leaves the editor', '先按 Esc 再按 Tab 可离开编辑器'),
   discard: tr('Discard my draft', '放弃草稿'),
@@ -92,11 +113,30 @@ export const text = {
     (type: string) => `Valid ${type}`,
     (type) => `${type} 语法正确`,
   ),
-  checking: tr('Checking the syntax', '正在检查语法'),
+  checking: tr('Checking the content', '正在检查内容'),
   blank: tr('The content is empty', '内容为空'),
   unresolved: tr('Resolve the conflicts between <<<<<<< and >>>>>>>', '请先解决 <<<<<<< 与 >>>>>>> 之间的冲突'),
-  publishInvalid: tr('Publish despite the syntax error', '忽略语法错误并发布'),
-  rejected: tr('The node’s settings refuse content with syntax errors.', '节点的设置不允许发布有语法错误的内容。'),
+  endingChanges: tr(
+    (ending: string) => `The line endings change to ${ending}`,
+    (ending) => `换行符将改为 ${ending}`,
+  ),
+  publishInvalid: tr('Continue despite the errors', '忽略错误并继续'),
+  rejected: tr('The node’s settings refuse content with these errors.', '节点的设置不允许发布有这些错误的内容。'),
+  noQuorum: tr('The cluster has no quorum, so nothing can be published', '多数节点不可达，暂时无法发布'),
+  comment: tr('Comment', '变更说明'),
+  commentHint: tr('Optional, shown in the history', '可选，将显示在历史中'),
+  needsRole: tr(
+    (role: string) => `Only a user with the role ${role} can delete this configuration or stop its betas.`,
+    (role) => `只有拥有 ${role} 角色的用户才能删除此配置或停止其灰度。`,
+  ),
+  changedSinceOpened: tr(
+    'Somebody changed the configuration meanwhile, so it was left as it is. Look at it again first.',
+    '配置刚刚被他人修改，因此未做改动。请重新查看后再操作。',
+  ),
+  forkUnknown: tr(
+    'The history does not reach back to the start of the beta. Check that the difference undoes no later change.',
+    '历史记录未覆盖到灰度开始的时间。请确认这些差异不会撤销此后的修改。',
+  ),
   unchangedSince: tr('Nobody has published since you began', '你开始编辑后无人发布'),
   changedSince: tr(
     (user: string, time: string) => `${user} published another version at ${time}.`,
@@ -130,7 +170,10 @@ export const text = {
     (count) => `${count} 个监听者仍在使用旧版本`,
   ),
   show: tr('Show', '查看'),
-  audience: tr('Who gets it', '发布范围'),
+  audienceIn: tr(
+    (namespace: string) => `Who gets it in ${namespace}`,
+    (namespace) => `在 ${namespace} 中的发布范围`,
+  ),
   everyone: tr('Everyone', '全部客户端'),
   listenerCount: tr(
     (count: number) => plural(count, 'listener'),
@@ -157,16 +200,34 @@ export const text = {
     '其他客户端保持当前版本。你可以随时停止灰度或全量发布。',
   ),
   betasStay: tr('Clients that match a running beta keep it.', '匹配现有灰度的客户端继续使用灰度版本。'),
-  betaEnds: tr('The beta ends with this publish.', '发布后灰度将结束。'),
-  publishBetaTo: tr(
-    (count: number) => `Publish the beta to ${plural(count, 'client')}`,
-    (count) => `发布灰度到 ${count} 个客户端`,
+  betaFirst: tr(
+    'Your draft differs from the beta, so it goes to the beta first.',
+    '草稿与灰度内容不同，因此会先发布到灰度。',
+  ),
+  onlyInBeta: tr(
+    (cause: string) => `Your draft was published as the beta, but its promotion failed. ${cause}`,
+    (cause) => `草稿已发布到灰度，但全量发布失败。${cause}`,
+  ),
+  betaEnds: tr(
+    (rule: string) => `The beta for ${rule} ends with this publish.`,
+    (rule) => `发布后，面向 ${rule} 的灰度将结束。`,
   ),
   publishAll: tr('Publish to everyone', '全量发布'),
-  publishBeta: tr('Publish the beta', '发布灰度'),
+  publishAllIn: tr(
+    (namespace: string) => `Publish to everyone in ${namespace}`,
+    (namespace) => `在 ${namespace} 全量发布`,
+  ),
+  publishRestIn: tr(
+    (namespace: string) => `Publish to everyone in ${namespace} who is not in a beta`,
+    (namespace) => `发布到 ${namespace} 中灰度以外的全部客户端`,
+  ),
+  publishBetaIn: tr(
+    (rule: string, namespace: string) => `Publish the beta for ${rule} in ${namespace}`,
+    (rule, namespace) => `在 ${namespace} 向 ${rule} 发布灰度`,
+  ),
   wasPublished: tr(
-    (name: string) => `Published ${name}`,
-    (name) => `已发布 ${name}`,
+    (name: string, namespace: string) => `Published ${name} in ${namespace}`,
+    (name, namespace) => `已在 ${namespace} 发布 ${name}`,
   ),
 
   betaFor: tr(
@@ -175,6 +236,10 @@ export const text = {
   ),
   editBeta: tr('Edit the beta', '编辑灰度'),
   stopBeta: tr('Stop the beta', '停止灰度'),
+  stopBetaIn: tr(
+    (namespace: string) => `Stop the beta in ${namespace}`,
+    (namespace) => `在 ${namespace} 停止灰度`,
+  ),
   stopBetaEffect: tr('Its clients return to the published version.', '灰度客户端将恢复使用已发布的版本。'),
   stopOnlyBeta: tr(
     'Nothing is published for everyone, so its clients lose the configuration.',

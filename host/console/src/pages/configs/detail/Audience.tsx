@@ -60,14 +60,24 @@ export function Audience({
       </div>
       <div class="audience">
         <label class="checkbox">
-          <input type="radio" name="audience" checked={!!rule} onChange={() => setRule('addresses')} />
+          <input
+            type="radio"
+            name="audience"
+            checked={!!rule}
+            onChange={() => (draft.source ? change({ rule: draft.source.rule }) : setRule('addresses'))}
+          />
           <span>
             <span class="name">{text.someFirst}</span> <small class="muted">{text.beta}</small>
           </span>
         </label>
         {rule && (
           <div class="stack">
-            <Segmented label={text.someFirst} choices={KINDS} value={rule.kind} onChange={setRule} />
+            <Segmented
+              label={text.someFirst}
+              choices={KINDS}
+              value={rule.kind}
+              onChange={(kind) => kind !== rule.kind && setRule(kind)}
+            />
             <input
               class="mono"
               aria-label={text.rule}

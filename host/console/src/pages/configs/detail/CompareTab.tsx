@@ -1,32 +1,31 @@
 import { GitCompareArrows } from 'lucide-preact';
 import type { JSX } from 'preact';
+import { useNamespaceName } from '../../../api/namespaces';
 import { useApi } from '../../../api/query';
-import { time } from '../../../lib/format';
 import { useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Empty } from '../../../ui/Empty';
-import { type ConfigVersion, published } from '../model';
+import { published, shortRule } from '../model';
 import { text } from '../text';
-import { Diff } from './Diff';
+import { Diff, diffLayout, versionNote } from './Diff';
 import { StartDraftButton } from './StartDraftButton';
-import { diffLayout, type Editing } from './useEditing';
+import type { Editing } from './useEditing';
 
 /** Marks a beta in the `with` parameter, which otherwise names a namespace. */
 export const BETA_PREFIX = 'beta:';
 
-function note(version: ConfigVersion | undefined): string {
-  return version ? text.byAt(version.user ?? text.anonymous, time(version.modified)) : text.absent;
-}
-
 /** Compares the published version with a beta, or with the configuration of the same name in another namespace. */
 export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
-  const { config, state, draft } = editing;
+  const { config, namespace, state, draft } = editing;
+  const nameOf = useNamespaceName();
   const namespaces = useApi('/v3/admin/core/namespace/list', {});
   const choices = [
     ...state.versions.flatMap(({ name, rule }) =>
-      rule ? { id: BETA_PREFIX + name, label: text.betaFor(rule.expression.slice(0, 60)) } : [],
+      rule ? { id: BETA_PREFIX + name, label: text.betaFor(shortRule(rule)) } : [],
     ),
-    ...(namespaces.data ?? []).flatMap(({ namespace: id }) => (id === config.namespaceId ? [] : { id, label: id })),
+    ...(namespaces.data ?? []).flatMap(({ namespace: id }) =>
+      id === config.namespaceId ? [] : { id, label: nameOf(id) },
+    ),
   ];
   const [requested, setOther] = useParam('with');
   const other = requested || choices[0]?.id;
@@ -64,8 +63,8 @@ export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
             type={draft.base.type}
             original={state.content ?? ''}
             value={content}
-            left={{ title: version ? text.published : config.namespaceId, note: note(published(state)) }}
-            right={{ title: version ? text.beta : other, note: note(compared) }}
+            left={{ title: version ? text.published : namespace, note: versionNote(published(state)) }}
+            right={{ title: version ? text.beta : nameOf(other), note: versionNote(compared) }}
           />
         )}
       </Async>

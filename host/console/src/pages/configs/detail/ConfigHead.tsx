@@ -5,22 +5,21 @@ import { Button } from '../../../ui/Button';
 import { Segmented } from '../../../ui/Segmented';
 import { Badge } from '../../../ui/Status';
 import { Tabs } from '../../../ui/Tabs';
-import { published } from '../model';
+import { published, shortRule, waitingProposal } from '../model';
+import { proposalText } from '../proposalText';
 import { text } from '../text';
+import { diffLayout } from './Diff';
 import { DiscardButton } from './DiscardButton';
 import { useListeners } from './queries';
-import { diffLayout, type Editing } from './useEditing';
+import type { Editing } from './useEditing';
 
 const LAYOUTS = (['edit', 'split', 'unified'] as const).map((id) => ({ id, label: text[id] }));
 
-function shorten(rule: string): string {
-  return rule.length > 30 ? `${rule.slice(0, 29)}…` : rule;
-}
-
 export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }): JSX.Element {
-  const { config, state, draft, hasDraft, layout, setLayout, missing } = editing;
+  const { config, namespace, state, draft, hasDraft, layout, setLayout, missing } = editing;
   const tabs = [
     { id: 'content', label: text.content },
+    ...(state.release ? [{ id: 'proposal', label: proposalText.proposal, count: waitingProposal(state) && 1 }] : []),
     {
       id: 'history',
       label: text.history,
@@ -34,9 +33,9 @@ export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }):
     <div class="config-head">
       <h1>{config.dataId}</h1>
       {hasDraft ? <Badge tone="warning">{text.draftBadge}</Badge> : !published(state) && <Badge>{text.newBadge}</Badge>}
-      {(hasDraft || state.versions.some(({ rule }) => rule)) && tab === 'content' && (
+      {tab === 'content' && (hasDraft || state.versions.length > 0) && (
         <Badge tone={draft.rule && 'accent'}>
-          {draft.rule ? text.forBeta(shorten(draft.rule.expression)) : text.forEveryone}
+          {draft.rule ? text.forBeta(shortRule(draft.rule), namespace) : text.forEveryone(namespace)}
         </Badge>
       )}
       <Tabs tabs={tabs} current={tab} clears={['view', 'change', 'against', 'with']} />

@@ -12,11 +12,15 @@ import { ContentTab } from './ContentTab';
 import { DetailsTab } from './DetailsTab';
 import { HistoryTab } from './HistoryTab';
 import { ListenersTab } from './ListenersTab';
+import { ProposalPanel } from './ProposalPanel';
+import { ProposalTab } from './ProposalTab';
 import { ReviewPanel } from './ReviewPanel';
 import { useEditing } from './useEditing';
+import { useProposal } from './useProposal';
 
 const TABS = {
   content: ContentTab,
+  proposal: ProposalTab,
   history: HistoryTab,
   listeners: ListenersTab,
   compare: CompareTab,
@@ -26,7 +30,7 @@ const TABS = {
 function frame({ namespaceId: ns, groupName, dataId }: ConfigKey): Omit<Parameters<typeof Page>[0], 'children'> {
   const crumbs = [
     { label: text.configs, href: href('configs', { ns }) },
-    { label: groupName, href: href('configs', { ns, q: groupName }) },
+    { label: groupName, href: href('configs', { ns, group: groupName }) },
   ];
   return { title: dataId, crumbs, namespaced: true, full: true };
 }
@@ -36,13 +40,19 @@ function Loaded({ config, state, error }: { config: ConfigKey; state: ConfigStat
   const [name] = useParam('tab');
   const tab = Object.hasOwn(TABS, name) ? (name as keyof typeof TABS) : 'content';
   const Tab = TABS[tab];
-  const isReviewing = tab === 'content' && editing.layout !== 'edit';
+  const proposal = useProposal(editing, tab === 'proposal');
+  const { shown } = proposal;
+  const panel = shown ? (
+    <ProposalPanel key={shown.release.id} editing={editing} proposal={proposal} shown={shown} />
+  ) : (
+    tab === 'content' && editing.layout !== 'edit' && <ReviewPanel editing={editing} />
+  );
   return (
-    <Page {...frame(config)} panel={isReviewing && <ReviewPanel editing={editing} />}>
+    <Page {...frame(config)} panel={panel}>
       <ConfigHead editing={editing} tab={tab} />
       <div class="editor-area grow">
         <ErrorNotice error={error} />
-        <Tab editing={editing} />
+        <Tab editing={editing} proposal={proposal} />
       </div>
     </Page>
   );

@@ -21,6 +21,7 @@ function describe({ state, draft }: Editing, conflict: Conflict): [message: stri
   }
   const version = published(state);
   if (!version) return [text.deletedSince, text.recreate];
+  if (conflict === 'fork' && draft.forkedFrom === 'unknown') return [text.forkUnknown, text.keepDraft];
   const message = conflict === 'fork' ? text.changedSinceBeta : text.changedSince;
   return [message(version.user ?? text.anonymous, time(version.modified)), text.merge];
 }

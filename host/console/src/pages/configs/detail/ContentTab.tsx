@@ -1,28 +1,39 @@
 import type { EditorView } from '@codemirror/view';
 import { FileQuestion, Lock } from 'lucide-preact';
 import type { JSX } from 'preact';
-import { useRef, useState } from 'preact/hooks';
-import { time } from '../../../lib/format';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { hrefWith, useParam } from '../../../lib/router';
 import { Button } from '../../../ui/Button';
 import { Empty } from '../../../ui/Empty';
 import { Notice } from '../../../ui/Notice';
 import { findConflict } from '../conflict';
-import { withEndingOf } from '../editor/lines';
-import { published } from '../model';
+import { comparedVersion, lineEndingOf } from '../draft';
+import { type LineEnding, withEnding } from '../editor/lines';
+import { ABSENT, type ConfigVersion, published, waitingProposal } from '../model';
+import { StopBetaDialog } from '../StopBetaDialog';
 import { text } from '../text';
 import { BetaBand } from './BetaBand';
 import { ConflictBand } from './ConflictBand';
-import { Diff } from './Diff';
+import { Diff, versionNote } from './Diff';
+import { ProposalBand } from './ProposalTab';
 import { StatusBar } from './StatusBar';
 import type { Editing } from './useEditing';
 
 export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
-  const { config, state, draft, hasDraft, change, layout, syntax, missing, isEncrypted } = editing;
+  const { config, state, draft, hasDraft, change, layout, check, missing, isEncrypted } = editing;
   const viewRef = useRef<EditorView>(null);
   const [cursor, setCursor] = useState<[number, number]>([1, 1]);
   const [isNew] = useParam('new');
-  if (state.versions.length === 0 && !hasDraft && !isNew) {
+  const [stopping, setStopping] = useState<ConfigVersion>();
+  const proposal = waitingProposal(state);
+  // Leaving the review removes the button that had the focus.
+  useEffect(() => {
+    if (layout === 'edit' && hasDraft && document.activeElement === document.body) viewRef.current?.focus();
+  }, [layout, hasDraft]);
+  const dialog = stopping && (
+    <StopBetaDialog config={config} state={state} beta={stopping} onClose={() => setStopping(undefined)} />
+  );
+  if (state.versions.length === 0 && !hasDraft && !isNew && !proposal && !stopping) {
     const actions = (
       <>
         <Button missing={missing} href={hrefWith({ new: '1' })}>
@@ -37,10 +48,15 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
       </Empty>
     );
   }
-  const version = published(state);
   const conflict = findConflict(draft, state);
   const isReadOnly = isEncrypted || missing !== undefined;
-  const note = version ? text.byAt(version.user ?? text.anonymous, time(version.modified)) : text.absent;
+  const isAgainstBeta = comparedVersion(draft) === draft.source;
+  const version = isAgainstBeta ? state.versions.find(({ name }) => name === draft.source?.name) : published(state);
+  function edit(value: string, pasted?: LineEnding): void {
+    // A new configuration takes its line ending from pasted text, unless the user has chosen one.
+    const lineEnding = draft.lineEnding ?? (draft.base.md5 === ABSENT && pasted === 'CRLF' ? pasted : undefined);
+    change({ lineEnding, content: withEnding(lineEnding ?? lineEndingOf(draft), value) });
+  }
   return (
     <>
       {isEncrypted && (
@@ -49,27 +65,38 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
         </Notice>
       )}
       {conflict && <ConflictBand editing={editing} conflict={conflict} />}
+      {layout === 'edit' && proposal && <ProposalBand release={proposal} />}
       {layout === 'edit' &&
         state.versions.map(
-          (beta) => beta.rule && <BetaBand key={beta.name} editing={editing} beta={beta} rule={beta.rule} />,
+          (beta) =>
+            beta.rule && (
+              <BetaBand
+                key={beta.name}
+                editing={editing}
+                beta={beta}
+                rule={beta.rule}
+                onStop={() => setStopping(beta)}
+              />
+            ),
         )}
       <Diff
         layout={layout}
         type={draft.type}
-        original={state.content ?? ''}
+        original={isAgainstBeta ? comparedVersion(draft).content : (state.content ?? '')}
         value={draft.content}
-        left={{ title: text.published, note, md5: version?.md5 }}
+        left={
+          isAgainstBeta && version?.md5 !== draft.source?.md5
+            ? { title: text.beta, note: text.whenYouBegan }
+            : { title: isAgainstBeta ? text.beta : text.published, note: versionNote(version), md5: version?.md5 }
+        }
         right={{ title: text.yourDraft, note: text.keptInTab }}
-        problem={syntax.result?.error}
+        problems={check.problems}
         viewRef={viewRef}
         onCursor={setCursor}
-        onChange={
-          isReadOnly
-            ? undefined
-            : (value) => change({ content: withEndingOf((draft.source ?? draft.base).content, value) })
-        }
+        onChange={isReadOnly ? undefined : edit}
       />
       <StatusBar editing={editing} cursor={cursor} isReadOnly={isReadOnly} viewRef={viewRef} />
+      {dialog}
     </>
   );
 }

@@ -1,7 +1,6 @@
 import { Copy, FileQuestion, Pencil, Trash2 } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { call } from '../../../api/client';
 import { usePermission } from '../../../api/session';
 import { bytes, dateTime, shellQuote, UNKNOWN } from '../../../lib/format';
 import { Button } from '../../../ui/Button';
@@ -9,15 +8,27 @@ import { Card } from '../../../ui/Card';
 import { CopyField } from '../../../ui/Copy';
 import { Dialog } from '../../../ui/Dialog';
 import { Empty } from '../../../ui/Empty';
-import { Field, fieldText } from '../../../ui/Field';
+import { NamespaceName } from '../../../ui/Namespace';
 import { Properties } from '../../../ui/Properties';
 import { common } from '../../../ui/text';
 import { DeleteDialog } from '../DeleteDialog';
+import { changedDetails, DetailFields } from '../DetailFields';
 import { CloneDialog } from '../list/CloneDialog';
 import { listText } from '../list/text';
-import { TYPE_NAMES } from '../model';
+import { published, TYPE_NAMES } from '../model';
+import { saveDetails } from '../publish';
 import { text } from '../text';
 import type { Editing } from './useEditing';
+
+function EditDialog(props: Pick<Editing, 'config' | 'state'> & { onClose: () => void }): JSX.Element {
+  const [{ config, state }] = useState(props);
+  const save = (form: FormData): Promise<void> => saveDetails(config, state, changedDetails(form, published(state)));
+  return (
+    <Dialog title={text.editDetails} confirm={common.save} onSubmit={save} onClose={props.onClose}>
+      <DetailFields version={published(state)} />
+    </Dialog>
+  );
+}
 
 export function DetailsTab({ editing: { config, state, missing } }: { editing: Editing }): JSX.Element {
   const [dialog, setDialog] = useState<'edit' | 'clone' | 'delete'>();
@@ -26,19 +37,15 @@ export function DetailsTab({ editing: { config, state, missing } }: { editing: E
   const [version] = state.versions;
   if (!version || !state.id) return <Empty icon={FileQuestion} title={text.missing(config.dataId)} />;
   const { namespaceId, groupName, dataId } = config;
-  const save = (form: FormData): Promise<unknown> =>
-    call('put', '/v3/admin/cs/config/metadata', {
-      ...config,
-      desc: fieldText(form, 'description'),
-      configTags: fieldText(form, 'tags'),
-    });
+  const role = state.approval?.mayDelete === false ? state.approval.approvers : undefined;
+  const betas = state.versions.filter(({ rule }) => rule).length;
   return (
     <div class="config-body">
       <div class="config-details stack">
         <Card>
           <Properties
             items={[
-              [common.namespace, namespaceId],
+              [common.namespace, <NamespaceName key="namespace" id={namespaceId} withId />],
               [common.group, groupName],
               [text.description, version.description || UNKNOWN],
               [text.tags, version.tags.join(', ') || UNKNOWN],
@@ -63,19 +70,17 @@ export function DetailsTab({ editing: { config, state, missing } }: { editing: E
           <Button icon={Copy} missing={missingAnywhere} disabled={!!version.rule} onClick={() => setDialog('clone')}>
             {listText.clone}
           </Button>
-          <Button icon={Trash2} missing={missing} onClick={() => setDialog('delete')}>
+          <Button icon={Trash2} missing={missing} disabled={role !== undefined} onClick={() => setDialog('delete')}>
             {text.delete}
           </Button>
         </div>
+        {role !== undefined && <small class="muted">{text.needsRole(role)}</small>}
       </div>
-      {dialog === 'edit' && (
-        <Dialog title={text.editDetails} confirm={common.save} onSubmit={save} onClose={close}>
-          <Field label={text.description} name="description" value={version.description ?? ''} />
-          <Field label={text.tags} name="tags" value={version.tags.join(', ')} hint={text.tagsHint} />
-        </Dialog>
+      {dialog === 'edit' && <EditDialog config={config} state={state} onClose={close} />}
+      {dialog === 'clone' && <CloneDialog configs={[{ ...config, id: state.id }]} onClose={close} />}
+      {dialog === 'delete' && (
+        <DeleteDialog configs={[{ ...config, modified: version.modified, betas }]} onClose={close} />
       )}
-      {dialog === 'clone' && <CloneDialog configs={[{ id: state.id }]} namespace={namespaceId} onClose={close} />}
-      {dialog === 'delete' && <DeleteDialog configs={[config]} onClose={close} />}
     </div>
   );
 }

@@ -3,10 +3,13 @@ import type { Command, EditorView } from '@codemirror/view';
 import { ChevronDown, ChevronUp } from 'lucide-preact';
 import type { ComponentProps, JSX, RefObject } from 'preact';
 import { useMemo, useRef } from 'preact/hooks';
+import { time } from '../../../lib/format';
 import { useDebounced } from '../../../lib/hooks';
 import { Button } from '../../../ui/Button';
 import { Editor } from '../editor/Editor';
 import { countLines } from '../editor/merge';
+import type { Layout } from '../editor/mount';
+import type { ConfigVersion } from '../model';
 import { text } from '../text';
 
 interface Side {
@@ -19,6 +22,15 @@ interface Props extends ComponentProps<typeof Editor> {
   original: string;
   left: Side;
   right: Side;
+}
+
+/** Returns the layout for a comparison that fits the screen. */
+export function diffLayout(): Layout {
+  return innerWidth < 720 ? 'unified' : 'split';
+}
+
+export function versionNote(version: ConfigVersion | undefined): string {
+  return version ? text.byAt(version.user ?? text.anonymous, time(version.modified)) : text.absent;
 }
 
 function Caption({ title, note, md5 }: Side): JSX.Element {

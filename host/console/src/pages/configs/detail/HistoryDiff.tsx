@@ -4,12 +4,13 @@ import { call, type Schemas } from '../../../api/client';
 import { useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Segmented } from '../../../ui/Segmented';
-import type { Draft } from '../draft';
-import { type BetaRule, type ConfigKey, type ConfigType, editable } from '../model';
+import type { Details, Draft } from '../draft';
+import { type ConfigKey, type ConfigType, editable, published } from '../model';
 import { text } from '../text';
-import { Diff } from './Diff';
+import { Diff, diffLayout } from './Diff';
 import { StartDraftButton } from './StartDraftButton';
-import { diffLayout, type Editing } from './useEditing';
+import { useBetaOrigin } from './useBetaOrigin';
+import type { Editing } from './useEditing';
 
 type Change = Schemas['ConfigChange'];
 
@@ -17,16 +18,22 @@ interface Revision {
   content: string;
   type: ConfigType;
   encrypted: boolean;
+  details?: Details;
+}
+
+function detailsOf(appName: string, extInfo: string): Details {
+  const { c_desc: desc, config_tags: configTags, c_use: use, effect, c_schema: schema } = JSON.parse(extInfo || '{}');
+  return { appName: appName || undefined, desc, configTags, use, effect, schema };
 }
 
 async function load(config: ConfigKey, version: string, revision: Change['before']): Promise<Revision | undefined> {
   if (!revision) return undefined;
   if (revision.record !== null) {
-    const { content, type, encryptedDataKey } = await call('get', '/v3/admin/cs/history', {
+    const { content, type, encryptedDataKey, appName, extInfo } = await call('get', '/v3/admin/cs/history', {
       ...config,
       nid: revision.record,
     });
-    return { content, type, encrypted: !!encryptedDataKey };
+    return { content, type, encrypted: !!encryptedDataKey, details: detailsOf(appName, extInfo) };
   }
   const { content, versions } = await call('get', '/v3/admin/muster/config', { ...config, version });
   const current = versions.find(({ name }) => name === version);
@@ -41,12 +48,6 @@ function useRevisions(config: ConfigKey, { version, before, after }: Change): Us
   });
 }
 
-function restorable(revision: Revision | undefined, rule: BetaRule | undefined): Partial<Draft> | undefined {
-  return revision && !revision.encrypted
-    ? { content: revision.content, type: editable(revision.type), rule }
-    : undefined;
-}
-
 const COMPARISONS = [
   { id: 'previous', label: text.thisChange },
   { id: 'published', label: text.againstCurrent },
@@ -58,7 +59,15 @@ export function HistoryDiff({ editing, change }: { editing: Editing; change: Cha
   const query = useRevisions(editing.config, change);
   const [before, after] = query.data ?? [];
   // A beta's content returns to that beta, whose addresses may have changed since.
-  const rule = editing.state.versions.find(({ name }) => name === change.version)?.rule ?? change.rule ?? undefined;
+  const running = editing.state.versions.find(({ name }) => name === change.version)?.rule;
+  const rule = running ?? change.rule ?? undefined;
+  const origin = useBetaOrigin(editing, change.version).data;
+  function restorable(revision: Revision | undefined): Partial<Draft> | undefined {
+    if (!revision || revision.encrypted || (running && !origin?.source)) return undefined;
+    // A rollback keeps the current details. A deleted configuration has none, and gets its own back.
+    const details = rule || published(editing.state) ? undefined : revision.details;
+    return { content: revision.content, type: editable(revision.type), rule, details, ...(running && origin) };
+  }
   const shown = after ?? before;
   const sides =
     against === 'published'
@@ -80,12 +89,12 @@ export function HistoryDiff({ editing, change }: { editing: Editing; change: Cha
         <Segmented label={text.compareWith} choices={COMPARISONS} value={against} onChange={setAgainst} />
         <div class="row">
           {change.before && (
-            <StartDraftButton editing={editing} from={restorable(before, rule)}>
+            <StartDraftButton editing={editing} from={restorable(before)}>
               {change.after ? text.undo : text.restore}
             </StartDraftButton>
           )}
           {change.after && (
-            <StartDraftButton editing={editing} from={restorable(after, rule)}>
+            <StartDraftButton editing={editing} from={restorable(after)}>
               {text.rollBack}
             </StartDraftButton>
           )}

@@ -8,15 +8,17 @@ import { hrefWith, useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Button } from '../../../ui/Button';
 import { Empty } from '../../../ui/Empty';
-import { MAX_CHANGES } from '../conflict';
+import { proposalText } from '../proposalText';
 import { text } from '../text';
 import { HistoryDiff } from './HistoryDiff';
 import type { Editing } from './useEditing';
 
 const PAGE = 100;
+/** The most that the node returns. */
+const MAX_CHANGES = 5000;
 
 function ChangeLink({ change, isSelected }: { change: Schemas['ConfigChange']; isSelected: boolean }): JSX.Element {
-  const { id, operation, rule, at, user, ip } = change;
+  const { id, operation, rule, at, user, ip, comment, approver } = change;
   return (
     <a data-row href={hrefWith({ change: id })} aria-current={isSelected || undefined}>
       <span class="row between">
@@ -25,7 +27,15 @@ function ChangeLink({ change, isSelected }: { change: Schemas['ConfigChange']; i
           {preciseTime(at)}
         </small>
       </span>
-      <small class="secondary">{dotted(user ?? text.anonymous, ip, rule?.expression.slice(0, 60))}</small>
+      {comment && <p class="config-comment">{comment}</p>}
+      <small class="secondary">
+        {dotted(
+          user ?? text.anonymous,
+          approver && proposalText.approvedBy(approver),
+          ip,
+          rule?.expression.slice(0, 60),
+        )}
+      </small>
     </a>
   );
 }

@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { useAction } from '../../../api/action';
 import { refresh } from '../../../api/query';
+import { useSession } from '../../../api/session';
 import { time } from '../../../lib/format';
 import { useDebounced } from '../../../lib/hooks';
 import { hrefWith, navigate } from '../../../lib/router';
@@ -12,69 +13,109 @@ import { Unanswered } from '../../../ui/Notice';
 import { Panel, PanelSection } from '../../../ui/Panel';
 import { Status } from '../../../ui/Status';
 import { toast } from '../../../ui/Toasts';
-import { removePublishedDraft } from '../draft';
-import { publish } from '../publish';
+import { CommentField } from '../DetailFields';
+import { comparedVersion, differsFromSource, removePublishedDraft } from '../draft';
+import { hasBetas, shortRule, waitingProposal } from '../model';
+import { proposalText } from '../proposalText';
+import { propose, publish } from '../publish';
 import { text } from '../text';
 import { Audience } from './Audience';
-import { ChangeSummary } from './ChangeSummary';
+import { ChangeSummary, DetailSummary } from './ChangeSummary';
 import { Checks, obstacles } from './Checks';
 import { useListeners } from './queries';
+import { ReviewTitle } from './ReviewTitle';
 import type { Editing } from './useEditing';
 
-function consequence({ draft, state }: Editing): string | undefined {
-  if (draft.rule) return text.othersKeep;
-  if (draft.promotes) return text.betaEnds;
-  return state.versions.some(({ rule }) => rule) ? text.betasStay : undefined;
+/** Returns the label of the publish button, which names the audience, and what happens to the other clients. */
+function promise({ draft, state, namespace }: Editing): [label: string, note: string] {
+  if (draft.rule) return [text.publishBetaIn(shortRule(draft.rule), namespace), text.othersKeep];
+  const stays = hasBetas(state, draft.source?.name);
+  const notes = [
+    draft.source && differsFromSource(draft) && text.betaFirst,
+    draft.source && text.betaEnds(shortRule(draft.source.rule)),
+    stays && text.betasStay,
+  ].filter(Boolean);
+  return [(stays ? text.publishRestIn : text.publishAllIn)(namespace), notes.join(' ')];
 }
 
 export function ReviewPanel({ editing }: { editing: Editing }): JSX.Element {
-  const { config, state, draft, syntax, setLayout, missing } = editing;
+  const { config, namespace, state, draft, change, check, setLayout, missing } = editing;
+  const { user } = useSession();
   const rule = useDebounced(draft.rule);
   const preview = useListeners(config, rule);
   const action = useAction();
-  const [acceptsError, setAcceptsError] = useState(false);
-  const hasError = !!syntax.result?.error && !syntax.result.rejected;
+  const [acceptsErrors, setAcceptsErrors] = useState(false);
+  const hasErrors = check.problems.some(({ tone }) => tone === 'bad') && !check.result?.rejected;
   const replaced = draft.rule && state.versions.find(({ rule, name }) => rule && name === preview.data?.version);
   const isRuleChecked = !draft.rule || (rule === draft.rule && preview.isSuccess);
-  const isReady = obstacles(editing).length === 0 && syntax.isCurrent && (!hasError || acceptsError) && isRuleChecked;
+  const isReady =
+    obstacles(editing).length === 0 &&
+    check.isCurrent &&
+    (!hasErrors || acceptsErrors) &&
+    isRuleChecked &&
+    !action.isPending;
+  const approvers = state.approval?.mayPublish === false ? state.approval.approvers : undefined;
+  const mayPropose = !draft.rule && user !== null && (waitingProposal(state)?.author ?? user) === user;
 
-  async function submit(): Promise<void> {
+  function submit(write: () => Promise<void>, done: string, tab?: string): void {
     const address = location.hash;
-    await publish(config, draft, (draft.rule && preview.data?.version) ?? '');
-    removePublishedDraft(draft);
-    if (location.hash === address) navigate(hrefWith({ view: null }), { replace: true });
-    toast(text.wasPublished(config.dataId));
-    await refresh();
+    void action.run(async () => {
+      await write();
+      removePublishedDraft(draft);
+      if (location.hash === address) navigate(hrefWith({ view: null, tab }), { replace: true });
+      toast(done);
+    });
   }
+  const requestApproval = (): void =>
+    submit(() => propose(draft, state).then(refresh), proposalText.requested(config.dataId), 'proposal');
+  const publishDraft = (): void =>
+    submit(
+      () => publish(draft, state, (draft.rule && preview.data?.version) ?? ''),
+      text.wasPublished(config.dataId, namespace),
+    );
 
-  const count = preview.data?.items.filter(({ receives }) => receives).length;
+  const [label, note] = promise(editing);
   const footer = (
     <>
       <ErrorNotice error={action.error} />
-      {consequence(editing) && <small class="muted">{consequence(editing)}</small>}
+      <CommentField value={draft.comment ?? ''} onInput={(comment) => change({ comment })} />
+      {approvers === undefined ? (
+        note && <small class="muted">{note}</small>
+      ) : (
+        <small class="muted">
+          {proposalText.needed(approvers)} {user === null && proposalText.signIn} {hasBetas(state) && text.betasStay}
+        </small>
+      )}
       <div class="review-actions">
+        {approvers === undefined ? (
+          <Button variant="primary" missing={missing} disabled={!isReady} onClick={publishDraft}>
+            {label}
+          </Button>
+        ) : (
+          <Button variant="primary" missing={missing} disabled={!isReady || !mayPropose} onClick={requestApproval}>
+            {proposalText.requestIn(namespace)}
+          </Button>
+        )}
         <Button onClick={() => setLayout('edit')}>{text.backToEditing}</Button>
-        <Button
-          variant="primary"
-          missing={missing}
-          disabled={!isReady || action.isPending}
-          onClick={() => void action.run(submit)}
-        >
-          {!draft.rule ? text.publishAll : count ? text.publishBetaTo(count) : text.publishBeta}
-        </Button>
+        {approvers === undefined && mayPropose && !draft.source && (
+          <Button missing={missing} disabled={!isReady} onClick={requestApproval}>
+            {proposalText.request}
+          </Button>
+        )}
       </div>
     </>
   );
   return (
-    <Panel label={text.review} head={<h2 class="review-title">{text.review}</h2>} footer={footer}>
+    <Panel label={text.review} head={<ReviewTitle>{text.review}</ReviewTitle>} footer={footer}>
       <PanelSection>
-        <ChangeSummary editing={editing} />
+        <ChangeSummary before={comparedVersion(draft).content} after={draft.content} type={draft.type} check={check} />
+        <DetailSummary {...draft.details} />
       </PanelSection>
       <PanelSection>
         <Checks editing={editing} />
-        {hasError && <Checkbox label={text.publishInvalid} checked={acceptsError} onChange={setAcceptsError} />}
+        {hasErrors && <Checkbox label={text.publishInvalid} checked={acceptsErrors} onChange={setAcceptsErrors} />}
       </PanelSection>
-      <PanelSection title={text.audience}>
+      <PanelSection title={text.audienceIn(namespace)}>
         <Audience editing={editing} preview={preview} />
         {replaced && replaced.name !== draft.source?.name && (
           <Status tone="warning">{text.replacesBeta(replaced.user ?? text.anonymous, time(replaced.modified))}</Status>

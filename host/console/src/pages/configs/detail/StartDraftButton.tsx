@@ -7,7 +7,8 @@ import { Dialog } from '../../../ui/Dialog';
 import { type Draft, isChanged, newDraft, setDraft } from '../draft';
 import { named } from '../model';
 import { text } from '../text';
-import { diffLayout, type Editing } from './useEditing';
+import { diffLayout } from './Diff';
+import type { Editing } from './useEditing';
 
 interface Props {
   editing: Editing;

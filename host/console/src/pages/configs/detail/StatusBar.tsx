@@ -1,11 +1,14 @@
 import type { EditorView } from '@codemirror/view';
 import type { JSX, RefObject } from 'preact';
 import { useMemo } from 'preact/hooks';
-import { bytes } from '../../../lib/format';
+import { bytes, dotted } from '../../../lib/format';
 import { errorText } from '../../../ui/ErrorState';
 import { Status } from '../../../ui/Status';
+import { lineEndingOf } from '../draft';
+import { type LineEnding, withEnding } from '../editor/lines';
 import { problemOffset } from '../editor/problem';
 import { type ConfigType, isChecked, TYPE_NAMES, TYPES } from '../model';
+import { describeProblem } from '../problems';
 import { text } from '../text';
 import type { Editing } from './useEditing';
 
@@ -16,23 +19,28 @@ interface Props {
   viewRef: RefObject<EditorView | null>;
 }
 
-export function StatusBar({ editing: { draft, change, syntax }, cursor, isReadOnly, viewRef }: Props): JSX.Element {
+export function StatusBar({ editing: { draft, change, check }, cursor, isReadOnly, viewRef }: Props): JSX.Element {
   const size = useMemo(() => new Blob([draft.content]).size, [draft.content]);
-  const problem = syntax.result?.error;
+  const [problem, ...others] = check.problems;
   function reveal(): void {
     const view = viewRef.current;
     if (!view || !problem) return;
     view.dispatch({ selection: { anchor: problemOffset(view.state.doc, problem) }, scrollIntoView: true });
     view.focus();
   }
-  let status = <Status tone="muted">{syntax.error ? errorText(syntax.error) : text.notChecked}</Status>;
+  let status = <Status tone="muted">{check.error ? errorText(check.error) : text.notChecked}</Status>;
   if (problem) {
     status = (
       <button type="button" onClick={reveal}>
-        <Status tone="bad">{`${text.position(problem.line, problem.column)}: ${problem.message}`}</Status>
+        <Status tone={problem.tone}>
+          {dotted(describeProblem(problem).join(''), others.length > 0 && text.more(others.length))}
+        </Status>
       </button>
     );
-  } else if (syntax.result && isChecked(draft.type)) status = <Status tone="good">{text.noProblems}</Status>;
+  } else if (check.result && isChecked(draft.type))
+    status = <Status tone="good">{text.valid(TYPE_NAMES[draft.type])}</Status>;
+  const setEnding = (lineEnding: LineEnding): void =>
+    change({ lineEnding, content: withEnding(lineEnding, draft.content) });
   return (
     <div class="status-bar">
       <div class="grow">{status}</div>
@@ -50,7 +58,16 @@ export function StatusBar({ editing: { draft, change, syntax }, cursor, isReadOn
           </option>
         ))}
       </select>
-      <span class="not-on-phone">{draft.content.includes('\r\n') ? 'UTF-8, CRLF' : 'UTF-8'}</span>
+      <select
+        aria-label={text.lineEnding}
+        disabled={isReadOnly}
+        value={lineEndingOf(draft)}
+        onChange={(event) => setEnding(event.currentTarget.value as LineEnding)}
+      >
+        <option>LF</option>
+        <option>CRLF</option>
+      </select>
+      <span class="not-on-phone">UTF-8</span>
       <span>{bytes(size)}</span>
     </div>
   );

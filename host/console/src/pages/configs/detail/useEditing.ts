@@ -1,14 +1,18 @@
 import { useMemo } from 'preact/hooks';
+import { useNamespaceName } from '../../../api/namespaces';
+import { useIsReadOnly } from '../../../api/overview';
 import { usePermission } from '../../../api/session';
 import { useParam } from '../../../lib/router';
-import { type Draft, isChanged, newDraft, setDraft, useDrafts } from '../draft';
+import { changeDraft, type Draft, newDraft, useDrafts } from '../draft';
 import type { Layout } from '../editor/mount';
 import { type ConfigKey, type ConfigState, named, published, resource } from '../model';
-import { type Syntax, useSyntax } from '../useSyntax';
+import { type Check, useCheck } from '../useCheck';
 
 /** One configuration while it is open. */
 export interface Editing {
   config: ConfigKey;
+  /** The namespace's name. */
+  namespace: string;
   state: ConfigState;
   /** The user's draft, or else the published version. */
   draft: Draft;
@@ -16,15 +20,11 @@ export interface Editing {
   change(changes: Partial<Draft>): void;
   layout: Layout;
   setLayout(layout: Layout): void;
-  syntax: Syntax;
+  check: Check;
   /** The write permission, if the user lacks it. */
   missing: string | undefined;
   isEncrypted: boolean;
-}
-
-/** Returns the layout for a comparison that fits the screen. */
-export function diffLayout(): Layout {
-  return innerWidth < 720 ? 'unified' : 'split';
+  hasQuorum: boolean;
 }
 
 export function useEditing(config: ConfigKey, state: ConfigState): Editing {
@@ -32,20 +32,18 @@ export function useEditing(config: ConfigKey, state: ConfigState): Editing {
   const draft = useMemo(() => stored ?? newDraft(config, state), [stored, config, state]);
   const [view, setLayout] = useParam('view', 'edit');
   const isEncrypted = published(state)?.encrypted ?? false;
-  function change(changes: Partial<Draft>): void {
-    const next = { ...draft, ...changes };
-    setDraft(config, isChanged(next) ? next : undefined);
-  }
   return {
     config,
+    namespace: useNamespaceName()(config.namespaceId),
     state,
     draft,
     hasDraft: stored !== undefined,
-    change,
+    change: (changes) => changeDraft(draft, changes),
     layout: stored && (view === 'split' || view === 'unified') ? view : 'edit',
     setLayout,
-    syntax: useSyntax(config, draft, !isEncrypted),
+    check: useCheck(config, isEncrypted ? '' : draft.content, draft.type, published(state)?.md5),
     missing: usePermission('write', 'configs', named(config)),
     isEncrypted,
+    hasQuorum: !useIsReadOnly(),
   };
 }

@@ -1,11 +1,12 @@
-import { Transaction } from '@codemirror/state';
+import { type EditorState, Transaction } from '@codemirror/state';
 import type { EditorView, ViewUpdate } from '@codemirror/view';
 import type { JSX, RefObject } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { ConfigType } from '../model';
-import { withLineFeeds } from './lines';
+import type { Problem } from '../problems';
+import { endingOf, type LineEnding, withEnding } from './lines';
 import { type Layout, mount } from './mount';
-import { type Problem, setProblem } from './problem';
+import { setProblems } from './problem';
 
 interface Props {
   layout: Layout;
@@ -13,15 +14,15 @@ interface Props {
   value: string;
   /** What `value` is compared with, unless the layout is `edit`. */
   original?: string;
-  problem?: Problem | null;
-  /** Receives text with line feeds only. Without it, the editor is read-only. */
-  onChange?: (value: string) => void;
+  problems?: Problem[];
+  /** Receives text with line feeds only, and the line ending of a paste. Without it, the editor is read-only. */
+  onChange?: (value: string, pasted?: LineEnding) => void;
   onCursor?: (position: [line: number, column: number]) => void;
   viewRef?: RefObject<EditorView | null>;
 }
 
 export function Editor(props: Props): JSX.Element {
-  const { layout, type, value, problem = null } = props;
+  const { layout, type, value, problems } = props;
   const original = layout === 'edit' ? '' : (props.original ?? '');
   const readOnly = !props.onChange;
   const host = useRef<HTMLDivElement>(null);
@@ -29,13 +30,16 @@ export function Editor(props: Props): JSX.Element {
   const viewRef = props.viewRef ?? ownRef;
   const latest = useRef(props);
   latest.current = props;
+  const pasted = useRef<LineEnding>(undefined);
+  const previous = useRef<EditorState>(undefined);
 
   useLayoutEffect(() => {
     const element = host.current;
     if (!element) return;
     function onUpdate({ docChanged, selectionSet, state, transactions }: ViewUpdate): void {
       if (docChanged && !transactions.some((one) => one.annotation(Transaction.remote))) {
-        latest.current.onChange?.(state.doc.toString());
+        const isPaste = transactions.some((one) => one.isUserEvent('input.paste'));
+        latest.current.onChange?.(state.doc.toString(), isPaste ? pasted.current : undefined);
       }
       const { head } = state.selection.main;
       const line = state.doc.lineAt(head);
@@ -47,22 +51,29 @@ export function Editor(props: Props): JSX.Element {
       original,
       readOnly,
       value: latest.current.value,
+      previous: previous.current,
       onUpdate,
     });
-    view.dispatch({ effects: setProblem.of(latest.current.problem ?? null) });
+    view.dispatch({ effects: setProblems.of(latest.current.problems ?? []) });
     viewRef.current = view;
-    return destroy;
+    return () => {
+      previous.current = view.state;
+      destroy();
+    };
   }, [layout, type, original, readOnly, viewRef]);
 
   useLayoutEffect(() => {
     const view = viewRef.current;
-    const insert = withLineFeeds(value);
+    const insert = withEnding('LF', value);
     if (!view || view.state.doc.toString() === insert) return;
     const annotations = [Transaction.remote.of(true), Transaction.addToHistory.of(false)];
     view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert }, annotations });
   }, [value, viewRef]);
 
-  useLayoutEffect(() => viewRef.current?.dispatch({ effects: setProblem.of(problem) }), [problem, viewRef]);
+  useLayoutEffect(() => viewRef.current?.dispatch({ effects: setProblems.of(problems ?? []) }), [problems, viewRef]);
 
-  return <div ref={host} class="code-editor" />;
+  function notePaste({ clipboardData }: ClipboardEvent): void {
+    pasted.current = endingOf(clipboardData?.getData('text/plain') ?? '');
+  }
+  return <div ref={host} class="code-editor" onPasteCapture={notePaste} />;
 }

@@ -1,7 +1,7 @@
 // Summarises a change by key. It accompanies the comparison by line, which is the authority.
 import type { ConfigType } from '../model';
 import { LANGUAGES } from './languages';
-import { withLineFeeds } from './lines';
+import { withEnding } from './lines';
 
 export interface KeyChange {
   key: string;
@@ -47,7 +47,7 @@ function propertyValues(content: string): Values {
 
 function parse(type: ConfigType, original: string): Values | undefined {
   if (original.length > MAX_LENGTH) return undefined;
-  const content = withLineFeeds(original);
+  const content = withEnding('LF', original);
   if (type === 'properties') return propertyValues(content);
   const language = type === 'yaml' || type === 'json' ? LANGUAGES[type] : undefined;
   return language && treeValues(content, language.parser.parse(content).topNode);

@@ -1,6 +1,6 @@
 // Line-based comparison and three-way merge.
 import { diff } from '@codemirror/merge';
-import { withEndingOf, withLineFeeds } from './lines';
+import { endingOf, withEnding } from './lines';
 
 /** Bounds the time that a comparison takes. Beyond it, the differences are coarser but still complete. */
 export const DIFF_LIMITS = { scanLimit: 20_000, timeout: 200 };
@@ -13,7 +13,7 @@ interface Edit {
 }
 
 function split(content: string): string[] {
-  return withLineFeeds(content).split('\n');
+  return withEnding('LF', content).split('\n');
 }
 
 /** Characters from here on are surrogates, which the comparison treats in pairs. */
@@ -75,5 +75,5 @@ export function merge(original: string, draft: string, published: string): strin
     if (other.length === 0 || left.join('\n') === right.join('\n')) return { from, to, lines: left };
     return { from, to, lines: [MARKERS[0], ...left, MARKERS[1], ...right, MARKERS[2]] };
   });
-  return withEndingOf(published, apply(base, 0, base.length, resolved).join('\n'));
+  return withEnding(endingOf(published), apply(base, 0, base.length, resolved).join('\n'));
 }

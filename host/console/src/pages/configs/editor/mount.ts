@@ -1,4 +1,4 @@
-import { defaultKeymap, history, historyKeymap, indentWithTab } from '@codemirror/commands';
+import { defaultKeymap, history, historyField, historyKeymap, indentWithTab } from '@codemirror/commands';
 import { MergeView, unifiedMergeView } from '@codemirror/merge';
 import { search, searchKeymap } from '@codemirror/search';
 import { EditorState, type Extension } from '@codemirror/state';
@@ -13,6 +13,7 @@ import {
 import type { ConfigType } from '../model';
 import { editorPhrases, text } from '../text';
 import { LANGUAGES } from './languages';
+import { withEnding } from './lines';
 import { DIFF_LIMITS } from './merge';
 import { problemDisplay } from './problem';
 import { editorRoot, theme } from './theme';
@@ -25,6 +26,8 @@ export interface Setup {
   value: string;
   original: string;
   readOnly: boolean;
+  /** The editor that this one replaces. Its undo history and selection are kept if it has the same text. */
+  previous: EditorState | undefined;
   onUpdate: (update: ViewUpdate) => void;
 }
 
@@ -61,15 +64,20 @@ function basics(type: ConfigType, label: string, readOnly: boolean): Extension {
   ];
 }
 
-export function mount(host: HTMLElement, { layout, type, value, original, readOnly, onUpdate }: Setup): Mounted {
+export function mount(host: HTMLElement, setup: Setup): Mounted {
+  const { layout, type, value, original, readOnly, previous, onUpdate } = setup;
   const root = editorRoot(host);
   const extensions = [basics(type, text.content, readOnly), problemDisplay, EditorView.updateListener.of(onUpdate)];
+  const kept = previous?.doc.toString() === withEnding('LF', value) ? previous : undefined;
+  const undo = kept?.field(historyField, false);
+  if (undo) extensions.push(historyField.init(() => undo));
+  const edited = { doc: value, selection: kept?.selection, extensions };
   if (layout === 'split') {
     const a = { doc: original, extensions: basics(type, text.comparedContent, true) };
-    const merge = new MergeView({ a, b: { doc: value, extensions }, parent: root, root, ...DIFF });
+    const merge = new MergeView({ a, b: edited, parent: root, root, ...DIFF });
     return { view: merge.b, destroy: () => merge.destroy() };
   }
   if (layout === 'unified') extensions.push(unifiedMergeView({ original, mergeControls: false, ...DIFF }));
-  const view = new EditorView({ doc: value, extensions, parent: root, root });
+  const view = new EditorView({ ...edited, parent: root, root });
   return { view, destroy: () => view.destroy() };
 }

@@ -1,4 +1,4 @@
-// Shows a syntax error below its line.
+// Shows syntax errors and validators' findings below their lines.
 import { type Extension, RangeSet, StateEffect, StateField, type Text } from '@codemirror/state';
 import {
   Decoration,
@@ -8,10 +8,7 @@ import {
   gutterLineClass,
   WidgetType,
 } from '@codemirror/view';
-import type { Schemas } from '../../../api/client';
-import { text } from '../text';
-
-export type Problem = Schemas['ConfigSyntaxError'];
+import { describeProblem, type Problem } from '../problems';
 
 class Message extends WidgetType {
   constructor(readonly problem: Problem) {
@@ -19,49 +16,57 @@ class Message extends WidgetType {
   }
 
   override toDOM(): HTMLElement {
-    const { line, column, message } = this.problem;
-    const place = Object.assign(document.createElement('strong'), { textContent: `${text.position(line, column)}: ` });
-    const box = Object.assign(document.createElement('div'), { className: 'problem' });
-    box.appendChild(document.createElement('p')).append(place, message);
+    const [place, message] = describeProblem(this.problem);
+    const box = Object.assign(document.createElement('div'), { className: `problem ${this.problem.tone}` });
+    const strong = Object.assign(document.createElement('strong'), { textContent: place });
+    box.appendChild(document.createElement('p')).append(strong, message);
     return box;
   }
 }
 
 class LineMarker extends GutterMarker {
-  override elementClass = 'problem-line';
+  constructor(tone: Problem['tone']) {
+    super();
+    this.elementClass = `problem-line ${tone}`;
+  }
 }
 
 /** Returns the offset of a problem. The node counts columns in code points, and the editor in UTF-16 units. */
-export function problemOffset(doc: Text, { line, column }: Problem): number {
-  const found = doc.line(Math.min(line, doc.lines));
-  return found.from + [...found.text].slice(0, column - 1).join('').length;
+export function problemOffset(doc: Text, { line = 1, column }: Problem): number {
+  const { from, text } = doc.line(Math.max(1, Math.min(line, doc.lines)));
+  return from + (column ? [...text].slice(0, column - 1).join('').length : Math.max(0, text.search(/\S/)));
 }
 
-function decorate(doc: Text, problem: Problem | null): DecorationSet {
-  if (!problem) return Decoration.none;
-  const from = problemOffset(doc, problem);
-  const { to: end } = doc.lineAt(from);
-  const length = /^([\w.-]+|.)/u.exec(doc.sliceString(from, end))?.[0].length;
-  const mark = length ? [Decoration.mark({ class: 'problem-mark' }).range(from, from + length)] : [];
-  return Decoration.set(
-    [...mark, Decoration.widget({ widget: new Message(problem), block: true, side: 1 }).range(end)],
-    true,
-  );
+function decorate(doc: Text, problems: Problem[]): DecorationSet {
+  const ranges = problems.flatMap((problem) => {
+    if (problem.line === undefined) return [];
+    const from = problemOffset(doc, problem);
+    const { to: end } = doc.lineAt(from);
+    const length = /^([\w.-]+|.)/u.exec(doc.sliceString(from, end))?.[0].length;
+    const mark = length ? [Decoration.mark({ class: `problem-mark ${problem.tone}` }).range(from, from + length)] : [];
+    return [...mark, Decoration.widget({ widget: new Message(problem), block: true, side: 1 }).range(end)];
+  });
+  return Decoration.set(ranges, true);
 }
 
-export const setProblem = StateEffect.define<Problem | null>();
+export const setProblems = StateEffect.define<Problem[]>();
 
 export const problemDisplay: Extension = StateField.define<DecorationSet>({
   create: () => Decoration.none,
   update(shown, transaction) {
-    const effect = transaction.effects.find((effect) => effect.is(setProblem));
+    const effect = transaction.effects.find((effect) => effect.is(setProblems));
     return effect ? decorate(transaction.newDoc, effect.value) : shown.map(transaction.changes);
   },
   provide: (field) => [
     EditorView.decorations.from(field),
     gutterLineClass.compute([field], (state) => {
-      const { value, from } = state.field(field).iter();
-      return value ? RangeSet.of(new LineMarker().range(state.doc.lineAt(from).from)) : RangeSet.empty;
+      const markers = [];
+      for (const cursor = state.field(field).iter(); cursor.value; cursor.next()) {
+        const { widget } = cursor.value.spec;
+        if (widget instanceof Message)
+          markers.push(new LineMarker(widget.problem.tone).range(state.doc.lineAt(cursor.from).from));
+      }
+      return RangeSet.of(markers);
     }),
   ],
 });

@@ -3,17 +3,20 @@ import { dotted, time } from '../../../lib/format';
 import { configHref } from '../../../lib/links';
 import { Badge } from '../../../ui/Status';
 import { type Column, Table } from '../../../ui/Table';
-import { common } from '../../../ui/text';
 import { useDrafts } from '../draft';
 import { named, resource, TYPE_NAMES } from '../model';
+import { proposalText } from '../proposalText';
 import { text } from '../text';
+import { APP_COLUMN, GROUP_COLUMN, NAMESPACE_COLUMN, Notes } from './columns';
 import { listText } from './text';
 import type { ConfigRow } from './useConfigs';
 
-function MatchingLine({ row: { match }, term }: { row: ConfigRow; term: string }): JSX.Element | null {
-  if (!match) return null;
-  const start = Math.max(0, match.text.toLowerCase().indexOf(term.toLowerCase()));
-  const end = start + term.length;
+function MatchingLine({ match, term }: { match: NonNullable<ConfigRow['match']>; term: string }): JSX.Element {
+  // The line of a key path has only its last key.
+  const line = match.text.toLowerCase();
+  const found = [term, term.split('.').at(-1) ?? ''].find((part) => line.includes(part.toLowerCase())) ?? '';
+  const start = line.indexOf(found.toLowerCase());
+  const end = start + found.length;
   return (
     <code title={match.text}>
       <span class="muted">{match.line} </span>
@@ -28,12 +31,14 @@ interface Props {
   rows: ConfigRow[];
   term: string;
   showsNamespace: boolean;
+  /** The `resource` of each configuration that has a waiting proposal. */
+  proposed: ReadonlySet<string>;
   selection: ReadonlySet<string>;
   onSelect: (ids: Set<string>) => void;
   empty: ComponentChildren;
 }
 
-export function ConfigTable({ rows, term, showsNamespace, selection, onSelect, empty }: Props): JSX.Element {
+export function ConfigTable({ rows, term, showsNamespace, proposed, selection, onSelect, empty }: Props): JSX.Element {
   const drafts = useDrafts();
   const isAllSelected = rows.length > 0 && rows.every(({ id }) => selection.has(id));
   function toggle(id: string): void {
@@ -68,37 +73,23 @@ export function ConfigTable({ rows, term, showsNamespace, selection, onSelect, e
       id: 'name',
       title: text.dataId,
       main: true,
-      width: term ? 240 : undefined,
       sort: (row) => row.dataId,
       cell: (row) => (
         <>
           <span class="name">{row.dataId}</span>
           {row.betas && <Badge tone="accent">{row.betaOnly ? listText.betaOnly : text.beta}</Badge>}
+          {proposed.has(resource(row)) && <Badge tone="warning">{proposalText.waiting}</Badge>}
           {drafts[resource(row)] && <Badge tone="warning">{listText.draft}</Badge>}
         </>
       ),
     },
-    showsNamespace && {
-      id: 'namespace',
-      title: common.namespace,
-      width: 120,
-      phone: 'below-right',
-      sort: (row) => row.namespaceId,
-      cell: (row) => row.namespaceId,
-    },
+    showsNamespace && NAMESPACE_COLUMN,
+    { ...GROUP_COLUMN, phone: term ? undefined : 'below' },
     {
-      id: 'group',
-      title: common.group,
-      width: 150,
-      phone: term ? undefined : 'below',
-      sort: (row) => row.groupName,
-      cell: (row) => <span class="secondary">{row.groupName}</span>,
-    },
-    term !== '' && {
-      id: 'line',
-      title: listText.matchingLine,
-      phone: 'below',
-      cell: (row) => <MatchingLine row={row} term={term} />,
+      id: 'notes',
+      title: term ? listText.match : text.description,
+      phone: term ? 'below' : undefined,
+      cell: (row) => (term && row.match ? <MatchingLine match={row.match} term={term} /> : Notes(row)),
     },
     !term && {
       id: 'type',
@@ -107,13 +98,7 @@ export function ConfigTable({ rows, term, showsNamespace, selection, onSelect, e
       sort: (row) => row.type,
       cell: (row) => <span class="secondary">{TYPE_NAMES[row.type]}</span>,
     },
-    !term && {
-      id: 'app',
-      title: text.application,
-      width: 130,
-      sort: (row) => row.appName ?? '',
-      cell: (row) => <span class="secondary">{row.appName}</span>,
-    },
+    !term && APP_COLUMN,
     {
       id: 'modified',
       title: text.modified,

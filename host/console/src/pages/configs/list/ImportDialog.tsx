@@ -1,21 +1,23 @@
 import type { JSX } from 'preact';
 import { call } from '../../../api/client';
 import { Field } from '../../../ui/Field';
-import { TransferDialog } from './TransferDialog';
+import { type Target, TransferDialog } from './TransferDialog';
+import type { Plan } from './TransferReport';
 import { listText } from './text';
 
-function archiveOnly(form: FormData): FormData {
+async function send(target: Target, form: FormData, dryRun: boolean): Promise<Plan> {
   const body = new FormData();
   body.set('file', form.get('file') ?? '');
-  return body;
+  const report = await call('post', '/v3/admin/cs/config/import', { ...target, dryRun }, { body });
+  return { report, count: report.succCount };
 }
 
-export function ImportDialog({ namespace, onClose }: { namespace: string; onClose: () => void }): JSX.Element {
+export function ImportDialog({ onClose }: { onClose: () => void }): JSX.Element {
   return (
     <TransferDialog
       title={listText.importTitle}
-      namespace={namespace}
-      send={(target, form) => call('post', '/v3/admin/cs/config/import', target, { body: archiveOnly(form) })}
+      preview={(target, form) => send(target, form, true)}
+      apply={(target, form) => send(target, form, false)}
       onClose={onClose}
     >
       <Field label={listText.archive} name="file" type="file" accept=".zip" required />

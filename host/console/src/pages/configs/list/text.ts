@@ -7,7 +7,22 @@ export const listText = {
     (count) => `${count} 个配置`,
   ),
   search: tr('Search names and contents', '搜索名称和内容'),
-  matchingLine: tr('Matching line', '匹配行'),
+  match: tr('Matching line or description', '匹配行或描述'),
+  filters: {
+    group: [tr('Group', '分组'), tr('All groups', '全部分组')],
+    app: [tr('Application', '应用'), tr('All applications', '全部应用')],
+    tag: [tr('Tag', '标签'), tr('All tags', '全部标签')],
+    type: [tr('Format', '格式'), tr('All formats', '全部格式')],
+  },
+  existing: tr('Existing', '现有'),
+  deletedConfigs: tr('Deleted', '已删除'),
+  deletedAt: tr('Deleted', '删除时间'),
+  noneDeleted: tr('The history has no deleted configurations', '历史中没有已删除的配置'),
+  deletedHint: tr(
+    'A deleted configuration can be restored until its history expires.',
+    '历史记录过期前，已删除的配置都可以恢复。',
+  ),
+  proposals: tr('Waiting for approval:', '等待审批：'),
   searching: tr('Searching the contents', '正在搜索内容'),
   truncated: tr(
     'There are more than are shown. Narrow the search or select a namespace.',
@@ -51,14 +66,33 @@ export const listText = {
     (count) => `删除 ${count} 个配置`,
   ),
   deleteEffect: tr(
-    'Listening clients are notified at once, and running betas end. You can restore a configuration from its history.',
-    '监听的客户端会立即收到通知，进行中的灰度将结束。可以从历史中恢复配置。',
+    'Listening clients are notified at once, and running betas end. To restore a configuration, choose Deleted in the list.',
+    '监听的客户端会立即收到通知，进行中的灰度将结束。可以在列表的“已删除”中恢复配置。',
   ),
   deleted: tr(
     (count: number) => `Deleted ${plural(count, 'configuration')}`,
     (count) => `已删除 ${count} 个配置`,
   ),
-  deleteStopped: tr(
+  deleteIn: tr(
+    (count: number, namespaces: string[]) =>
+      `Delete ${plural(count, 'configuration')} in ${namespaces.length > 1 ? plural(namespaces.length, 'namespace') : namespaces[0]}`,
+    (count, namespaces) =>
+      `删除 ${namespaces.length > 1 ? `${namespaces.length} 个命名空间` : `${namespaces[0]} `}中的 ${count} 个配置`,
+  ),
+  betaRemains: tr('It was deleted in part: a beta could not be stopped.', '仅删除了一部分：有灰度未能停止。'),
+  publishedBefore: tr(
+    (count: number) => `Published before it: ${count}.`,
+    (count) => `此前已发布 ${count} 个。`,
+  ),
+  nowIn: tr(
+    (namespace: string) => `Now in ${namespace}`,
+    (namespace) => `${namespace} 中的当前内容`,
+  ),
+  copyFrom: tr(
+    (namespace: string) => `From ${namespace}`,
+    (namespace) => `来自 ${namespace}`,
+  ),
+  stoppedAt: tr(
     (name: string, cause: string) => `Stopped at ${name}: ${cause}`,
     (name, cause) => `在 ${name} 处停止：${cause}`,
   ),
@@ -92,6 +126,7 @@ export const listText = {
   outcomes: {
     create: tr('Create', '新建'),
     overwrite: tr('Overwrite', '覆盖'),
+    identical: tr('Identical, left as it is', '内容相同，保持不变'),
     skip: tr('Skip', '跳过'),
     conflict: tr('Stops here', '在此终止'),
     syntax: tr('Syntax error', '语法错误'),

@@ -4,6 +4,7 @@ import type { Data, Schemas } from '../../../api/client';
 import { useApi } from '../../../api/query';
 import { useDebounced } from '../../../lib/hooks';
 import { matcher } from '../../../lib/search';
+import { type Filters, passes } from './filters';
 
 export type ConfigRow = Schemas['ConfigSummary'];
 
@@ -18,26 +19,32 @@ interface Configs {
   searchError: Error | null;
 }
 
-/** Filters names at once, and adds what the node finds in the contents when it responds. */
-export function useConfigs(namespaceId: string | undefined, filter: string): Configs {
+/** Filters the loaded rows at once, and adds what the node finds in the contents and beyond the limit. */
+export function useConfigs(namespaceId: string | undefined, term: string, filters: Filters): Configs {
   const all = useApi(PATH, { namespaceId, limit: LIMIT });
-  const term = filter.trim();
   const q = useDebounced(term, 250);
-  const search = useApi(PATH, { namespaceId, q, contents: true, limit: 1000 }, { enabled: q !== '' });
-  const found = term && q === term ? search.data : undefined;
+  const needsNode = term !== '' || (!!all.data?.truncated && Object.values(filters).some(Boolean));
+  const search = useApi(
+    PATH,
+    { namespaceId, ...filters, q, contents: q !== '', limit: q ? 1000 : LIMIT },
+    { enabled: needsNode && q === term },
+  );
+  const found = needsNode && q === term ? search.data : undefined;
   const rows = useMemo(() => {
-    const items = all.data?.items ?? [];
-    if (!term) return items;
     const matches = matcher(term);
-    const byName = items.filter(({ dataId, groupName, appName }) => matches(dataId, groupName, appName));
-    return [...new Map([...byName, ...(found?.items ?? [])].map((row) => [row.id, row])).values()];
-  }, [all.data, found, term]);
-  const searchError = term ? search.error : null;
+    const byName = (all.data?.items ?? []).filter((row) =>
+      matches(row.dataId, row.groupName, row.appName, row.description, ...(row.tags ?? [])),
+    );
+    // An older member ignores the exact filters.
+    const passing = [...byName, ...(found?.items ?? [])].filter((row) => passes(row, filters));
+    return found ? [...new Map(passing.map((row) => [row.id, row])).values()] : passing;
+  }, [all.data, found, term, filters]);
+  const searchError = needsNode ? search.error : null;
   return {
     all,
     rows,
     searchError,
-    isSearching: !!term && !found && !searchError,
+    isSearching: needsNode && !found && !searchError,
     isTruncated: !!(found ?? all.data)?.truncated,
   };
 }
