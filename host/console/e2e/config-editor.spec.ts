@@ -1,13 +1,10 @@
-import type { Page } from '@playwright/test';
-import { api, button, Config, editor, typeContent } from './support/configs';
-import { confirm, expect, expectAccessible, row, test, unique } from './support/fixtures';
+import { api, beforeNextWrite, button, Config, editor, publish, typeContent } from './support/configs';
+import { confirm, expect, expectAccessible, MARKUP, row, test, unique } from './support/fixtures';
 
 const ORIGINAL = 'server:\n  port: 8080\n\npayment:\n  timeout: 2s\n\nlegacy: true\n';
 
-async function publish(page: Page, name = 'Publish to everyone'): Promise<void> {
-  await button(page.getByRole('region', { name: 'Review and publish' }), name).click();
-  await expect(page.getByText('Draft, not published')).toBeHidden();
-}
+// A beta can end while the console asks about it.
+test.use({ expectedErrors: /404.*promotion/ });
 
 test('a new configuration is checked while it is typed, kept over a reload, reviewed and published', async ({
   page,
@@ -16,23 +13,29 @@ test('a new configuration is checked while it is typed, kept over a reload, revi
   await page.goto('#/configs?ns=public');
   await button(page, 'New configuration').click();
   await page.getByRole('dialog').getByLabel('Data ID').fill(config.name);
+  await page.getByRole('dialog').getByLabel('Description').fill('Carts');
+  await page.getByRole('dialog').getByLabel('Application').fill('shop');
+  await page.getByRole('dialog').getByLabel('Tags').fill('eu,web');
   await button(page, 'Open the editor').click();
   await typeContent(page, 'a: 1\nb:\n  c: 1\n  c: 2\n');
   await expect(editor(page)).toContainText('Line 4, column 3');
   await page.reload();
   await button(page, 'Review and publish').click();
-  await expect(page.getByLabel('Publish despite the syntax error')).toBeVisible();
-  await expect(button(page, 'Publish to everyone')).toBeDisabled();
+  await expect(page.getByLabel('Continue despite the errors')).toBeVisible();
+  await expect(button(page, 'Publish to everyone in public')).toBeDisabled();
   await typeContent(page, 'a: "<img src=x>"\n');
   await expect(page.getByText('0 keys changed, 1 added, 0 removed')).toBeVisible();
   expect(await config.content()).toBeNull();
+  await page.getByLabel('Comment').fill(MARKUP);
   await publish(page);
   expect(await config.content()).toBe('a: "<img src=x>"\n');
+  expect(await config.details()).toEqual(['shop', 'Carts', ['eu', 'web']]);
+  await page.getByRole('link', { name: /^History/ }).click();
+  await expect(page.getByRole('list', { name: 'History' })).toContainText(MARKUP);
 });
 
 test.describe(() => {
-  // Nacos reports a conflict with this status.
-  test.use({ expectedErrors: /status of 500.*cs\/config$/ });
+  test.use({ expectedErrors: /status of 409/ });
 
   test('a concurrent change is merged and never overwritten, and line endings are kept', async ({ page }) => {
     const crlf = (text: string): string => text.replaceAll('\n', '\r\n');
@@ -40,17 +43,9 @@ test.describe(() => {
     await config.open();
     await typeContent(page, ORIGINAL.replace('2s', '5s'));
     await button(page, 'Review and publish').click();
-    // The other publish arrives after the console's last look.
     const theirs = crlf(ORIGINAL.replace('8080', '9090'));
-    await page.route(
-      '**/v3/admin/cs/config',
-      async (route) => {
-        await config.publish(theirs);
-        await route.continue();
-      },
-      { times: 1 },
-    );
-    await button(page, 'Publish to everyone').click();
+    await beforeNextWrite(page, () => config.publish(theirs));
+    await button(page, /^Publish to everyone/).click();
     await expect(page.getByText('published another version')).toBeVisible();
     expect(await config.content()).toBe(theirs);
     await button(page, 'Merge the changes').click();
@@ -70,7 +65,7 @@ test('changes to the same line must be resolved, and a draft can be discarded', 
   await expect(editor(page)).toContainText(/<<<<<<< draft.*5s.*=======.*9s.*>>>>>>> published/);
   await button(page, 'Review and publish').click();
   await expect(page.getByText('Resolve the conflicts')).toBeVisible();
-  await expect(button(page, 'Publish to everyone')).toBeDisabled();
+  await expect(button(page, /^Publish to everyone/)).toBeDisabled();
   await button(page, 'Back to editing').click();
   await button(page, 'Discard my draft').click();
   await confirm(page, 'Discard my draft');
@@ -89,17 +84,13 @@ test('a beta is previewed, published, promoted and stopped', async ({ page }) =>
   await page.getByLabel('Beta rule').fill('127.0.6.12');
   await expect(page.getByText('1 of 2 listeners match now')).toBeVisible();
   await expectAccessible(page);
-  await publish(page, 'Publish the beta to 1 client');
+  await publish(page, `Publish the beta for 127.0.6.12 in ${config.namespace}`);
   expect([await config.content(), await config.content('beta')]).toEqual([ORIGINAL, 'beta: 1\n']);
 
   await button(page, 'Publish to everyone').click();
-  await expect(page.getByText('The beta ends with this publish.')).toBeVisible();
-  await page
-    .getByRole('region', { name: 'Review and publish' })
-    .getByRole('button', { name: /^Publish to/ })
-    .click();
-  await expect.poll(() => config.content('beta')).toBeNull();
-  expect(await config.content()).toBe('beta: 1\n');
+  await expect(page.getByText('The beta for 127.0.6.12 ends with this publish.')).toBeVisible();
+  await publish(page);
+  expect([await config.content(), await config.content('beta')]).toEqual(['beta: 1\n', null]);
 
   await config.publish('beta: 2\n', { tag: 'canary' });
   await page.reload();
@@ -108,7 +99,7 @@ test('a beta is previewed, published, promoted and stopped', async ({ page }) =>
   expect(await config.content('tag_canary')).toBeNull();
 });
 
-test('history rolls a change back and restores a deleted configuration', async ({ page }) => {
+test('history rolls a change back and restores a deleted configuration with its details', async ({ page }) => {
   const config = await new Config(page).publish('version: 1\n', { desc: 'Carts' });
   await config.publish('version: 2\n', { desc: 'Carts' });
   await config.open({ tab: 'history' });
@@ -121,15 +112,47 @@ test('history rolls a change back and restores a deleted configuration', async (
   await button(page, 'Edit details').click();
   await expect(page.getByLabel('Description')).toHaveValue('Carts');
   await page.getByLabel('Tags').fill('shop, eu');
+  await page.getByLabel('Application').fill('carts');
   await confirm(page, 'Save');
   await expect(page.getByText('shop, eu')).toBeVisible();
   await button(page, 'Delete').click();
   await confirm(page, 'Delete 1 configuration');
   expect(await config.content()).toBeNull();
-  await page.getByRole('link', { name: /^History/ }).click();
+  await page.goto(`#/configs?ns=${config.namespace}`);
+  await button(page, 'Deleted').click();
+  await expect(row(page, config.name)).toContainText('Carts');
+  await page.getByRole('link', { name: config.name }).click();
   await button(page, 'Restore').click();
   await publish(page);
   expect(await config.content()).toBe('version: 1\n');
+  expect(await config.details()).toEqual(['carts', 'Carts', ['shop', 'eu']]);
+});
+
+test('undo and the focus survive the review, and pasted line endings are kept', async ({ page }) => {
+  const config = new Config(page);
+  await config.open({ new: '1' });
+  await editor(page).evaluate((element) => {
+    const clipboardData = new DataTransfer();
+    clipboardData.setData('text/plain', 'a: 1\r\nb: 2\r\n');
+    element.dispatchEvent(new ClipboardEvent('paste', { clipboardData, bubbles: true, composed: true }));
+  });
+  await expect(page.getByLabel('Line ending')).toHaveValue('CRLF');
+  await typeContent(page, 'mistake: 1\n');
+  await button(page, 'Review and publish').click();
+  await expect(page.getByRole('heading', { name: 'Review and publish' })).toBeFocused();
+  await button(page, 'Back to editing').click();
+  await expect(editor(page)).toBeFocused();
+  await page.keyboard.press('Control+z');
+  await button(page, 'Review and publish').click();
+  await publish(page);
+  expect(await config.content()).toBe('a: 1\r\nb: 2\r\n');
+
+  await expect(editor(page)).toContainText('b: 2');
+  await page.getByLabel('Line ending').selectOption('LF');
+  await button(page, 'Review and publish').click();
+  await expect(page.getByText('The line endings change to LF')).toBeVisible();
+  await publish(page);
+  expect(await config.content()).toBe('a: 1\nb: 2\n');
 });
 
 test('a reader sees the content and the permission that editing needs', async ({ page }) => {

@@ -1,4 +1,4 @@
-import { api, button, Config, editor } from './support/configs';
+import { api, beforeNextWrite, button, Config, editor } from './support/configs';
 import { confirm, expect, expectAccessible, MARKUP, row, test, unique } from './support/fixtures';
 
 test('search finds a line in any namespace', async ({ page }) => {
@@ -9,6 +9,77 @@ test('search finds a line in any namespace', async ({ page }) => {
   await expect(row(page, config.namespace)).toContainText(`2 url: <b>${word}</b>`);
   await page.getByLabel('Search names and contents').fill(`${word}-not`);
   await expect(page.getByText('Nothing matches')).toBeVisible();
+});
+
+test('filters are exact, search takes wildcards and key paths, and Back keeps the place', async ({ page, api }) => {
+  const namespaceId = unique('search');
+  const create = (dataId: string, groupName: string, more = {}): Promise<unknown> =>
+    api('POST', '/v3/admin/cs/config', { namespaceId, groupName, dataId, content: 'a: 1', type: 'yaml', ...more });
+  await Promise.all([
+    ...[...Array(90).keys()].map((index) => create(`other-${index + 10}.yaml`, 'G10')),
+    create('s-app.yaml', 'G1', { content: 'spring:\n  redis:\n    host: cache\n', appName: 'shop' }),
+    create('my-s-app.json', 'G1', { content: '{}', type: 'json', desc: 'Feature switches', configTags: 'eu' }),
+  ]);
+  const names = page.locator('[data-row]');
+  await page.goto(`#/configs?ns=${namespaceId}`);
+  for (const [label, value, expected] of [
+    ['Group', 'G1', ['my-s-app.json', 's-app.yaml']],
+    ['Application', 'shop', ['s-app.yaml']],
+    ['Tag', 'eu', ['my-s-app.json']],
+    ['Format', 'json', ['my-s-app.json']],
+  ] as const) {
+    await page.getByRole('combobox', { name: label }).selectOption(value);
+    await expect(names).toHaveText([...expected]);
+    await page.getByRole('combobox', { name: label }).selectOption('');
+  }
+  for (const [term, expected] of [
+    ['s-app*', /^s-app.yaml/],
+    ['switches', /^my-s-app.json.*Feature switches/],
+    ['spring.redis.host', /^s-app.yaml.*3 +host: cache/],
+  ] as const) {
+    await page.getByLabel('Search names and contents').fill(term);
+    await expect(row(page, /\.(yaml|json)/)).toHaveText([expected]);
+  }
+
+  await page.goto(`#/configs?ns=${namespaceId}&group=G10`);
+  await expect(names.first()).toHaveText('other-10.yaml');
+  await page.locator('.page').press('End');
+  await page.getByRole('link', { name: 'other-99.yaml' }).click();
+  await expect(editor(page)).toContainText('a: 1');
+  await page.goBack();
+  await expect(page.getByRole('link', { name: 'other-99.yaml' })).toBeInViewport();
+});
+
+test.describe(() => {
+  test.use({ expectedErrors: /status of 409/ });
+
+  test('a clone names its namespace, shows what it overwrites, and overwrites nothing else', async ({ page }) => {
+    const [source, target, name] = [unique('source'), unique('target'), unique('生产环境')];
+    await api(page, 'POST', 'admin/core/namespace', { namespaceId: target, namespaceName: name });
+    await new Config(page, source, 'a.yaml').publish('a: source\n', { appName: 'shop', desc: 'Carts' });
+    const existing = await new Config(page, target, 'a.yaml').publish('a: target\n');
+    for (const namespace of [source, target]) await new Config(page, namespace, 'same.yaml').publish('b: 1\n');
+    const dialog = page.getByRole('dialog');
+    await page.goto(`#/configs?ns=${source}`);
+    await page.getByRole('checkbox', { name: 'Select all' }).check();
+    await button(page, 'Clone').click();
+    await dialog.getByLabel('Into namespace').selectOption(target);
+    await dialog.getByLabel('If one exists already').selectOption('OVERWRITE');
+    await button(dialog, 'Preview').click();
+    await expect(dialog.getByRole('listitem')).toHaveText([/a.yaml.*Overwrite/, /same.yaml.*Identical/]);
+    await expect(dialog.getByRole('textbox', { name: 'Compared content' })).toContainText('a: target');
+    await expectAccessible(page);
+    await beforeNextWrite(page, () => existing.publish('a: fix\n'));
+    await button(dialog, `Publish 1 configuration in ${name}`).click();
+    await expect(dialog).toContainText('Stopped at a.yaml: Somebody changed');
+    expect(await existing.content()).toBe('a: fix\n');
+    await button(dialog, 'Preview').click();
+    await expect(dialog.getByRole('textbox', { name: 'Compared content' })).toContainText('a: fix');
+    await confirm(page, `Publish 1 configuration in ${name}`);
+    expect([await existing.content(), await existing.details()]).toEqual(['a: source\n', ['shop', 'Carts', []]]);
+    await existing.open();
+    await expect(page.getByText(`For everyone in ${name}`)).toBeVisible();
+  });
 });
 
 test('configurations are cloned, compared, exported, deleted and imported, each after a preview', async ({ page }) => {

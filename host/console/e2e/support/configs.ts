@@ -37,6 +37,20 @@ export class Config {
     return (state as { content: string | null }).content;
   }
 
+  /** Returns what the client API gives a client at `address`. */
+  async receivedAt(address: string): Promise<string> {
+    const params = { tenant: this.namespace, group: 'DEFAULT_GROUP', dataId: this.name };
+    const headers = { 'X-Muster-Console': '1', 'X-Forwarded-For': address };
+    return (await this.page.request.get('v1/cs/configs', { params, headers })).text();
+  }
+
+  /** Returns the application, the description and the tags. */
+  async details(): Promise<unknown[]> {
+    const state = await api(this.page, 'GET', 'admin/muster/config', this.key);
+    const [version] = (state as { versions: Record<string, unknown>[] }).versions;
+    return [version?.appName, version?.description, version?.tags];
+  }
+
   async open(params: Parameters = {}): Promise<void> {
     const query = new URLSearchParams({ ns: this.namespace, group: 'DEFAULT_GROUP', name: this.name, ...params });
     await this.page.goto(`#/configs/detail?${query}`);
@@ -61,6 +75,30 @@ export class Config {
 
 export function editor(page: Page): Locator {
   return page.getByRole('textbox', { name: 'Content', exact: true });
+}
+
+export function review(page: Page): Locator {
+  return page.getByRole('region', { name: 'Review and publish' });
+}
+
+/** Presses the review's button, and waits until the draft is gone. */
+export async function publish(page: Page, name: string | RegExp = /^Publish to everyone in \S+$/): Promise<void> {
+  await button(review(page), name).click();
+  await expect(page.getByText('Draft, not published')).toBeHidden();
+}
+
+export const CONFIG_WRITES = /\/v3\/admin\/muster\/config(\/promotion|\/release)?(\?|$)/;
+
+/** Runs `change` after the console's last look at a configuration, just before its next write reaches the node. */
+export async function beforeNextWrite(page: Page, change: () => Promise<unknown>): Promise<void> {
+  let isDone = false;
+  await page.route(CONFIG_WRITES, async (route) => {
+    if (!isDone && route.request().method() !== 'GET') {
+      isDone = true;
+      await change();
+    }
+    await route.fallback();
+  });
 }
 
 export async function typeContent(page: Page, content: string): Promise<void> {
