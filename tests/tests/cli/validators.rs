@@ -3,6 +3,7 @@
 use super::config::{config, config_ok};
 use super::config_archives::write_archive;
 use muster_test_guests::component;
+use muster_tests::approval::{RELEASE, approve, author_and_approver, propose, with_rule};
 use muster_tests::grpc::{self, Grpc};
 use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
@@ -33,10 +34,12 @@ fn publish(node: &Node, name: &str, content: &str) -> Reply {
     post(node, "/v3/admin/cs/config", &format!("groupName=DEFAULT_GROUP&dataId={name}"), content)
 }
 
+fn schema(maximum: &str) -> String {
+    format!(r#"{{"properties":{{"db":{{"properties":{{"pool-size":{{"maximum":{maximum}}}}}}}}}}}"#)
+}
+
 fn publish_schema(node: &Node, maximum: &str) -> Reply {
-    let schema =
-        format!(r#"{{"properties":{{"db":{{"properties":{{"pool-size":{{"maximum":{maximum}}}}}}}}}}}"#);
-    post(node, "/v3/admin/cs/config", "groupName=SCHEMAS&dataId=app.yaml.json", &schema)
+    post(node, "/v3/admin/cs/config", "groupName=SCHEMAS&dataId=app.yaml.json", &schema(maximum))
 }
 
 #[track_caller]
@@ -121,6 +124,27 @@ fn warnings_and_stored_errors_block_nothing() {
         (published.status, published.header("muster-validation")),
         (200, Some(&*FINDING.replace("line 3", "line 4")))
     );
+}
+
+#[test]
+fn proposals_and_betas_are_checked_again_when_they_are_published() {
+    let node = start_with_auth(with_rule(schema_binding("refuse")));
+    let admin = UserSession::admin(&node);
+    let (ann, bob) = author_and_approver(&admin);
+    let send = |path: &str, parameters: &str, content: &str| {
+        ann.send("POST", &format!("{path}?{parameters}&content={}", encode(content)))
+    };
+    let (publish, beta) = ("/nacos/v3/admin/cs/config", "groupName=DEFAULT_GROUP&dataId=app.yaml");
+    let id = propose(&ann, "app.yaml", BAD);
+    send(publish, &format!("{beta}&betaIps=127.0.0.9"), BAD).data();
+    send(publish, "groupName=SCHEMAS&dataId=app.yaml.json", &schema("200")).data();
+
+    approve(&bob, "app.yaml", &id).has(400, FINDING);
+    send(RELEASE, "groupName=G&dataId=app.yaml&comment=why", BAD).has(400, FINDING);
+    let state = admin.data(&format!("/nacos/v3/admin/muster/config?{beta}"));
+    let md5 = state["versions"][0]["md5"].as_str().expect("an MD5");
+    let conditions = format!("{beta}&grayName=beta&expectedMd5={md5}&expectedFormalMd5=none");
+    ann.send("POST", &format!("/nacos/v3/admin/muster/config/promotion?{conditions}")).has(400, FINDING);
 }
 
 #[test]

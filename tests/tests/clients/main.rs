@@ -19,6 +19,7 @@ mod login;
 mod redo;
 
 mod tls;
+mod validators;
 
 /// The tests of one SDK.
 macro_rules! tests_of {
