@@ -6,7 +6,8 @@ use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::process::Process;
 use muster_tests::proxy::Proxy;
-use muster_tests::{Config, Http, Node, Request, encode};
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, Config, Http, Node, Request, encode, eventually};
 use serde_json::{Value, json};
 use std::fs;
 use std::process::Command;
@@ -182,6 +183,23 @@ fn a_change_between_plan_and_write_is_not_overwritten() {
         checkout.apply_as(proxy.port(), None, &["--prune"], 1, &parts);
         assert_eq!(state(&node, name)["content"], "theirs");
     }
+}
+
+#[test]
+fn a_member_that_lags_never_reports_no_changes() {
+    let cluster = Cluster::start(3);
+    let publish = |content: &str| {
+        eventually(DEADLINE, || {
+            let reply =
+                cluster.node(0).post(format!("/nacos/v3/admin/cs/config?{}&content={content}", key("G/a")));
+            ensure(reply.status == 200, || format!("{reply:?}"))
+        });
+    };
+    publish("old");
+    eventually(DEADLINE, || ensure(state(cluster.node(2), "G/a")["content"] == "old", || "behind".into()));
+    cluster.isolate(2);
+    publish("new");
+    Checkout::new(&[("G/a", "old")]).apply(cluster.node(2), &[], 1, &["nothing was changed"]);
 }
 
 #[test]

@@ -82,6 +82,11 @@ fn every_write_path_refuses_content_that_violates_the_schema() {
     assert_fails(&node, &["rollback", "app.yaml", history[0]["id"].as_str().expect("an id")], FINDING);
     let archive = write_archive(&node, &[("DEFAULT_GROUP/a.yaml", b"a: 1"), ("G/app.yaml", BAD.as_bytes())]);
     assert_fails(&node, &["import", &archive], &format!("{FINDING}. Nothing was imported"));
+    let checkout = node.directory().join("checkout");
+    std::fs::create_dir_all(checkout.join("G")).expect("created");
+    std::fs::write(checkout.join("G/app.yaml"), BAD).expect("written");
+    let located = "G/app.yaml:3: error: db.pool-size: must be at most 200, not 500 (json-schema)";
+    assert_fails(&node, &["apply", checkout.to_str().expect("a path")], located);
     assert_eq!(config_ok(&node, &["get", "app.yaml"]).trim_end(), GOOD.trim_end());
     assert!(!node.log().contains("not 500"), "messages may quote secrets");
     assert!(node.metric(r#"muster_config_validations_total{plugin="json-schema",result="invalid"}"#) >= 10.0);

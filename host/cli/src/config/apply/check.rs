@@ -11,6 +11,7 @@ use muster_api::configs::{CheckConfig, ConfigCheck, ImportConfigs};
 use muster_base::escape;
 use muster_config::archive::MetadataFormat;
 use muster_config::transfer::ConflictPolicy;
+use muster_protocols::http::codes::DATA_VALIDATION_FAILED;
 use std::fmt::Display;
 
 /// Prints a finding as compilers do, so that editors and CI systems link to its line.
@@ -93,5 +94,6 @@ pub(super) async fn rehearse(
         eprint_line("muster: warning: you may not write all of these, so names and quotas were not checked");
         return Ok(());
     }
-    Err(Failure::failed(escape::line(failure.to_string().trim_end_matches(". Nothing was imported"))))
+    let reason = failure.to_string().replacen(&format!("{}: ", DATA_VALIDATION_FAILED.message), "", 1);
+    Err(Failure::failed(escape::line(reason.trim_end_matches(". Nothing was imported"))))
 }
