@@ -34,14 +34,13 @@ function isProposal({ what }: Change): boolean {
   return what.startsWith('proposal for ');
 }
 
-function proposalAction({ is, fields = [] }: Change): string {
-  const outcome = fields.find(({ name }) => name === 'decision.outcome')?.after;
-  return is ? label(proposals, outcome || 'waiting') : proposals.removed;
+function outcome({ is, fields = [] }: Change): string {
+  return is ? fields.find(({ name }) => name === 'decision.outcome')?.after || 'waiting' : 'removed';
 }
 
 /** Returns the change that names an entry's action. An approval also publishes, and a publish can supersede a proposal. */
 export function mainChange({ altered }: Entry): Change | undefined {
-  const isApproval = (change: Change): boolean => isProposal(change) && proposalAction(change) === proposals.approved;
+  const isApproval = (change: Change): boolean => isProposal(change) && outcome(change).endsWith('approved');
   return (
     altered.find(isApproval) ??
     altered.find((change) => !isProposal(change)) ??
@@ -53,7 +52,7 @@ export function mainChange({ altered }: Entry): Change | undefined {
 export function action(change: Change | undefined): string {
   if (!change) return text.noted;
   const { object, was, is, fields = [] } = change;
-  if (isProposal(change)) return proposalAction(change);
+  if (isProposal(change)) return label(proposals, outcome(change));
   if (object.overrides) return overrideAction(change);
   if (fields.some(({ name }) => name === 'because')) {
     return fields.some(({ name, after }) => name === 'healthy' && after === 'true') ? text.healthy : text.unhealthy;

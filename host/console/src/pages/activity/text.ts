@@ -25,6 +25,7 @@ export const settings = {
 export const proposals = {
   waiting: tr('Requested approval', '申请审批'),
   approved: tr('Approved', '批准'),
+  'emergency-approved': tr('Approved own request', '紧急自行批准'),
   aborted: tr('Rejected or withdrew', '驳回或撤回'),
   superseded: tr('Superseded a request', '使申请失效'),
   removed: tr('Removed a request', '清除申请'),
