@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { expect, open, row, test, unique } from './support/fixtures';
+import { expect, open, password, row, test, unique } from './support/fixtures';
 
 test('a namespace is shown and granted by its name, and is remembered', async ({ page, api }) => {
   const [namespaceId, namespaceName, serviceName] = [randomUUID(), unique('生产环境'), unique('named')];
@@ -31,6 +31,18 @@ test('a namespace is shown and granted by its name, and is remembered', async ({
   await dialog.getByLabel('Namespace').selectOption({ label: 'Another ID or a pattern…' });
   await dialog.getByLabel('ID or pattern').fill(namespaceName);
   await expect(dialog).toContainText(`${namespaceId}:*:*`);
+});
+
+test('a new service goes into a namespace that the user may write', async ({ page, api }) => {
+  const [username, role] = [unique('lee'), unique('stagers')];
+  await api('POST', '/v3/auth/user', { username, password: password() });
+  await api('POST', '/v3/auth/role', { username, role });
+  await api('POST', '/v3/auth/permission', { role, resource: 'staging:*:*', action: 'rw' });
+  const form = { username, password: password() };
+  await expect(await page.request.post('v3/auth/session', { form })).toBeOK();
+  await open(page, 'services');
+  await page.getByRole('button', { name: 'Create service' }).click();
+  await expect(page.getByRole('dialog').getByLabel('Namespace')).toHaveValue('staging');
 });
 
 test('a list is not read again for the events of another namespace', async ({ page, api }) => {

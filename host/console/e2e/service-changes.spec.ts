@@ -102,20 +102,27 @@ test('overrides are marked and reset, and the history names each action', async 
 
 test('an instance that expires is reported, although the rest is healthy', async ({ page, api }) => {
   const [namespaceId, serviceName] = [unique('lossy'), 'cart'];
-  const register = (ip: string, timeout: number): Promise<unknown> => {
-    const metadata = JSON.stringify({
-      'preserved.heart.beat.interval': '500',
-      'preserved.heart.beat.timeout': `${timeout}`,
-      'preserved.ip.delete.timeout': `${timeout + 2000}`,
-    });
-    return api('POST', '/v3/admin/ns/instance', { namespaceId, serviceName, ip, port: 9, metadata });
-  };
-  await register('127.9.0.6', 600_000);
-  await register('127.9.0.7', 2000);
+  const silent = { namespaceId, serviceName, ip: '127.9.0.7', port: 9 };
+  const timeouts = (unhealthy: number, removed: number): string =>
+    `preserved.heart.beat.interval=500,preserved.heart.beat.timeout=${unhealthy},preserved.ip.delete.timeout=${removed}`;
+  await api('POST', '/v3/admin/ns/instance', { ...silent, ip: '127.9.0.6', metadata: timeouts(600_000, 600_000) });
+  await api('POST', '/v3/admin/ns/instance', { ...silent, metadata: timeouts(1000, 600_000) });
+  await expect
+    .poll(() => api('GET', '/v3/admin/muster/history/instances', silent), { timeout: 60_000 })
+    .toMatchObject({ instances: [{ strip: { state: 'unhealthy' } }] });
+  await api('PUT', '/v3/admin/ns/instance/partial', { ...silent, metadata: timeouts(1000, 1500) });
   await open(page, `?ns=${namespaceId}`);
-  const lost = page.getByRole('link', { name: /cart lost instances that did not deregister.* 1 left/ });
+  const lost = page.getByRole('link', { name: /cart lost instances that did not deregister.* 1 enabled left/ });
   await expect(lost).toBeVisible({ timeout: 60_000 });
   await screenshot(page, 'lost-instances');
   await lost.click();
   await expect(page.getByRole('main')).toContainText('127.9.0.7:9 · Removed');
+});
+
+test('the activity names the steps of a proposal', async ({ page, api }) => {
+  const config = { namespaceId: 'public', groupName: 'G', dataId: unique('proposed') };
+  const { id } = await api<{ id: string }>('POST', '/v3/admin/muster/config/release', { ...config, content: 'a' });
+  await api('PUT', '/v3/admin/muster/config/release', { ...config, id, reason: 'urgent' });
+  await open(page, `activity?q=${config.dataId}`);
+  await expect(row(page, config.dataId)).toContainText(['Approved', 'Requested approval']);
 });

@@ -48,9 +48,9 @@ export function Page({ panel, side, full = false, children, ...bar }: Props): JS
         <TopBar {...bar} />
         <Bands />
       </header>
-      <main>
+      <main ref={content} tabindex={-1}>
         {side}
-        <section ref={content} class={`page ${full ? 'full' : ''}`} aria-label={t.content} tabindex={0}>
+        <section class={`page ${full ? 'full' : ''}`} aria-label={t.content} tabindex={0}>
           {children}
         </section>
         {panel}

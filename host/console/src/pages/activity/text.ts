@@ -35,6 +35,7 @@ export const proposals = {
 export const actors = {
   'health checks': tr('health checks', '健康检查'),
   'plugin rollout': tr('plugin rollout', '插件发布'),
+  settings: tr('settings', '节点设置'),
   authentication: tr('authentication', '认证'),
   'command line': tr('command line', '命令行'),
   'first administrator': tr('first administrator', '首位管理员'),

@@ -149,7 +149,7 @@ export const t = {
   noActivity: tr('Nothing has happened since this member started.', '本节点启动以来没有动态。'),
   lost: tr(
     (name: string, at: string, left: number) =>
-      `${name} lost instances that did not deregister, last at ${at}. ${left} left.`,
-    (name, at, left) => `${name} 有实例未注销即丢失，最近一次在 ${at}，还剩 ${left} 个。`,
+      `${name} lost instances that did not deregister, last at ${at}. ${left} enabled left.`,
+    (name, at, left) => `${name} 有实例未注销即丢失，最近一次在 ${at}，还剩 ${left} 个已上线的实例。`,
   ),
 };

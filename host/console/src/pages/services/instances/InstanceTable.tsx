@@ -30,7 +30,9 @@ function ClientsSee({ enabled, healthy, effectiveHealthy }: Instance): JSX.Eleme
 }
 
 function metadataText({ metadata }: Instance, separator: string): string {
+  // The keys that SDKs add come last.
   return Object.entries(metadata)
+    .toSorted(([a], [b]) => Number(a.startsWith('preserved.')) - Number(b.startsWith('preserved.')))
     .map((entry) => entry.join('='))
     .join(separator);
 }
