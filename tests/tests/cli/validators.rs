@@ -232,7 +232,7 @@ fn a_new_version_is_compared_on_stored_configurations() {
 #[test]
 fn a_version_in_probation_is_not_trusted_with_another_verdict() {
     let node = start_with_guest();
-    install(&node, "forbids:lenient", has_state("probation"));
+    install(&node, "forbids:lenient", |plugin| plugin["rollout"]["stage"] == "probation");
     publish(&node, "a.txt", "forbidden").has(400, "is forbidden");
     eventually(DEADLINE, || {
         let plugin = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0].take();
