@@ -2,7 +2,8 @@
 
 use crate::syntax::ContentSyntaxError;
 use muster_api::configs::ConfigFinding;
-use muster_core::config::{ApprovalDenied, ApprovalRequired, ConfigType, InvalidConfig, QuotaExceeded};
+use muster_core::approval::{ApprovalDenied, ApprovalRequired};
+use muster_core::config::{ConfigType, InvalidConfig, QuotaExceeded};
 use muster_core::migration::ReadOnly;
 use muster_core::validate::InvalidParam;
 use muster_raft::{GetError, ProposeError};

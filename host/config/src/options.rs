@@ -1,6 +1,7 @@
 //! Limits and syntax checks of the configuration centre.
 
-use muster_core::config::{ApprovalRules, SyntaxRules};
+use muster_core::approval::ApprovalRules;
+use muster_core::config::SyntaxRules;
 use muster_core::name_rules::NameRules;
 use std::time::Duration;
 

@@ -5,9 +5,9 @@ use crate::{
     Author, ConfigService, Publication, PublishError, PublishWarnings, ReadError, md5_of, offload_if,
 };
 use muster_core::access::Principal;
+use muster_core::approval::{ApprovalKind, ApprovalRequired, ApprovalRules};
 use muster_core::config::{
-    ApprovalKind, ApprovalRequired, ApprovalRules, ConfigKey, ConfigOp, EditTerms, MAX_PROPOSALS,
-    NewProposal, PROPOSAL_CONTENT, Proposal, PublishMetadata,
+    ConfigKey, ConfigOp, EditTerms, MAX_PROPOSALS, NewProposal, PROPOSAL_CONTENT, Proposal, PublishMetadata,
 };
 use muster_core::persist::outcome::{PublishOutcome, UpdateOutcome};
 use muster_core::persist::{Row, RowKey};

@@ -5,6 +5,7 @@
 //! wire formats and status codes belong to the calling crates.
 
 pub mod access;
+pub mod approval;
 pub mod audit;
 pub mod check_timing;
 pub mod cluster;

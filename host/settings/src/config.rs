@@ -2,9 +2,8 @@
 
 use super::reader::SectionReader;
 use super::values::{ByteSize, words};
-use muster_core::config::{
-    ApprovalRule, ApprovalRules, SyntaxCheck, SyntaxRule, SyntaxRules, WildcardPattern, canonical_namespace,
-};
+use muster_core::approval::{ApprovalRule, ApprovalRules};
+use muster_core::config::{SyntaxCheck, SyntaxRule, SyntaxRules, WildcardPattern, canonical_namespace};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

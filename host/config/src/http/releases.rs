@@ -10,7 +10,8 @@ use muster_api::configs::{
     ProposedRelease, ReleaseDetail, ReleaseState,
 };
 use muster_core::access::Action;
-use muster_core::config::{ApprovalKind, ConfigKey, Proposal, ProposalOutcome, canonical_namespace};
+use muster_core::approval::ApprovalKind;
+use muster_core::config::{ConfigKey, Proposal, ProposalOutcome, canonical_namespace};
 use muster_protocols::access::AccessDenied;
 use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, codes, reply};
 use muster_protocols::{async_handler, route};

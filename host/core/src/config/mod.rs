@@ -4,7 +4,6 @@
 //! Content is stored in separate rows, so listing, comparing and listening never read it. Source: Nacos
 //! `ConfigInfo`, `ConfigOperationService`.
 
-mod approval;
 mod client_version;
 mod command;
 mod gray;
@@ -20,7 +19,6 @@ mod terms;
 mod validator;
 mod visible;
 
-pub use approval::{ApprovalDenied, ApprovalKind, ApprovalRequired, ApprovalRule, ApprovalRules};
 pub use client_version::{ClientVersion, ClientVersionStatus};
 pub use command::{ConfigEdit, ConfigImport, ConfigOp, NamespaceOp, StagedPieces};
 pub use gray::{BETA, ConfigReader, GrayRule};

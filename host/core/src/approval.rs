@@ -1,7 +1,7 @@
 //! Rules that require a second person's approval for changes of configurations.
 
-use super::{ConfigKey, Proposal, WildcardPattern};
 use crate::access::{Action, Principal};
+use crate::config::{ConfigKey, Proposal, WildcardPattern};
 use std::collections::BTreeSet;
 
 /// Requires approval for matching configurations. Omitted patterns match everything.
