@@ -1,5 +1,6 @@
 //! Command-line tests: settings validation, probes and plugin commands.
 
+mod approval;
 mod config;
 mod config_apply;
 mod config_archives;

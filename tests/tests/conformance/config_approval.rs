@@ -37,9 +37,9 @@ fn a_proposal_is_invisible_until_a_second_person_approves_it() {
     assert_eq!(ann.send("POST", &format!("{RELEASE}?{named}&content=x&tag=t")).status, 400);
     let (outdated, id) = (propose(&ann, "a", "draft"), propose(&ann, "a", "new"));
     eve.send("POST", &format!("{RELEASE}?{named}&content=x")).failure(409, 60004, "proposal exists");
-    let event = hook.wait_until(|event| event["release"] == id);
+    let event = hook.wait_until(|event| event["fields"]["release"] == id);
     assert_eq!(
-        json!([event["kind"], event["user"], event["message"]]),
+        json!([event["kind"], event["fields"]["user"], event["fields"]["message"]]),
         json!(["release.proposed", "ann", "why"])
     );
 
@@ -72,12 +72,12 @@ fn a_proposal_is_invisible_until_a_second_person_approves_it() {
     approve(&bob, "a", &id).failure(409, 60003, "proposal outdated");
     let change = &ann.data(&format!("{STATE}/history?{named}"))["items"][0];
     assert_eq!(json!([change["user"], change["approver"], change["comment"]]), json!(["ann", "bob", "why"]));
-    assert_eq!(hook.wait_for("release.completed")["user"], "bob");
+    assert_eq!(hook.wait_for("release.completed")["fields"]["user"], "bob");
     assert_eq!(bob.data(&format!("{RELEASE}s")), json!([]));
 
     let id = propose(&ann, "a", "rejected");
     bob.send("DELETE", &format!("{RELEASE}?{named}&id={id}&reason=too+large")).data();
-    assert_eq!(hook.wait_for("release.aborted")["message"], "too large");
+    assert_eq!(hook.wait_for("release.aborted")["fields"]["message"], "too large");
     approve(&bob, "a", &id).failure(409, 60003, "proposal outdated");
 
     let id = propose(&admin, "a", "urgent");

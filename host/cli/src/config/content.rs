@@ -1,6 +1,6 @@
 //! Reads, publishes, deletes and rolls back a single configuration.
 
-use super::write::{self, CommentArgs};
+use super::write::{self, PublishArgs};
 use super::{ConfigKeyArgs, list, read_text};
 use crate::node_api::Received;
 use crate::output::{OutputArgs, print_raw};
@@ -8,7 +8,7 @@ use crate::{Failure, namespace, print_line};
 use muster_api::common::Verbatim;
 use muster_api::configs::{
     ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, ConfigTerms, ConfigTypeName,
-    DeleteConfig, GetConfig, GetConfigRecord, PublishConfig,
+    DeleteConfig, GetConfig, GetConfigRecord, ProposeConfig, PublishConfig, WriteConfig,
 };
 use muster_core::config::{GrayRule, canonical_namespace, check_rule, split_list};
 use std::path::PathBuf;
@@ -43,7 +43,7 @@ pub(crate) struct ConfigSetArgs {
     #[arg(long, value_name = "LABELS", group = "whom", value_parser = non_blank)]
     for_labels: Option<String>,
     #[command(flatten)]
-    comment: CommentArgs,
+    publish: PublishArgs,
 }
 
 /// Validates a beta rule or name. A node treats a blank value, such as an unset variable, as all clients.
@@ -119,19 +119,35 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
         ..PublishConfig::default()
     };
     namespace::warn_if_missing(&set.config.scope.server, &set.config.scope.namespace).await;
-    publish(&set.config, request, set.comment.terms()).await?;
-    print_line(&format!("Published {} for {}.", set.config, audience.as_deref().unwrap_or("all clients")));
-    Ok(())
+    let done = format!("Published {} for {}.", set.config, audience.as_deref().unwrap_or("all clients"));
+    publish(&set.config, request, &set.publish, &done).await
 }
 
-/// Publishes, and warns on standard error if the node reports a syntax error.
-async fn publish(config: &ConfigKeyArgs, request: PublishConfig, terms: ConfigTerms) -> Result<(), Failure> {
-    let response = write::publish(&config.scope.server, request, terms).await?;
+/// Publishes and prints `done`, or proposes. Prints the node's warnings on standard error.
+async fn publish(
+    config: &ConfigKeyArgs,
+    request: PublishConfig,
+    how: &PublishArgs,
+    done: &str,
+) -> Result<(), Failure> {
+    let (server, terms) = (&config.scope.server, how.terms());
+    let (verb, response) = if how.propose.is_some() {
+        let proposed = server.call(&ProposeConfig(WriteConfig { publish: request, terms })).await?;
+        print_line(&format!(
+            "Proposed {config} as {}. No client gets it until it is approved.",
+            proposed.data.id
+        ));
+        ("proposed", proposed.headers)
+    } else {
+        let headers = write::publish(server, request, terms).await?;
+        print_line(done);
+        ("published", headers)
+    };
     if let Some(syntax_error) = response.get("muster-syntax").and_then(|value| value.to_str().ok()) {
-        crate::eprint_line(&format!("muster: published, but the content has a syntax error: {syntax_error}"));
+        crate::eprint_line(&format!("muster: {verb}, but the content has a syntax error: {syntax_error}"));
     }
     if let Some(findings) = response.get("muster-validation").and_then(|value| value.to_str().ok()) {
-        crate::eprint_line(&format!("muster: published, but validation found: {findings}"));
+        crate::eprint_line(&format!("muster: {verb}, but validation found: {findings}"));
     }
     Ok(())
 }
@@ -174,11 +190,7 @@ pub(super) async fn record(config: &ConfigKeyArgs, number: u64, output: OutputAr
 }
 
 /// Republishes the content and metadata from before change `number`, or deletes what it created.
-pub(super) async fn roll_back(
-    config: &ConfigKeyArgs,
-    number: u64,
-    terms: ConfigTerms,
-) -> Result<(), Failure> {
+pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, how: &PublishArgs) -> Result<(), Failure> {
     let ConfigRecordDetail { record, content, encrypted_data_key, ext_info, .. } =
         fetch_record(config, number).await?.data;
     if record.publish_type == ConfigPublishType::Gray {
@@ -187,7 +199,12 @@ pub(super) async fn roll_back(
         ));
     }
     if record.op_type == ConfigRecordOperation::Insert {
-        return undo_creation(config, number, terms).await;
+        if how.propose.is_some() {
+            return Err(Failure::failed(format!(
+                "change {number} created {config}, and a deletion cannot be proposed"
+            )));
+        }
+        return undo_creation(config, number, how.terms()).await;
     }
     let ext_info: ConfigExtInfo = serde_json::from_str(&ext_info).unwrap_or_default();
     let request = PublishConfig {
@@ -204,9 +221,7 @@ pub(super) async fn roll_back(
         schema: ext_info.schema,
         ..PublishConfig::default()
     };
-    publish(config, request, terms).await?;
-    print_line(&format!("Restored {config} to its content before change {number}."));
-    Ok(())
+    publish(config, request, how, &format!("Restored {config} to its content before change {number}.")).await
 }
 
 /// Deletes the configuration that change `number` created, unless it has changed since.

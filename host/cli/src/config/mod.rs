@@ -109,7 +109,7 @@ pub(super) enum Command {
         #[arg(value_name = "ID")]
         number: u64,
         #[command(flatten)]
-        comment: write::CommentArgs,
+        publish: write::PublishArgs,
     },
     /// List, show, approve and abort proposed changes
     #[command(subcommand)]
@@ -227,8 +227,8 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::Check(check) => return check::run(check).await,
             Command::Diff(diff) => return diff::run(diff).await,
             Command::Release(release) => release::run(release).await,
-            Command::Rollback { config, number, comment } => {
-                content::roll_back(&config, number, comment.terms()).await
+            Command::Rollback { config, number, publish } => {
+                content::roll_back(&config, number, &publish).await
             }
             Command::Export(export) => archive::export(export).await,
             Command::Import(import) => archive::import(import).await,

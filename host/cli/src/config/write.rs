@@ -28,6 +28,23 @@ impl CommentArgs {
     }
 }
 
+/// Selects between a publish and a proposal.
+#[derive(Debug, clap::Args)]
+pub(crate) struct PublishArgs {
+    #[command(flatten)]
+    comment: CommentArgs,
+    /// Propose the change for approval, with this note, instead of publishing it
+    #[arg(long, value_name = "NOTE", conflicts_with = "comment")]
+    pub(super) propose: Option<String>,
+}
+
+impl PublishArgs {
+    pub(super) fn terms(&self) -> ConfigTerms {
+        let terms = self.comment.terms();
+        ConfigTerms { comment: self.propose.clone().or(terms.comment), ..terms }
+    }
+}
+
 /// Returns the state of a configuration after every acknowledged write, also through a member that lags.
 pub(super) async fn read_state(
     server: &NodeClient,
