@@ -110,8 +110,14 @@ fn a_check_locates_the_error_and_publishes_nothing() {
     let check = |content, extra| post(&format!("{MUSTER}/config/check"), &key, content, extra).data();
     let result = check("a: 1\nb:\n  c: 1\n  c: 2\n", "");
     assert_eq!([&result["error"]["line"], &result["error"]["column"]], [4, 3]);
-    assert_eq!(check("{", "&type=text"), json!({"type": "text", "error": null, "rejected": false}));
-    assert_eq!(get(&format!("config?{key}")), json!({"id": null, "versions": [], "content": null}));
+    assert_eq!(
+        check("{", "&type=text"),
+        json!({"type": "text", "error": null, "rejected": false, "findings": [], "skipped": []})
+    );
+    assert_eq!(
+        get(&format!("config?{key}")),
+        json!({"id": null, "versions": [], "content": null, "approval": null, "release": null})
+    );
 }
 
 #[test]
