@@ -34,7 +34,7 @@ fn a_change_and_its_rollback_are_proposed_shown_and_approved() {
     let propose = |line: &str| {
         let output = muster(&ann, 0, &format!("{line} --propose larger"), "");
         output
-            .split_whitespace()
+            .split([' ', '.'])
             .find(|word| word.len() == 12 && u64::from_str_radix(word, 16).is_ok())
             .expect("an id")
             .to_owned()
@@ -72,7 +72,7 @@ fn an_import_and_a_link_name_what_a_rule_refuses() {
         nacos.post(config(group, "first")).is(200, "true");
     }
     let import = format!("import http://127.0.0.1:{} --skip-users", nacos.port());
-    assert!(muster(&admin, 1, &import, "need approval").contains("G/first"));
+    assert!(muster(&admin, 1, &format!("{import} --apply"), "need approval").contains("G/first"));
     nacos.delete(config("G", "first")).is(200, "true");
 
     let link = start(&admin, &format!("{import} --follow --two-way --interval 100ms"));
