@@ -58,10 +58,26 @@ export function ConfigsPage(): JSX.Element {
   const target = useDefaultNamespace('configs');
   const close = (): void => setDialog(undefined);
 
-  const importButton = (
-    <Button icon={Upload} missing={missing} onClick={() => setDialog('import')}>
-      {listText.import}
-    </Button>
+  const actions = (
+    <>
+      {' '}
+      <Button icon={Upload} missing={missing} onClick={() => setDialog('import')}>
+        {listText.import}
+      </Button>
+      <Button icon={Plus} variant="primary" missing={missing} onClick={() => setDialog('create')}>
+        {listText.create}
+      </Button>
+      <Menu
+        items={[
+          { label: listText.compareTitle, icon: GitCompareArrows, href: href('configs/compare', { ns: target }) },
+          {
+            label: listText.exportAll(nameOf(target)),
+            icon: Download,
+            onClick: () => void exporting.run(() => exportNamespace(target)),
+          },
+        ]}
+      />
+    </>
   );
   const empty =
     term || Object.values(filters).some(Boolean) ? (
@@ -74,32 +90,21 @@ export function ConfigsPage(): JSX.Element {
   const footer = isSearching ? listText.searching : isTruncated ? listText.truncated : undefined;
   return (
     <Page title={text.configs} namespaced>
-      <Heading title={text.configs} subtitle={all.data && listText.count(all.data.total)}>
-        {importButton}
-        <Button icon={Plus} variant="primary" missing={missing} onClick={() => setDialog('create')}>
-          {listText.create}
-        </Button>
-        <Menu
-          items={[
-            { label: listText.compareTitle, icon: GitCompareArrows, href: href('configs/compare', { ns: target }) },
-            {
-              label: listText.exportAll(nameOf(target)),
-              icon: Download,
-              onClick: () => void exporting.run(() => exportNamespace(target)),
-            },
-          ]}
-        />
+      <Heading
+        title={text.configs}
+        subtitle={showsDeleted ? listText.deletedConfigs : all.data && listText.count(all.data.total)}
+      >
+        {!showsDeleted && selected.length > 0 ? (
+          <SelectionActions configs={selected} exporting={exporting} onOpen={setDialog} />
+        ) : (
+          actions
+        )}
       </Heading>
       <PendingLinks proposals={proposals.data ?? []} />
-      <div class="row between">
-        <div class="row grow">
-          <FilterInput label={showsDeleted ? listText.filter : listText.search} />
-          <FilterSelects rows={all.data?.items ?? []} />
-          <Segmented label={text.view} choices={VIEWS} value={view} onChange={setView} />
-        </div>
-        {!showsDeleted && selected.length > 0 && (
-          <SelectionActions configs={selected} exporting={exporting} onOpen={setDialog} />
-        )}
+      <div class="row">
+        <FilterInput label={showsDeleted ? listText.filter : listText.search} />
+        <FilterSelects rows={all.data?.items ?? []} />
+        <Segmented label={text.view} choices={VIEWS} value={view} onChange={setView} />
       </div>
       <ErrorNotice error={exporting.error ?? searchError ?? (all.error ? null : proposals.error)} />
       {showsDeleted ? (
