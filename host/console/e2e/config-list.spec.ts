@@ -146,7 +146,7 @@ test('a namespace is created, edited, and deleted once it is empty', async ({ pa
   await api(page, 'DELETE', 'admin/cs/config', config.key);
   await page.reload();
   await choose('Delete');
-  await confirm(page, `Delete ${id}`);
+  await confirm(page, 'Delete Team');
   await expect(page.getByText('Nothing matches')).toBeVisible();
 });
 
