@@ -1,0 +1,1 @@
+import{sn as e}from"./index-CcNoO7FH.js";function t({items:t}){return e(`dl`,{class:`properties`,children:t.filter(e=>!!e).map(([t,n])=>e(`div`,{children:[e(`dt`,{children:t}),e(`dd`,{children:n})]},t))})}export{t};

@@ -1,1 +1,0 @@
-import{sn as e}from"./index-BItbRY9d.js";function t({items:t}){return e(`dl`,{class:`properties`,children:t.filter(e=>!!e).map(([t,n])=>e(`div`,{children:[e(`dt`,{children:t}),e(`dd`,{children:n})]},t))})}export{t};
