@@ -99,8 +99,8 @@ async fn export_has_one_line_per_row() {
     assert_eq!(fields(of_kind("config-text")[0]), "dataId group id kind namespace value");
     assert_eq!(fields(of_kind("past-text")[0]), "id kind value");
     let kinds = ["config", "config-text", "past", "past-text", "past-place", "config-counters", "namespace"];
-    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 2, 4, 7, 4, 1, 1]);
-    assert_eq!(of_kind("past-appended").len(), 3);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 2, 5, 10, 5, 1, 1]);
+    assert_eq!(of_kind("past-appended").len(), 5);
     let kinds = [
         "access-policy",
         "user",
@@ -114,9 +114,10 @@ async fn export_has_one_line_per_row() {
         "group-quota",
         "migration",
         "migration-base",
+        "proposal",
     ];
-    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 23 + 13);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 30 + 14);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
