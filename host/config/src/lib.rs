@@ -27,6 +27,7 @@ mod poll;
 mod proposal_index;
 mod read;
 mod release;
+pub mod rule_scopes;
 pub mod syntax;
 pub mod transfer;
 mod upload;

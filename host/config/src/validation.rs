@@ -89,6 +89,10 @@ impl ConfigService {
         self.validators.plugins.get_or_init(|| plugins);
     }
 
+    pub(crate) fn validator_bindings(&self) -> Arc<[ValidatorBinding]> {
+        self.validators.plugins.get().map(|plugins| plugins.bindings()).unwrap_or_default()
+    }
+
     /// Returns the number of validations by plugin and result.
     pub fn validation_counts(&self) -> BTreeMap<(String, &'static str), u64> {
         self.validators.counts.lock().clone()
@@ -243,7 +247,7 @@ impl ConfigService {
 
     /// Returns calls of `plugin` for the most recently changed configurations that it checks.
     pub async fn validator_samples(&self, plugin: &str) -> Vec<ValidatorInput> {
-        let bindings = self.validators.plugins.get().map(|plugins| plugins.bindings()).unwrap_or_default();
+        let bindings = self.validator_bindings();
         let bindings: Vec<_> = bindings.iter().filter(|binding| binding.plugin == plugin).collect();
         let is_bound = |key: &ConfigKey| bindings.iter().any(|binding| binding.covers(key));
         let keys =

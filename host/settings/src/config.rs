@@ -77,13 +77,23 @@ pub(super) fn patterns(section: &mut SectionReader<'_>) -> [WildcardPattern; 3] 
     [namespace, group, data_id]
 }
 
+/// Like [`patterns`], but refuses a namespace that cannot be an id: the rule would protect nothing.
+pub(super) fn protected_patterns(section: &mut SectionReader<'_>) -> [WildcardPattern; 3] {
+    let namespace: String = section.optional("namespace").unwrap_or_default();
+    if muster_core::validate::namespace(&canonical_namespace(&namespace).replace('*', "x")).is_err() {
+        section
+            .problem("namespace", "must be the ID of a namespace, not its name: see `muster namespace list`");
+    }
+    patterns(section)
+}
+
 fn rule(section: &mut SectionReader<'_>) -> SyntaxRule {
     let [namespace, group, data_id] = patterns(section);
     SyntaxRule { namespace, group, data_id, check: section.required("syntax").unwrap_or_default() }
 }
 
 fn approval(section: &mut SectionReader<'_>) -> ApprovalRule {
-    let [namespace, group, data_id] = patterns(section);
+    let [namespace, group, data_id] = protected_patterns(section);
     let approvers: Option<String> = section.required("approvers");
     if approvers.as_ref().is_some_and(|role| role.trim().is_empty()) {
         section.problem("approvers", "must name a role");
@@ -97,6 +107,18 @@ mod tests {
     use super::*;
     use crate::Settings;
     use muster_core::config::ConfigKey;
+
+    #[test]
+    fn a_protected_namespace_must_be_an_id() {
+        for table in ["[[config.approval]]\napprovers = \"r\"", "[[validator]]\nplugin = \"json-schema\""] {
+            let parse = |namespace: &str| {
+                let text = format!("{table}\nnamespace = \"{namespace}\"\n");
+                Settings::parse("m.toml", &text, std::iter::empty::<(String, String)>()).map(drop)
+            };
+            assert!(parse("prod-*").is_ok() && parse("").is_ok());
+            assert!(parse("生产环境").unwrap_err().to_string().contains("not its name"));
+        }
+    }
 
     #[test]
     fn the_namespace_of_a_rule_is_a_pattern() {

@@ -1,6 +1,6 @@
 //! `[[validator]]`: plugins that check configurations before they are stored.
 
-use super::config::patterns;
+use super::config::protected_patterns;
 use super::plugins::free_form_settings;
 use super::reader::SectionReader;
 use super::values::words;
@@ -13,7 +13,7 @@ words!(ValidatorMode { "warn" => ValidatorMode::Warn, "refuse" => ValidatorMode:
 pub(super) fn read(root: &mut SectionReader<'_>) -> Arc<[ValidatorBinding]> {
     let bindings = root.list("validator", |section| {
         let plugin = section.required("plugin").unwrap_or_default();
-        let [namespace, group, data_id] = patterns(section);
+        let [namespace, group, data_id] = protected_patterns(section);
         let rules = section.optional::<String>("rules").and_then(|text| {
             text.parse().map_err(|expected| section.problem("rules", format!("must be {expected}"))).ok()
         });

@@ -31,6 +31,7 @@ pub(crate) struct OverviewApi {
     pub(crate) surveyor: Arc<Surveyor>,
     pub(crate) services: Arc<NamingApi>,
     pub(crate) configs: Arc<ConfigIndex>,
+    pub(crate) config_service: muster_config::ConfigService,
     pub(crate) rollouts: RolloutHandle,
     pub(crate) events: Events,
     pub(crate) status: Arc<NodeStatus>,

@@ -3,7 +3,7 @@
 use super::lockouts::reply_redacted;
 use super::overview::{self, OverviewApi};
 use crate::survey::activity::View;
-use crate::survey::health::{add_migration, verdict, warn_of_unknown_services};
+use crate::survey::health::{add_migration, verdict, warn_of_unknown_services, warn_of_unmatched_rule};
 use muster_api::members::{ClusterHealth, GetStatus, StatusResponse};
 use muster_api::migration::MigrationSummary;
 use muster_protocols::async_handler;
@@ -56,6 +56,11 @@ async fn health(call: &Call<'_>) -> ClusterHealth {
     let mut health = verdict(problems, survey.reports);
     if let Err(reason) = summaries {
         warn_of_unknown_services(&mut health, reason);
+    }
+    if call.app.status.data_loaded.failure().is_none() {
+        for rule in call.app.config_service.unmatched_rules() {
+            warn_of_unmatched_rule(&mut health, &rule);
+        }
     }
     if let Some(migration) = call.app.configs.migration().current() {
         add_migration(&mut health, MigrationSummary::new(&migration, call.app.surveyor.clock.date()));

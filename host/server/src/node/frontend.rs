@@ -95,6 +95,7 @@ fn route_states(
             }),
             services: registry.services.clone(),
             configs: configs.index().clone(),
+            config_service: configs.clone(),
             events: context.events.clone(),
             status: status.clone(),
             rollouts: rollouts.clone(),
