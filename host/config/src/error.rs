@@ -68,7 +68,10 @@ pub enum PublishError {
     )]
     ProposalExists,
     /// The maximum number of proposals are waiting.
-    #[error("{} proposals are waiting: approve or abort some first", muster_core::config::MAX_PROPOSALS)]
+    #[error(
+        "at most {} proposals can wait, and half as many of one account: approve or abort some first",
+        muster_core::config::MAX_PROPOSALS
+    )]
     TooManyProposals,
     /// A voter may be unable to apply the change, for this reason.
     #[error(

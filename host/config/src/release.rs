@@ -11,7 +11,12 @@ use muster_core::config::{
 };
 use muster_core::persist::outcome::{PublishOutcome, UpdateOutcome};
 use muster_core::persist::{Row, RowKey};
+use muster_raft::ProposeError;
 use std::sync::Arc;
+use std::time::Duration;
+
+const ELECTION_WAIT: Duration = Duration::from_secs(10);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ConfigService {
     /// Returns the approval rules of this node.
@@ -39,7 +44,7 @@ impl ConfigService {
     ) -> Result<(), PublishError> {
         self.index.migration().admit(&key)?;
         self.options.approval.admit_publish(&key, &author.principal)?;
-        self.read_barrier().await?;
+        self.read_barrier_before_write().await?;
         let found = self.version(&key, &gray).await?.filter(|found| terms.hold_for(Some(found.config())));
         let found = found.ok_or(PublishError::VersionConflict)?;
         let version = found.version().ok_or(PublishError::VersionConflict)?;
@@ -63,7 +68,11 @@ impl ConfigService {
         mut terms: EditTerms,
     ) -> Result<(Box<str>, PublishWarnings), PublishError> {
         let proposals = self.index.proposals();
-        if proposals.waiting().iter().filter(|(key, _)| *key != publication.key).count() >= MAX_PROPOSALS {
+        let mut others = proposals.waiting();
+        others.retain(|(key, _)| *key != publication.key);
+        let own = others.iter().filter(|(_, other)| Some(&other.author) == author.user.as_ref()).count();
+        // One account must not take all places, or it would block the others' emergencies.
+        if others.len() >= MAX_PROPOSALS || own >= MAX_PROPOSALS / 2 {
             return Err(PublishError::TooManyProposals);
         }
         let id: Box<str> = hex::encode(rand::random::<[u8; 6]>()).into();
@@ -132,8 +141,21 @@ impl ConfigService {
         Ok(())
     }
 
+    /// Like `read_barrier`, but waits for an election, as the write that follows would.
+    async fn read_barrier_before_write(&self) -> Result<(), ProposeError> {
+        let wait = async {
+            loop {
+                match self.read_barrier().await {
+                    Err(ProposeError::NoLeader) => tokio::time::sleep(LEADER_POLL_INTERVAL).await,
+                    result => return result,
+                }
+            }
+        };
+        tokio::time::timeout(ELECTION_WAIT, wait).await.unwrap_or(Err(ProposeError::NoLeader))
+    }
+
     async fn waiting_proposal(&self, key: &ConfigKey, id: &str) -> Result<Arc<Proposal>, PublishError> {
-        self.read_barrier().await?;
+        self.read_barrier_before_write().await?;
         let proposal = self.index.proposals().get(key);
         let waiting = proposal.filter(|proposal| *proposal.id == *id && proposal.decision.is_none());
         waiting.ok_or(PublishError::ProposalOutdated)
