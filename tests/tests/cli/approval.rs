@@ -86,3 +86,30 @@ fn an_import_and_a_link_name_what_a_rule_refuses() {
     node.get(config("free", "first")).is(200, "1");
     assert_eq!(["first", "second"].map(|name| node.get(config("G", name)).status), [404, 404]);
 }
+
+#[test]
+fn status_warns_of_a_rule_that_has_the_name_of_a_namespace() {
+    let node =
+        Node::with(Config::new().append("[[config.approval]]\nnamespace = \"Live\"\napprovers = \"r\"\n"));
+    bootstrap_admin(&node);
+    let admin = UserSession::admin(&node);
+    admin
+        .send("POST", "/nacos/v1/console/namespaces?customNamespaceId=ns-7&namespaceName=Live")
+        .is(200, "true");
+    let output = muster(&admin, 0, "status", "[[config.approval]] number 1 protects nothing");
+    assert!(output.contains("write the ID ns-7"), "{output}");
+}
+
+#[test]
+fn an_approval_names_the_beta_release_that_stays() {
+    let node = Node::with(with_rule(Config::new()));
+    bootstrap_admin(&node);
+    let admin = UserSession::admin(&node);
+    let (ann, bob) = author_and_approver(&admin);
+    let robot = admin.create_user("robot", &[("public:*:*", "rw")]);
+    robot
+        .send("POST", "/nacos/v3/admin/muster/config?groupName=G&dataId=a&content=beta&betaIps=127.0.0.9")
+        .data();
+    let id = muster_tests::approval::propose(&ann, "a", "new");
+    muster(&bob, 0, &format!("config release approve a {id} -g G"), "The clients of the beta release");
+}

@@ -221,4 +221,7 @@ fn under_an_approval_rule_changes_are_only_proposed() {
     apply(&ann, &["--propose", "New pool"], 0, &[]);
     assert_eq!(admin.data("/nacos/v3/admin/muster/config/releases"), waiting);
     apply(&ann, &["--dry-run", "--exit-code"], 1, &["2 changes planned"]);
+    let reverted = Checkout::new(&[("P/c", "z")]);
+    let warning = "P/b: warning: a waiting proposal differs from the directory";
+    reverted.apply_as(node.port(), Some(&ann.token), &["--dry-run"], 0, &[warning]);
 }

@@ -1,11 +1,13 @@
 //! `muster config release`: lists, shows, approves and aborts proposals.
 
+use super::write::read_state;
 use super::{ConfigKeyArgs, ConfigScopeArgs};
 use crate::output::{OutputArgs, date, print_raw, rows};
-use crate::{Failure, print_line};
+use crate::{Failure, eprint_line, print_line};
 use muster_api::configs::{
     AbortRelease, ApproveRelease, ConfigRelease, GetRelease, ListReleases, ReleaseState,
 };
+use muster_base::escape;
 use similar::TextDiff;
 
 #[derive(Debug, clap::Subcommand)]
@@ -64,8 +66,18 @@ pub(super) async fn run(command: ReleaseCommand) -> Result<(), Failure> {
         }
         ReleaseCommand::Show { config, output } => show(&config, output).await?,
         ReleaseCommand::Approve(DecisionArgs { config, id, reason }) => {
-            config.scope.server.call(&ApproveRelease { config: config.params(), id, reason }).await?;
-            print_line(&format!("Approved and published {config} for all clients."));
+            let server = &config.scope.server;
+            server.call(&ApproveRelease { config: config.params(), id, reason }).await?;
+            print_line(&format!("Approved and published {config}."));
+            match read_state(server, config.params()).await {
+                Ok(state) => {
+                    for beta in state.versions.iter().filter(|version| !version.name.is_empty()) {
+                        let name = escape::line(&beta.name);
+                        print_line(&format!("The clients of the beta release {name} keep its content."));
+                    }
+                }
+                Err(reason) => eprint_line(&format!("warning: cannot check for beta releases: {reason}")),
+            }
         }
         ReleaseCommand::Abort(DecisionArgs { config, id, reason }) => {
             config.scope.server.call(&AbortRelease { config: config.params(), id, reason }).await?;
@@ -100,7 +112,7 @@ async fn show(config: &ConfigKeyArgs, output: OutputArgs) -> Result<(), Failure>
     }
     let release = found.escaped()?.release;
     let state = match release.state {
-        ReleaseState::Waiting => "waiting for approval; it is for all clients",
+        ReleaseState::Waiting => "waiting for approval; it is for all clients without a beta release",
         ReleaseState::Approved if release.emergency => "approved as an emergency",
         ReleaseState::Approved => "approved",
         ReleaseState::Aborted => "aborted",

@@ -7,11 +7,13 @@ use crate::node_error::NodeError;
 use crate::{Failure, eprint_line};
 use http::StatusCode;
 use muster_api::common::Verbatim;
-use muster_api::configs::{CheckConfig, ConfigCheck, ImportConfigs};
+use muster_api::configs::{CheckConfig, ConfigCheck, ConfigRelease, ImportConfigs, ListReleases};
 use muster_base::escape;
-use muster_config::archive::MetadataFormat;
+use muster_config::archive::{DirectoryContents, MetadataFormat};
+use muster_config::md5_of;
 use muster_config::transfer::ConflictPolicy;
 use muster_protocols::http::codes::DATA_VALIDATION_FAILED;
+use std::collections::BTreeSet;
 use std::fmt::Display;
 
 /// Prints a finding as compilers do, so that editors and CI systems link to its line.
@@ -96,4 +98,22 @@ pub(super) async fn rehearse(
     }
     let reason = failure.to_string().replacen(&format!("{}: ", DATA_VALIDATION_FAILED.message), "", 1);
     Err(Failure::failed(escape::line(reason.trim_end_matches(". Nothing was imported"))))
+}
+
+/// Returns the waiting proposals in the directory's groups whose content is not that of their file, such as one that
+/// was reverted in Git. Each has the name of its configuration, and advice.
+pub(super) async fn other_proposals(
+    scope: &ConfigScopeArgs,
+    files: &DirectoryContents,
+) -> Vec<(String, String)> {
+    // A node of release 0.3.0 has no such route. Other failures also end the plan.
+    let waiting = scope.server.call(&ListReleases { namespace_id: Some(scope.namespace.clone()) }).await;
+    let groups: BTreeSet<_> = files.items.keys().map(|(group, _)| group).collect();
+    let describe = |ConfigRelease { group_name, data_id, id, author, md5, .. }| {
+        let file = files.items.get(&(group_name.clone(), data_id.clone()));
+        let differs = file.is_none_or(|(_, item)| md5_of(&item.content).to_string() != md5);
+        let advice = format!("review {id} by {author}, or end it with `muster config release abort`");
+        (differs && groups.contains(&group_name)).then(|| (format!("{group_name}/{data_id}"), advice))
+    };
+    waiting.into_iter().flat_map(|reply| reply.data).filter_map(describe).collect()
 }

@@ -81,7 +81,14 @@ async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Resul
             scope.namespace
         )));
     }
+    let waiting = check::other_proposals(scope, &files).await;
     let changes = plan::plan(scope, files, *prune).await?;
+    for (name, advice) in waiting {
+        // A change supersedes or replaces the proposal.
+        let is_changed = changes.iter().any(|change| change.name() == name);
+        let effect = if is_changed { "conflicts with this change" } else { "differs from the directory" };
+        check::print_finding(name, false, format!("a waiting proposal {effect}: {advice}"));
+    }
     let (mut refused, mut direct) = (0, Vec::new());
     for change in &changes {
         let is_invalid = check::check_content(scope, change).await?;
