@@ -245,6 +245,11 @@ impl PluginHost {
         self.0.shared.in_flight.available_permits() > self.0.max_in_flight / 4
     }
 
+    /// Closes the pooled connections of health checks with their goodbye messages, and pools no more.
+    pub fn close_connections(&self) {
+        for_each_plugin(&self.0.checks, |plugin| drop(plugin.retire()));
+    }
+
     /// Lists all plugins, ordered by kind and name.
     pub fn list(&self) -> Vec<PluginInfo> {
         self.0.list()

@@ -278,6 +278,7 @@ impl OpenedNode {
             reloader,
             status,
             naming: registry.naming.clone(),
+            plugins: registry.plugins.clone(),
             data_dir,
         })
     }

@@ -66,6 +66,7 @@ pub struct Node {
     reloader: SettingsReloader,
     status: Arc<NodeStatus>,
     naming: NamingHandle,
+    plugins: muster_wasm::PluginHost,
     /// Dropped last.
     data_dir: DataDir,
 }
@@ -212,6 +213,7 @@ impl Node {
             ("naming", stages.naming.drain(deadline).await),
             ("pushes", stages.push.drain(deadline).await),
         ];
+        self.plugins.close_connections();
         let store_deadline = deadline.max(Instant::now() + MIN_STORE_SHUTDOWN);
         let closed = tokio::time::timeout_at(store_deadline, self.store.shutdown()).await;
         for (stage, result) in results {
