@@ -29,7 +29,7 @@ fn read(metadata: &Metadata, (key, range): &Key) -> Option<u32> {
 /// Validates the values in new metadata.
 ///
 /// # Errors
-/// Fails for the first value that [`apply`] would ignore.
+/// Fails for the first value that a check would ignore.
 pub fn validate(metadata: &Metadata) -> Result<(), InvalidTiming> {
     let is_invalid = |key: &Key| metadata.get(key.0).is_some() && read(metadata, key).is_none();
     let invalid = [INTERVAL, TIMEOUT, RISE, FALL].into_iter().find(is_invalid);
