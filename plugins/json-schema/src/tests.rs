@@ -153,3 +153,49 @@ fn unreadable_content_is_a_finding() {
         assert!(findings.len() == 1 && findings[0].contains(expected), "{findings:?}");
     }
 }
+
+/// Returns `text` cut at each character, and with each character replaced by each piece of syntax.
+fn mutations(text: &str) -> impl Iterator<Item = String> {
+    const PIECES: [&str; 18] = [
+        "",
+        "{",
+        "}",
+        "[",
+        "]",
+        "\"",
+        "\\",
+        "\\u",
+        "\\ud800",
+        "\n",
+        ":",
+        ".",
+        "-",
+        "*a",
+        "\u{5e93}",
+        "1e999",
+        "[9999999999]",
+        "#",
+    ];
+    text.char_indices().flat_map(move |(at, old)| {
+        let (before, after) = (&text[..at], &text[at + old.len_utf8()..]);
+        PIECES.iter().map(move |piece| format!("{before}{piece}{after}")).chain([before.to_owned()])
+    })
+}
+
+#[test]
+fn no_mutation_of_a_content_or_schema_panics() {
+    let settings = Settings::with_defaults(&JsonSchema::describe(), &[]);
+    let inspect = |schema: &str, name: &str, content: &str| {
+        JsonSchema::inspect(&Change::new(name, content).with_rules(schema), &settings)
+    };
+    let json = r#"{"db": {"url": "jdbc:\u00e9\n", "ports": [1, -2.5e3], "tls": null}}"#;
+    let properties =
+        "db.url = jdbc:\\u00e9\\\n  x\n! note\ndb.ports[1]: 7\ndb.tls ${TLS}\n#---\ndb.ports=1,2";
+    let yaml = "a: &a {url: 'jdbc:'}\ndb:\n  <<: *a\n  ports: [0x1, !!str 2]\n---\ndb.ports[0]: 3\n";
+    for (name, sample) in [("a.json", json), ("a.properties", properties), ("a.yaml", yaml)] {
+        for content in mutations(sample) {
+            assert!(inspect(SCHEMA, name, &content).is_ok(), "{content}");
+        }
+    }
+    assert!(mutations(SCHEMA).filter(|schema| inspect(schema, "a.json", json).is_err()).count() > 0);
+}
