@@ -65,30 +65,31 @@ impl ConfigSettings {
 
 words!(SyntaxCheck { "off" => SyntaxCheck::Off, "warn" => SyntaxCheck::Warn, "refuse" => SyntaxCheck::Reject });
 
-/// Reads the patterns for the namespace, the group and the data id.
-pub(super) fn patterns(section: &mut SectionReader<'_>) -> [WildcardPattern; 3] {
+/// Reads the patterns for the group and the data id, and returns them after that for `namespace`.
+fn patterns(section: &mut SectionReader<'_>, namespace: Option<&str>) -> [WildcardPattern; 3] {
     let mut pattern = |key| {
         section.optional::<String>(key).map(|text| WildcardPattern::wildcard(&text)).unwrap_or_default()
     };
-    let (group, data_id) = (pattern("group"), pattern("data-id"));
-    let namespace: Option<String> = section.optional("namespace");
     let namespace =
-        namespace.map(|id| WildcardPattern::wildcard(canonical_namespace(&id))).unwrap_or_default();
-    [namespace, group, data_id]
+        namespace.map(|id| WildcardPattern::wildcard(canonical_namespace(id))).unwrap_or_default();
+    [namespace, pattern("group"), pattern("data-id")]
 }
 
-/// Like [`patterns`], but refuses a namespace that cannot be an id: the rule would protect nothing.
+/// Reads the patterns for the namespace, the group and the data id. Refuses a namespace that cannot be an id,
+/// because the rule would protect nothing.
 pub(super) fn protected_patterns(section: &mut SectionReader<'_>) -> [WildcardPattern; 3] {
-    let namespace: String = section.optional("namespace").unwrap_or_default();
-    if muster_core::validate::namespace(&canonical_namespace(&namespace).replace('*', "x")).is_err() {
+    let namespace: Option<String> = section.optional("namespace");
+    let example = canonical_namespace(namespace.as_deref().unwrap_or_default()).replace('*', "x");
+    if muster_core::validate::namespace(&example).is_err() {
         section
             .problem("namespace", "must be the ID of a namespace, not its name: see `muster namespace list`");
     }
-    patterns(section)
+    patterns(section, namespace.as_deref())
 }
 
 fn rule(section: &mut SectionReader<'_>) -> SyntaxRule {
-    let [namespace, group, data_id] = patterns(section);
+    let namespace: Option<String> = section.optional("namespace");
+    let [namespace, group, data_id] = patterns(section, namespace.as_deref());
     SyntaxRule { namespace, group, data_id, check: section.required("syntax").unwrap_or_default() }
 }
 
@@ -107,6 +108,18 @@ mod tests {
     use super::*;
     use crate::Settings;
     use muster_core::config::ConfigKey;
+
+    #[test]
+    fn rules_and_validators_cover_only_their_namespace() {
+        let text = "[[config.approval]]\nnamespace = \"prod\"\napprovers = \"r\"\n\
+                    [[validator]]\nnamespace = \"prod\"\nplugin = \"json-schema\"\n";
+        let settings = Settings::parse("m.toml", text, std::iter::empty::<(String, String)>()).unwrap();
+        for (namespace, is_covered) in [("prod", true), ("dev", false), ("", false)] {
+            let key = ConfigKey::new(namespace, "G", "a");
+            assert_eq!(settings.config.approval.resolve(&key).is_some(), is_covered);
+            assert_eq!(settings.validators[0].covers(&key), is_covered);
+        }
+    }
 
     #[test]
     fn a_protected_namespace_must_be_an_id() {
