@@ -241,6 +241,20 @@ fn decode_chunked(mut rest: &[u8]) -> io::Result<Vec<u8>> {
     }
 }
 
+/// Repeats a read that a signal has interrupted. The kernel never restarts one on a socket with a timeout, and the
+/// end of any child process is a signal.
+///
+/// # Errors
+/// Returns any other error of `read`.
+pub fn uninterrupted<T>(mut read: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    loop {
+        match read() {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            result => return result,
+        }
+    }
+}
+
 /// Sends requests to one node, each on a new connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Http {
@@ -264,7 +278,7 @@ impl Http {
         loop {
             let remaining = request.timeout.checked_sub(clock.elapsed()).ok_or(io::ErrorKind::TimedOut)?;
             stream.set_read_timeout(Some(remaining.max(Duration::from_millis(1))))?;
-            match stream.read(&mut buffer)? {
+            match uninterrupted(|| stream.read(&mut buffer))? {
                 0 => return Reply::parse(&bytes),
                 n => bytes.extend_from_slice(&buffer[..n]),
             }

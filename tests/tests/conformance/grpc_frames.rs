@@ -86,7 +86,7 @@ impl RawConnection {
                     return Some((kind, payload));
                 }
             }
-            match self.0.read(&mut chunk) {
+            match muster_tests::http::uninterrupted(|| self.0.read(&mut chunk)) {
                 Ok(0) => return None,
                 Ok(read) => received.extend_from_slice(&chunk[..read]),
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}

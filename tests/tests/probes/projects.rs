@@ -258,7 +258,7 @@ fn javascript_uses_udp_and_follows_a_later_wit() {
     assert!(success, "{output}");
     let mut datagram = [0; 2];
     target.set_read_timeout(Some(DEADLINE)).expect("a timeout");
-    target.recv(&mut datagram).expect("a datagram");
+    muster_tests::http::uninterrupted(|| target.recv(&mut datagram)).expect("a datagram");
     assert_eq!(&datagram, b"hi");
 }
 

@@ -247,6 +247,10 @@ fn idle_connections_are_closed_and_lock_nobody_out() {
             dns.expect("+tcp nacos SOA", &["ANSWER: 1"]);
         }
         idle.set_read_timeout(Some(DEADLINE)).expect("set");
-        assert_eq!(idle.read(&mut [0]).expect("closed by the node"), 0, "{key}");
+        assert_eq!(
+            muster_tests::http::uninterrupted(|| idle.read(&mut [0])).expect("closed by the node"),
+            0,
+            "{key}"
+        );
     }
 }
