@@ -105,9 +105,13 @@ pub(super) async fn rehearse(
 pub(super) async fn other_proposals(
     scope: &ConfigScopeArgs,
     files: &DirectoryContents,
-) -> Vec<(String, String)> {
-    // A node of release 0.3.0 has no such route. Other failures also end the plan.
-    let waiting = scope.server.call(&ListReleases { namespace_id: Some(scope.namespace.clone()) }).await;
+) -> Result<Vec<(String, String)>, Failure> {
+    let waiting = match scope.server.call(&ListReleases { namespace_id: Some(scope.namespace.clone()) }).await
+    {
+        // A release without this route has no proposals.
+        Err(failure) if failure.error.is_unknown_route() => return Ok(Vec::new()),
+        result => result?.data,
+    };
     let groups: BTreeSet<_> = files.items.keys().map(|(group, _)| group).collect();
     let describe = |ConfigRelease { group_name, data_id, id, author, md5, .. }| {
         let file = files.items.get(&(group_name.clone(), data_id.clone()));
@@ -115,5 +119,5 @@ pub(super) async fn other_proposals(
         let advice = format!("review {id} by {author}, or end it with `muster config release abort`");
         (differs && groups.contains(&group_name)).then(|| (format!("{group_name}/{data_id}"), advice))
     };
-    waiting.into_iter().flat_map(|reply| reply.data).filter_map(describe).collect()
+    Ok(waiting.into_iter().filter_map(describe).collect())
 }

@@ -81,7 +81,7 @@ async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Resul
             scope.namespace
         )));
     }
-    let waiting = check::other_proposals(scope, &files).await;
+    let waiting = check::other_proposals(scope, &files).await?;
     let changes = plan::plan(scope, files, *prune).await?;
     for (name, advice) in waiting {
         // A change supersedes or replaces the proposal.
