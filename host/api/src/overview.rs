@@ -207,6 +207,7 @@ problem_codes! {
     MemberBehind: Member,
     InstancesDiffer: Member,
     CertificateExpired: Member,
+    EncryptionKeyMissing: Member,
     ServiceDown: Service,
     ServiceProtected: Service,
     MemberDown: Member,
@@ -234,5 +235,6 @@ problem_codes! {
     MemberNotCompared: Member,
     ReloadFailed: Member,
     CertificateExpiring: Member,
+    SecretsExposed: Member,
     ConfigStale: Config,
 }

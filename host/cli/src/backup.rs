@@ -7,6 +7,7 @@ use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_base::date::format_utc;
 use muster_core::Millis;
 use muster_raft::backup::{BackupHeader, BackupVerifier, VerifiedBackup};
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
@@ -37,8 +38,8 @@ pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
         }
         _ => download(&backup.server, &mut io::stdout().lock())?,
     };
-    let VerifiedBackup { header, rows, bytes } = verified;
-    eprint_line(&format!("{rows} rows, {bytes} bytes, {}", describe_backup(&header)));
+    let VerifiedBackup { header, rows, bytes, keys } = verified;
+    eprint_line(&format!("{rows} rows, {bytes} bytes, {}{}", describe_backup(&header), describe_keys(&keys)));
     Ok(exit::OK)
 }
 
@@ -81,6 +82,15 @@ pub(super) fn describe_backup(header: &BackupHeader) -> String {
         .map_or_else(|| "without log entries".into(), |index| format!("with all log entries up to {index}"));
     let group = group.as_deref().unwrap_or("none");
     format!("{index} of group {group}, taken on {} from node {node}", date(*created_at))
+}
+
+/// Returns a further line that names the keys of the secrets, if there are any.
+pub(super) fn describe_keys(keys: &BTreeSet<String>) -> String {
+    if keys.is_empty() {
+        return String::new();
+    }
+    let keys: Vec<_> = keys.iter().map(String::as_str).collect();
+    format!("\nthe backup has no keys; its secrets need these in config.encryption.keys: {}", keys.join(", "))
 }
 
 /// Formats milliseconds since the Unix epoch as `2026-01-31 23:59:59 UTC`.

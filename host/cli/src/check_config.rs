@@ -65,6 +65,7 @@ fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure>
     findings.record(muster_server::node::rate_limits(settings));
     if let Some(secrets) = &secrets {
         findings.record(member_key(settings, secrets));
+        findings.record(muster_server::node::keyring(settings, secrets));
         findings.record(muster_server::node::bootstrap_password(settings, secrets));
         if let Some(tokens) = findings.record(muster_server::node::nacos_tokens(settings, secrets)).flatten()
         {

@@ -1,6 +1,6 @@
 //! `muster restore`.
 
-use super::backup::describe_backup;
+use super::backup::{describe_backup, describe_keys};
 use super::raft::{DataDirArgs, lock_failure};
 use super::{Failure, eprint_line, exit, print_line};
 use muster_raft::backup::{BackupReader, FileChunk};
@@ -57,14 +57,15 @@ fn unusable(path: &Path) -> impl Fn(io::Error) -> Failure + Copy {
 }
 
 fn as_text(data_dir: &Path, restored: &RestoreSummary, files: u64) -> String {
-    let RestoreSummary { node, group, rows, header: from } = restored;
+    let RestoreSummary { node, group, rows, header: from, keys } = restored;
+    let keys = describe_keys(keys);
     let from = match from {
         Some(header) => describe_backup(header),
         None => "from an export, which has no end marker: completeness cannot be verified".into(),
     };
     let plugins = if files == 0 { "" } else { "\ninstalled plugins were restored too" };
     format!(
-        "{rows} rows, {from}{plugins}\n\
+        "{rows} rows, {from}{plugins}{keys}\n\
          node {node} is the only member of the new group {group}\n\
          Now start it on {}. Start the other members of the new cluster with empty data directories; they replicate all data from it.",
         data_dir.display()

@@ -145,12 +145,28 @@ pub struct MemberClient {
     roster: MemberRoster,
     links: Option<MemberLinks>,
     permits: Arc<Semaphore>,
+    timeout: Duration,
 }
 
 impl MemberClient {
     /// Creates the handle. A standalone node has no `links`.
     pub fn new(own_id: NodeId, roster: MemberRoster, links: Option<MemberLinks>) -> Self {
-        Self { own_id, roster, links, permits: Arc::new(Semaphore::new(MAX_CONCURRENT_QUERIES)) }
+        Self::with_timeout(own_id, roster, links, REQUEST_TIMEOUT)
+    }
+
+    /// Returns a handle that waits `timeout` for a member, and does not queue behind the queries of this one.
+    #[must_use]
+    pub fn separate(&self, timeout: Duration) -> Self {
+        Self::with_timeout(self.own_id, self.roster.clone(), self.links.clone(), timeout)
+    }
+
+    fn with_timeout(
+        own_id: NodeId,
+        roster: MemberRoster,
+        links: Option<MemberLinks>,
+        timeout: Duration,
+    ) -> Self {
+        Self { own_id, roster, links, permits: Arc::new(Semaphore::new(MAX_CONCURRENT_QUERIES)), timeout }
     }
 
     /// Returns the id of this node.
@@ -235,7 +251,7 @@ impl MemberClient {
         self.links
             .as_ref()
             .ok_or(PeerRequestError::NeverReached)?
-            .request(id, kind, request, REQUEST_TIMEOUT)
+            .request(id, kind, request, self.timeout)
             .await
     }
 }

@@ -3,7 +3,7 @@
 use crate::syntax::ContentSyntaxError;
 use muster_api::configs::ConfigFinding;
 use muster_core::approval::{ApprovalDenied, ApprovalRequired};
-use muster_core::config::{ConfigType, InvalidConfig, QuotaExceeded};
+use muster_core::config::{ConfigKey, ConfigType, InvalidConfig, QuotaExceeded};
 use muster_core::migration::ReadOnly;
 use muster_core::validate::InvalidParam;
 use muster_raft::{GetError, ProposeError};
@@ -75,9 +75,12 @@ pub enum PublishError {
     TooManyProposals,
     /// A voter may be unable to apply the change, for this reason.
     #[error(
-        "comments, promotions and proposals need every member to be upgraded, so nothing was changed: {0}"
+        "comments, promotions, proposals and secrets need every member to be upgraded, so nothing was changed: {0}"
     )]
     UpgradeRequired(String),
+    /// The content is a secret, and cannot be encrypted.
+    #[error(transparent)]
+    Secret(#[from] SecretError),
     /// The stored content could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
@@ -98,6 +101,41 @@ pub enum PublishError {
     Propose(#[from] ProposeError),
 }
 
+/// Why a secret cannot be encrypted. It is never stored in plain text instead.
+#[derive(Debug, thiserror::Error)]
+pub enum SecretError {
+    /// This node has no key.
+    #[error("this member has no key to encrypt secrets with: set config.encryption.keys, and send SIGHUP")]
+    NoKey,
+    /// Other members lack the key.
+    #[error(
+        "the key {fingerprint} is missing on {}: give all members the same config.encryption.keys, and send SIGHUP",
+        members.join(", ")
+    )]
+    KeyNotShared {
+        /// This node's first key.
+        fingerprint: Box<str>,
+        /// The members without it.
+        members: Vec<String>,
+    },
+    /// A member's release has no secrets.
+    #[error("secrets need every member to be upgraded, and {0} runs an older release")]
+    OlderMember(String),
+    /// A member did not report its keys.
+    #[error(
+        "cannot tell whether {member} has the key ({reason}): start, upgrade or remove that member first"
+    )]
+    KeysUnknown {
+        /// Its address.
+        member: String,
+        /// The cause.
+        reason: String,
+    },
+    /// The content exceeds the limit for secrets.
+    #[error("a secret can have at most 1 MiB: move the passwords into a configuration of their own")]
+    TooLarge,
+}
+
 /// Error from reading a configuration.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
@@ -112,4 +150,26 @@ pub enum ReadError {
         "the durable data of this node is not up to date, so the configuration may exist: try another member"
     )]
     NotCaughtUp,
+    /// The content is encrypted with a key that this node does not have.
+    #[error(
+        "{config} is encrypted with the key {fingerprint}, which this member does not have: add it to \
+         config.encryption.keys, and send SIGHUP"
+    )]
+    KeyMissing {
+        /// The configuration.
+        config: ConfigKey,
+        /// The key.
+        fingerprint: Box<str>,
+    },
+    /// The content was not encrypted for this configuration, or was altered.
+    #[error(
+        "{config} cannot be decrypted with the key {fingerprint}, because its stored content was altered or \
+         renamed: publish it again"
+    )]
+    NotAuthentic {
+        /// The configuration.
+        config: ConfigKey,
+        /// The key.
+        fingerprint: Box<str>,
+    },
 }

@@ -13,7 +13,9 @@ impl ConfigService {
     /// # Errors
     /// See [`ReadError`].
     pub async fn history(&self, key: &ConfigKey, skip: usize, take: usize) -> Result<HistoryPage, ReadError> {
-        Ok(self.store.history(key, skip, take).await?)
+        let (mut page, keyring) = (self.store.history(key, skip, take).await?, self.index.keyring());
+        page.records.iter_mut().for_each(|(_, record)| keyring.open_version(key, &mut record.version));
+        Ok(page)
     }
 
     /// Returns the newest `limit` deletions that pass `filter`, of configurations that have not been created again.
@@ -38,11 +40,16 @@ impl ConfigService {
         key: &ConfigKey,
         number: u64,
     ) -> Result<Option<(HistoryRecord, String)>, ReadError> {
-        let Some(record) = self.history_record(key, number).await? else { return Ok(None) };
+        let Some(mut record) = self.stored_record(key, number).await? else { return Ok(None) };
         integrity::verify_history(&self.store, number, &record).await?;
+        self.index.keyring().open_version(key, &mut record.version);
         let text = self.store.get(&RowKey::HistoryContent(number)).await?;
         Ok(match text {
-            Some(Row::Text(text)) => Some((record, text)),
+            Some(Row::Text(text)) => {
+                let seal = record.version.seal.as_deref().filter(|_| !text.is_empty());
+                let text = self.plain_text(key, seal, text)?;
+                Some((record, text))
+            }
             _ => None,
         })
     }
@@ -53,6 +60,12 @@ impl ConfigService {
         key: &ConfigKey,
         number: u64,
     ) -> Result<Option<HistoryRecord>, ReadError> {
+        let mut record = self.stored_record(key, number).await?;
+        record.iter_mut().for_each(|record| self.index.keyring().open_version(key, &mut record.version));
+        Ok(record)
+    }
+
+    async fn stored_record(&self, key: &ConfigKey, number: u64) -> Result<Option<HistoryRecord>, ReadError> {
         Ok(match self.store.get(&RowKey::HistoryLocator(number)).await? {
             Some(Row::Appended(record)) if record.key == *key => Some(record.record),
             _ => match self.store.get(&RowKey::History(key.clone(), number)).await? {

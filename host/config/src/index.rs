@@ -1,6 +1,7 @@
 //! In-memory index of configurations and their listeners.
 
 use crate::gauge::{ListenerCounts, ListenerGauges};
+use crate::keyring::Keyring;
 use crate::migration_index::MigrationIndex;
 use crate::proposal_index::ProposalIndex;
 use arcstr::ArcStr;
@@ -11,7 +12,7 @@ use muster_core::config::{
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
-use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
@@ -84,7 +85,13 @@ impl Drop for QuotaReservation<'_> {
 /// change.
 #[derive(Default)]
 pub struct ConfigIndex {
+    /// The configurations as clients see them: a secret has the MD5 and size of its plain text.
     configs: DashMap<ConfigKey, Arc<Config>>,
+    /// The secrets as they are stored.
+    secrets: DashMap<ConfigKey, Arc<Config>>,
+    keyring: RwLock<Arc<Keyring>>,
+    /// Held while configurations are updated, from the store or for new keys.
+    updating: Mutex<()>,
     listings: DashMap<String, Listing>,
     namespaces: RwLock<BTreeMap<String, Namespace>>,
     quotas: RwLock<Quotas>,
@@ -105,13 +112,14 @@ impl std::fmt::Debug for ConfigIndex {
 
 impl RowObserver for ConfigIndex {
     fn changed(&self, changes: Vec<RowChange>) {
+        let _updating = self.updating.lock();
         for RowChange { key, row } in changes {
             match (key, row) {
                 (RowKey::Config(key), Some(Row::Config(config))) => {
                     // History is read from the store instead.
-                    self.put(&key, Some(Arc::new(Config { appended: Vec::new(), ..*config })));
+                    self.put_stored(&key, Some(Arc::new(Config { appended: Vec::new(), ..*config })));
                 }
-                (RowKey::Config(key), _) => self.put(&key, None),
+                (RowKey::Config(key), _) => self.put_stored(&key, None),
                 (RowKey::Namespace(id), Some(Row::Namespace(namespace))) => {
                     drop(self.namespaces_mut().insert(id, namespace))
                 }
@@ -145,6 +153,51 @@ impl ConfigIndex {
 
     fn quotas(&self) -> RwLockReadGuard<'_, Quotas> {
         self.quotas.read()
+    }
+
+    /// Replaces the keys. Listeners are notified of the secrets that become readable.
+    pub fn set_keyring(&self, keyring: Keyring) {
+        let _updating = self.updating.lock();
+        *self.keyring.write() = Arc::new(keyring);
+        for key in self.secret_keys() {
+            self.put_stored(&key, self.stored_secret(&key));
+        }
+    }
+
+    /// Returns the keys and the rules for secrets.
+    pub fn keyring(&self) -> Arc<Keyring> {
+        self.keyring.read().clone()
+    }
+
+    /// Returns the configuration `key` as it is stored, which is the same on all members.
+    pub fn stored(&self, key: &ConfigKey) -> Option<Arc<Config>> {
+        match self.get(key) {
+            Some(config) if !config.is_secret() => Some(config),
+            _ => self.stored_secret(key),
+        }
+    }
+
+    pub(crate) fn stored_secret(&self, key: &ConfigKey) -> Option<Arc<Config>> {
+        self.secrets.get(key).map(|config| config.clone())
+    }
+
+    /// Returns the configurations that have an encrypted version.
+    pub(crate) fn secret_keys(&self) -> Vec<ConfigKey> {
+        self.secrets.iter().map(|entry| entry.key().clone()).collect()
+    }
+
+    fn put_stored(&self, key: &ConfigKey, stored: Option<Arc<Config>>) {
+        match stored {
+            Some(stored) if stored.is_secret() => {
+                let served = self.keyring().open_config(key, &stored);
+                self.secrets.insert(key.clone(), stored);
+                self.put(key, Some(Arc::new(served)));
+            }
+            plain => {
+                self.put(key, plain);
+                self.secrets.remove(key);
+            }
+        }
     }
 
     fn put(&self, key: &ConfigKey, new: Option<Arc<Config>>) {
@@ -206,6 +259,14 @@ impl ConfigIndex {
     pub fn md5(&self, key: &ConfigKey, reader: ConfigReader<'_>) -> String {
         let config = self.get(key);
         visible_md5(config.as_deref(), reader).map(|md5| md5.to_string()).unwrap_or_default()
+    }
+
+    /// Returns whether `reader`, whose content has `md5`, should read `key` again. It should not while the read
+    /// would fail for lack of a key.
+    pub(crate) fn is_outdated(&self, key: &ConfigKey, reader: ConfigReader<'_>, md5: &str) -> bool {
+        let config = self.get(key);
+        let current = visible_md5(config.as_deref(), reader).map(|md5| md5.to_string());
+        current.unwrap_or_default() != md5 && !is_locked(config.as_deref(), reader)
     }
 
     /// Returns the number of configurations.
@@ -374,6 +435,11 @@ impl ConfigIndex {
     pub(super) async fn closed(&self) {
         self.closing.cancelled().await;
     }
+}
+
+/// Returns whether this node cannot decrypt the version visible to `reader`.
+pub(crate) fn is_locked(config: Option<&Config>, reader: ConfigReader<'_>) -> bool {
+    config.and_then(|config| config.visible(reader)).is_some_and(|visible| visible.version().is_locked())
 }
 
 /// Returns the MD5 of the version visible to `reader`, if any.

@@ -17,6 +17,7 @@ pub mod http;
 mod index;
 mod integrity;
 mod key_path;
+mod keyring;
 mod line_search;
 mod listener_limit;
 pub mod listening;
@@ -27,21 +28,25 @@ mod poll;
 mod proposal_index;
 mod read;
 mod release;
+mod rotation;
 pub mod rule_scopes;
+mod secrets;
 pub mod syntax;
 pub mod transfer;
 mod upload;
 mod validation;
 mod write;
 
-pub use error::{PublishError, ReadError};
+pub use error::{PublishError, ReadError, SecretError};
 pub use gauge::ListenerCounts;
 pub use index::{ConfigIndex, ConfigListener, ListenerClient, ListenerInfo};
+pub use keyring::{EncryptionKey, InvalidKey, Keyring};
 pub use migration_index::MigrationIndex;
 pub use options::ConfigOptions;
 pub use poll::{PollClient, WatchedConfig};
 pub use proposal_index::ProposalIndex;
 pub use read::LoadedVersion;
+pub use secrets::KEY_QUERY;
 pub use validation::ValidatorPlugins;
 pub use write::{Author, Publication, PublishWarnings};
 
@@ -83,6 +88,7 @@ pub struct ConfigService {
     listener_limit: Arc<ListenerLimit>,
     syntax_checks: Arc<Semaphore>,
     validators: Arc<validation::Validators>,
+    peer_keys: Arc<secrets::PeerKeys>,
     clock: Clock,
     options: ConfigOptions,
 }
@@ -106,6 +112,7 @@ impl ConfigService {
             listener_limit: Arc::new(ListenerLimit::new(options.max_listeners_per_client)),
             syntax_checks: Arc::new(Semaphore::new(MAX_SYNTAX_CHECKS)),
             validators: Arc::default(),
+            peer_keys: Arc::default(),
             store,
             uploader: Arc::default(),
             history_append_enabled: Arc::default(),

@@ -37,7 +37,7 @@ fn find_line(content: &str, term: &str) -> Option<ConfigLineMatch> {
 }
 
 impl ConfigService {
-    /// Returns the first `max` matches for `term`, by position in `configs`.
+    /// Returns the first `max` matches for `term`, by position in `configs`. Skips secrets.
     pub(crate) async fn find_lines(
         &self,
         configs: &[(ConfigKey, Arc<Config>)],
@@ -53,10 +53,12 @@ impl ConfigService {
             true
         });
         let mut positions = Vec::new();
-        for (number, batch) in configs.chunks(SEARCH_BATCH_SIZE).enumerate() {
-            let keys = batch.iter().map(|(key, _)| RowKey::ConfigContent(key.clone(), String::new()));
+        let searched: Vec<_> =
+            configs.iter().enumerate().filter(|(_, (_, config))| !config.is_secret()).collect();
+        for batch in searched.chunks(SEARCH_BATCH_SIZE) {
+            let keys = batch.iter().map(|(_, (key, _))| RowKey::ConfigContent(key.clone(), String::new()));
             let found = self.store.positions(keys.collect(), is_match.clone()).await?;
-            positions.extend(found.into_iter().map(|at| number * SEARCH_BATCH_SIZE + at));
+            positions.extend(found.into_iter().map(|at| batch[at].0));
             if positions.len() >= max {
                 break;
             }

@@ -8,14 +8,14 @@ use futures_util::future::join_all;
 use muster_core::Millis;
 use muster_core::access::Principal;
 use muster_core::config::{
-    ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, EditTerms, GrayRule,
-    HistoryOp, HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5, Namespace, NamespaceOp,
-    PublishMetadata, QuotaExceeded, QuotaScope, canonical_namespace, check, check_metadata,
+    CIPHER_PREFIX, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion,
+    EditTerms, GrayRule, HistoryOp, HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5,
+    Namespace, NamespaceOp, PublishMetadata, QuotaExceeded, QuotaScope, canonical_namespace, check,
+    check_metadata,
 };
 use muster_core::ids::PUBLIC;
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_core::name_rules::NameRules;
-use muster_core::persist::Command;
 use muster_core::persist::outcome::PublishOutcome;
 use muster_core::validate;
 use serde::{Deserialize, Serialize};
@@ -93,7 +93,7 @@ impl SourceVersion {
 
     /// Returns the version as it is stored.
     fn stored(&self, now: Millis) -> ConfigVersion {
-        let PublishMetadata { kind, app, tags, description, usage, effect, schema, encrypted_key } =
+        let PublishMetadata { kind, app, tags, description, usage, effect, schema, encrypted_key, .. } =
             self.metadata.clone();
         let annotations =
             ConfigAnnotations { tags: tags.unwrap_or_default(), description, usage, effect, schema };
@@ -109,6 +109,7 @@ impl SourceVersion {
             ip,
             annotations: (annotations != ConfigAnnotations::default()).then(|| Box::new(annotations)),
             imported: true,
+            seal: None,
         }
     }
 
@@ -183,14 +184,41 @@ impl ConfigService {
                     rule.approvers
                 );
                 *result = ImportResult::refused("approval-required", reason);
+            } else if let ConfigItem::Version(version) | ConfigItem::History(_, version) = item
+                && result.status.is_written(true)
+                && self.is_imported_secret(version)
+                && let Err(error) = self.admit_secret(usize::try_from(version.size).unwrap_or(usize::MAX))
+            {
+                *result = ImportResult::refused("secret", error);
             } else if let ConfigItem::Version(version) = item
                 && result.status.is_written(true)
-                && let Err(exceeded) = self.plan_quota(version, planned)
             {
-                *result = ImportResult::refused("quota", exceeded);
+                if let Err(exceeded) = self.plan_quota(version, planned) {
+                    *result = ImportResult::refused("quota", exceeded);
+                } else if result.code.is_empty()
+                    && version.key.data_id().starts_with(CIPHER_PREFIX)
+                    && version.metadata.encrypted_key.is_empty()
+                    && !self.is_imported_secret(version)
+                {
+                    *result = result.status.because("not-encrypted");
+                }
             }
         }
         Ok(results)
+    }
+
+    fn is_imported_secret(&self, version: &SourceVersion) -> bool {
+        version.metadata.encrypted_key.is_empty() && self.is_current_secret(&version.key)
+    }
+
+    /// Takes the content of `source`, and returns it as it is stored, with its MD5.
+    async fn take_stored(&self, source: &mut SourceVersion) -> Result<Option<(String, Md5)>, PublishError> {
+        let Some(content) = source.take_content().await else { return Ok(None) };
+        source.metadata.seal = None;
+        if !self.is_imported_secret(source) {
+            return Ok(Some((content, source.md5)));
+        }
+        self.stored_form(&source.key, content, &mut source.metadata, true).await.map(Some)
     }
 
     fn plan_quota(&self, version: &SourceVersion, planned: &mut PlannedCounts) -> Result<(), QuotaExceeded> {
@@ -380,9 +408,12 @@ impl ConfigService {
                 self.commit(ConfigImport::Edit { edit, created: now, overwrite }).await
             }
             ConfigItem::History(operation, mut source) => {
-                let Some(content) = source.take_content().await else { return Ok(Some(damaged_content())) };
-                self.history_limit.before_write(source.size).await;
-                let version = source.stored(now);
+                let Some((content, md5)) = self.take_stored(&mut source).await? else {
+                    return Ok(Some(damaged_content()));
+                };
+                let (size, seal) = (content.len() as u64, source.metadata.seal.take());
+                self.history_limit.before_write(size).await;
+                let version = ConfigVersion { md5, size, seal, ..source.stored(now) };
                 let (at, user, ip) = (version.modified, version.user.clone(), version.ip.clone());
                 let gray = source.gray.map(|rule| (rule.name().into(), rule));
                 let record = HistoryRecord {
@@ -400,10 +431,13 @@ impl ConfigService {
                 self.commit(ConfigImport::History { key: source.key, record, content }).await
             }
             ConfigItem::Version(mut source) => {
-                let Some(content) = source.take_content().await else { return Ok(Some(damaged_content())) };
+                let Some((content, md5)) = self.take_stored(&mut source).await? else {
+                    return Ok(Some(damaged_content()));
+                };
                 let author = source.author();
-                let SourceVersion { key, gray, md5, mut metadata, created, modified, .. } = *source;
-                let _reservation = match self.index.reserve(&key, content.len()) {
+                let SourceVersion { key, gray, size, mut metadata, created, modified, .. } = *source;
+                let _reservation = match self.index.reserve(&key, usize::try_from(size).unwrap_or(usize::MAX))
+                {
                     Ok(reservation) => reservation,
                     Err(exceeded) => return Ok(Some(ImportResult::refused("quota", exceeded))),
                 };
@@ -426,7 +460,7 @@ impl ConfigService {
     }
 
     async fn commit(&self, import: ConfigImport) -> Result<Option<ImportResult>, PublishError> {
-        match self.store.execute(Command::ImportConfig(Box::new(import))).await? {
+        match self.store.execute(import.command()).await? {
             PublishOutcome::Done => Ok(None),
             // A client wrote it after the comparison.
             PublishOutcome::Conflict | PublishOutcome::Exists => {

@@ -94,7 +94,8 @@ impl Drop for PollRegistration<'_> {
 impl ConfigIndex {
     /// Returns the indices of the outdated entries of `watched`.
     pub fn outdated(&self, client: &PollClient, watched: &[WatchedConfig]) -> Vec<usize> {
-        let is_outdated = |watched: &WatchedConfig| self.md5(&watched.key, client.reader()) != watched.md5;
+        let is_outdated =
+            |watched: &WatchedConfig| self.is_outdated(&watched.key, client.reader(), &watched.md5);
         watched
             .iter()
             .enumerate()

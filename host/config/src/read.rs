@@ -2,7 +2,7 @@
 
 use crate::cache::{CachedContent, LARGE_CONTENT_BYTES};
 use crate::error::ReadError;
-use crate::{ConfigService, integrity, version_of, visible};
+use crate::{ConfigService, integrity, md5_of, version_of, visible};
 use ::http::HeaderValue;
 use muster_core::config::{Config, ConfigKey, ConfigReader, ConfigVersion, GrayRule, Md5, WildcardPattern};
 use muster_core::persist::{Row, RowKey};
@@ -146,6 +146,9 @@ impl ConfigService {
     ) -> Result<Option<Arc<CachedContent>>, ReadError> {
         let (&ConfigVersion { md5, modified, .. }, is_large) =
             (version, version.size > LARGE_CONTENT_BYTES as u64);
+        if let Some(seal) = version.seal.as_ref().filter(|_| version.is_locked()) {
+            return Err(self.unreadable(key, seal));
+        }
         let _turn_guard = if is_large { Some(self.cache.load_lock.lock().await) } else { None };
         if is_large {
             if let Some(text) = self.cache.get(key, md5) {
@@ -159,6 +162,17 @@ impl ConfigService {
         }
         let row = self.store.get(&RowKey::ConfigContent(key.clone(), gray.to_owned())).await?;
         let Some(Row::Text(text)) = row else { return Ok(None) };
+        if version.seal.is_some() {
+            // The row may be that of a later version, which must not be reported as undecryptable.
+            let stored = self.index.stored(key).and_then(|config| Some(version_of(&config, gray)?.clone()));
+            let digest = |version: &ConfigVersion| version.seal.as_ref().map(|seal| seal.digest.clone());
+            if !stored.is_some_and(|stored| digest(&stored) == digest(version) && stored.md5 == md5_of(&text))
+            {
+                integrity::verify_content(&self.store, key, gray).await?;
+                return Ok(None);
+            }
+        }
+        let text = self.plain_text(key, version.seal.as_deref(), text)?;
         let check = move || CachedContent::verified(text, md5, modified);
         let text = if is_large { tokio::task::spawn_blocking(check).await.ok().flatten() } else { check() };
         if text.is_none() {
@@ -167,7 +181,7 @@ impl ConfigService {
         Ok(text.inspect(|text| self.cache.put(key, md5, text)))
     }
 
-    /// Returns the `configs` whose formal content matches `pattern`. Bypasses the cache.
+    /// Returns the `configs` whose formal content matches `pattern`. Bypasses the cache, and skips secrets.
     ///
     /// # Errors
     /// See [`ReadError`].
@@ -178,6 +192,7 @@ impl ConfigService {
     ) -> Result<Vec<(ConfigKey, Arc<Config>)>, ReadError> {
         let is_match = Arc::new(move |row: &Row| matches!(row, Row::Text(text) if pattern.matches(text)));
         let mut found = Vec::new();
+        let configs: Vec<_> = configs.iter().filter(|(_, config)| !config.is_secret()).collect();
         for batch in configs.chunks(SEARCH_BATCH_SIZE) {
             let row_keys = batch.iter().map(|(key, _)| RowKey::ConfigContent(key.clone(), String::new()));
             let positions = self.store.positions(row_keys.collect(), is_match.clone()).await?;

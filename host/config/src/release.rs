@@ -124,7 +124,9 @@ impl ConfigService {
         let Some(Row::Text(text)) = row else { return Ok(None) };
         let hashed = offload_if(text.len() > LARGE_CONTENT_BYTES, move || (md5_of(&text), text)).await;
         let (md5, text) = hashed.map_err(|_| ReadError::Busy)?;
-        Ok((md5 == proposal.md5).then_some(text))
+        (md5 == proposal.md5)
+            .then(|| self.plain_text(key, proposal.metadata.seal.as_deref(), text))
+            .transpose()
     }
 
     /// Prepares the publication of stored content. The checks may have changed since it was stored.
@@ -142,7 +144,7 @@ impl ConfigService {
     }
 
     /// Like `read_barrier`, but waits for an election, as the write that follows would.
-    async fn read_barrier_before_write(&self) -> Result<(), ProposeError> {
+    pub(crate) async fn read_barrier_before_write(&self) -> Result<(), ProposeError> {
         let wait = async {
             loop {
                 match self.read_barrier().await {

@@ -171,6 +171,7 @@ fn search_results_are_ordered_by_id() {
         ip: "".into(),
         annotations: None,
         imported: false,
+        seal: None,
     };
     for id in [3, 1, 2] {
         let config = Config {

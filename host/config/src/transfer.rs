@@ -118,6 +118,8 @@ fn metadata_of(version: &ConfigVersion) -> PublishMetadata {
         effect: annotations.effect,
         schema: annotations.schema,
         encrypted_key: version.encrypted_key.clone(),
+        seal: None,
+        is_from_secret: version.seal.is_some(),
     }
 }
 
@@ -223,6 +225,9 @@ impl ConfigService {
         // Short contents are parsed on this thread, and an archive can have thousands.
         tokio::task::yield_now().await;
         self.index().check_quota(key, item.content.len())?;
+        if self.is_secret(key, &item.metadata).await? {
+            self.admit_secret(item.content.len())?;
+        }
         let (content, syntax_error) =
             self.check_syntax(key, std::mem::take(&mut item.content), &item.metadata).await?;
         item.content = content;
@@ -262,16 +267,26 @@ impl ConfigService {
         Ok(Some(ArchiveItem { group, data_id, content: found.content().to_string(), metadata }))
     }
 
-    /// Writes `keys` as an archive, loading one content at a time. Must be called on a blocking thread.
+    /// Writes `keys` as an archive, loading one content at a time. Must be called on a blocking thread. A
+    /// configuration that has become a secret since it was selected fails the export, unless `with_secrets`.
     ///
     /// # Errors
     /// Returns errors of the storage and of `out`. The partial output is not a valid archive.
-    pub fn export(&self, keys: Vec<ConfigKey>, format: MetadataFormat, out: impl Write) -> io::Result<()> {
+    pub fn export(
+        &self,
+        keys: Vec<ConfigKey>,
+        format: MetadataFormat,
+        with_secrets: bool,
+        out: impl Write,
+    ) -> io::Result<()> {
         let runtime = Handle::current();
         let mut keys = keys.into_iter();
         archive::write(out, format, || {
             for key in keys.by_ref() {
                 let item = runtime.block_on(self.item(&key)).map_err(io::Error::other)?;
+                if !with_secrets && item.as_ref().is_some_and(|item| item.metadata.is_from_secret) {
+                    return Err(io::Error::other(format!("{key} was encrypted during the export")));
+                }
                 if item.is_some() {
                     return Ok(item);
                 }

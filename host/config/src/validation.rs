@@ -4,7 +4,8 @@ use crate::{ConfigService, PublishError, ReadError};
 use futures_util::future::BoxFuture;
 use muster_api::configs::{ConfigFinding, FindingSeverity, SkipReason, SkippedValidator};
 use muster_core::config::{
-    ConfigKey, PublishMetadata, ValidatorBinding, ValidatorFinding, ValidatorInput, ValidatorMode,
+    CIPHER_PREFIX, ConfigKey, PublishMetadata, ValidatorBinding, ValidatorFinding, ValidatorInput,
+    ValidatorMode,
 };
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
@@ -17,6 +18,13 @@ const MAX_FINDINGS: usize = 50;
 /// Maximum number and total size of the configurations on which a validator's next version is tested.
 const MAX_SAMPLES: usize = 200;
 const MAX_SAMPLE_BYTES: usize = 32 << 20;
+
+/// Takes the place of a plugin's name in the warning about a `cipher-` name.
+const ENCRYPTION: &str = "encryption";
+const NOT_ENCRYPTED: &str = "it is stored in plain text although its name begins with cipher-: set \
+                             config.encryption.keys, and config.encryption.match if that leaves it out";
+/// Replaces a plugin's message about a secret, which may quote a value.
+const HIDDEN: &str = "the validator's message is hidden, because it may quote a secret";
 
 /// The validator plugins of a node.
 pub trait ValidatorPlugins: Send + Sync {
@@ -108,13 +116,19 @@ impl ConfigService {
         let validation = self.run_validators(key, content, metadata, true).await;
         let (refuses, mut findings) = (validation.refuses(), validation.findings);
         findings.retain(|finding| finding.refuses == refuses);
-        if let Some(ConfigFinding { plugin, path, .. }) = findings.first() {
+        if findings.iter().any(|finding| finding.message == NOT_ENCRYPTED) {
+            tracing::warn!(%key, "a cipher- configuration is stored in plain text; see config.encryption");
+        }
+        if let Some(ConfigFinding { plugin, path, .. }) =
+            findings.iter().find(|one| one.message != NOT_ENCRYPTED)
+        {
             tracing::warn!(%key, plugin, path, count = findings.len(), refuses, "a validator reported findings");
         }
         if refuses { Err(PublishError::Validation(findings)) } else { Ok(findings) }
     }
 
-    /// Runs every binding that concerns `key`, or reports each as skipped unless `is_permitted`.
+    /// Runs every binding that concerns `key`, or reports each as skipped unless `is_permitted`. Also warns of a
+    /// `cipher-` name whose content would not be encrypted.
     pub(crate) async fn run_validators(
         &self,
         key: &ConfigKey,
@@ -123,6 +137,20 @@ impl ConfigService {
         is_permitted: bool,
     ) -> Validation {
         let mut validation = Validation::default();
+        if key.data_id().starts_with(CIPHER_PREFIX)
+            && metadata.encrypted_key.is_empty()
+            && self.is_secret(key, metadata).await.is_ok_and(|is_secret| !is_secret)
+        {
+            validation.findings.push(ConfigFinding {
+                plugin: ENCRYPTION.into(),
+                severity: FindingSeverity::Warning,
+                path: String::new(),
+                line: None,
+                message: NOT_ENCRYPTED.into(),
+                existing: false,
+                refuses: false,
+            });
+        }
         let Some(plugins) = self.validators.plugins.get() else { return validation };
         for binding in plugins.bindings().iter() {
             if !binding.covers(key) && !binding.has_rules_in(key) {
@@ -180,18 +208,19 @@ impl ConfigService {
         let is_rules = binding.has_rules_in(key);
         let mut input = self.stored_input(binding, key).await?;
         check_readable("the content", content, !metadata.encrypted_key.is_empty())?;
+        let has_secret_rules =
+            binding.rules.as_ref().is_some_and(|name| self.is_current_secret(&name.resolve(key)));
+        let is_secret = has_secret_rules || self.is_secret(key, metadata).await?;
+        let shown = |message: String| if is_secret { HIDDEN.to_owned() } else { message };
+        let failed = |reason| NoVerdict::Failed(shown(reason));
         if is_rules {
             let input =
                 ValidatorInput { content: "".into(), previous: None, rules: Some(content.into()), ..input };
-            return plugins
-                .inspect(&binding.plugin, &input)
-                .await
-                .map(|_| Vec::new())
-                .map_err(NoVerdict::Failed);
+            return plugins.inspect(&binding.plugin, &input).await.map(|_| Vec::new()).map_err(failed);
         }
         let stored = input.clone();
         (input.content, input.format) = (content.into(), metadata.kind.unwrap_or(stored.format));
-        let findings = plugins.inspect(&binding.plugin, &input).await.map_err(NoVerdict::Failed)?;
+        let findings = plugins.inspect(&binding.plugin, &input).await.map_err(failed)?;
         let old_findings = if stored.previous.is_none() || !findings.iter().any(|finding| finding.is_error) {
             Vec::new()
         } else if (&input.content, input.format) == (&stored.content, stored.format) {
@@ -204,7 +233,7 @@ impl ConfigService {
         let old_errors: HashSet<_> = old_errors.map(|finding| (&finding.path, &finding.message)).collect();
         let classify = |finding: ValidatorFinding| {
             let existing = finding.is_error && old_errors.contains(&(&finding.path, &finding.message));
-            to_finding(binding, finding, existing)
+            to_finding(binding, ValidatorFinding { message: shown(finding.message), ..finding }, existing)
         };
         let mut findings: Vec<_> = findings.into_iter().map(classify).collect();
         findings.sort_by_key(|finding| (finding.severity, finding.existing));
@@ -229,7 +258,11 @@ impl ConfigService {
             check_readable(&name, found.content(), is_encrypted)?;
             rules = Some(Arc::clone(found.content()));
         }
-        let found = self.version(key, "").await?;
+        let found = match self.version(key, "").await {
+            // A content whose key is lost can be replaced.
+            Err(ReadError::KeyMissing { .. } | ReadError::NotAuthentic { .. }) => None,
+            found => found?,
+        };
         let version = found.as_ref().and_then(|found| found.version());
         let is_readable = version.is_some_and(|version| {
             version.encrypted_key.is_empty() && version.size <= MAX_INPUT_BYTES as u64
@@ -245,7 +278,8 @@ impl ConfigService {
         })
     }
 
-    /// Returns calls of `plugin` for the most recently changed configurations that it checks.
+    /// Returns calls of `plugin` for the most recently changed configurations that it checks. Secrets are left
+    /// out, since the results of these calls are reported and logged.
     pub async fn validator_samples(&self, plugin: &str) -> Vec<ValidatorInput> {
         let bindings = self.validator_bindings();
         let bindings: Vec<_> = bindings.iter().filter(|binding| binding.plugin == plugin).collect();
@@ -256,8 +290,11 @@ impl ConfigService {
         let mut candidates: Vec<_> = keys.map(|key| (std::cmp::Reverse(modified(&key)), key)).collect();
         candidates.sort_unstable();
         let (mut inputs, mut bytes) = (Vec::new(), 0);
-        for (_, key) in &candidates {
-            for binding in bindings.iter().filter(|binding| binding.covers(key)) {
+        for (_, key) in candidates.iter().filter(|(_, key)| !self.is_current_secret(key)) {
+            let has_plain_rules = |binding: &ValidatorBinding| {
+                binding.rules.as_ref().is_none_or(|name| !self.is_current_secret(&name.resolve(key)))
+            };
+            for binding in bindings.iter().filter(|binding| binding.covers(key) && has_plain_rules(binding)) {
                 if let Ok(input @ ValidatorInput { previous: Some(_), .. }) =
                     self.stored_input(binding, key).await
                 {

@@ -1,9 +1,8 @@
 //! Publishes and removes configurations, and changes namespaces and quotas.
 
-use crate::cache::LARGE_CONTENT_BYTES;
 use crate::error::PublishError;
 use crate::syntax::{self, ContentSyntaxError};
-use crate::{ConfigService, md5_of, offload_if};
+use crate::{ConfigService, offload_if};
 use muster_core::Millis;
 use muster_core::access::Principal;
 use muster_core::config::{
@@ -102,8 +101,6 @@ impl ConfigService {
         }
         // A voter of an older release can apply only this condition.
         let cas_md5 = cas_md5.or_else(|| terms.as_cas_md5(gray.as_ref()));
-        let conflict =
-            if terms.expected.is_empty() { PublishError::Conflict } else { PublishError::VersionConflict };
         self.options.names.config(key.group(), key.data_id())?;
         self.index.migration().admit(&key)?;
         check(&content, &metadata, gray.as_ref())?;
@@ -113,9 +110,22 @@ impl ConfigService {
         if let Some(syntax_error) = &syntax_error {
             tracing::warn!(%key, %syntax_error, "publishing content with a syntax error");
         }
-        let hashed =
-            offload_if(content.len() > LARGE_CONTENT_BYTES, move || (md5_of(&content), content)).await;
-        let ((md5, content), metadata) = (hashed.map_err(|_| PublishError::TaskFailed)?, Box::new(metadata));
+        self.store_version(Publication { key, content, metadata, gray, cas_md5 }, author, terms).await?;
+        Ok(PublishWarnings { syntax_error, findings })
+    }
+
+    /// Commits a publication that has passed all checks.
+    pub(crate) async fn store_version(
+        &self,
+        Publication { key, content, mut metadata, gray, cas_md5 }: Publication,
+        author: Author,
+        terms: EditTerms,
+    ) -> Result<(), PublishError> {
+        let is_cas = terms.expected.is_empty() && cas_md5.is_some();
+        let conflict = if is_cas { PublishError::Conflict } else { PublishError::VersionConflict };
+        let is_secret = self.is_secret(&key, &metadata).await?;
+        let (content, md5) = self.stored_form(&key, content, &mut metadata, is_secret).await?;
+        let metadata = Box::new(metadata);
         self.history_limit.before_write(self.largest_version(&key).max(content.len() as u64)).await;
         self.enable_history_append().await?;
         let outcome = match self.uploader.upload(&self.store, &content).await? {
@@ -133,7 +143,7 @@ impl ConfigService {
             PublishOutcome::Exists => Err(PublishError::ProposalExists),
             PublishOutcome::TooMany => Err(PublishError::TooManyGrayVersions),
             PublishOutcome::IncompleteUpload => Err(PublishError::IncompleteUpload),
-            PublishOutcome::Done => Ok(PublishWarnings { syntax_error, findings }),
+            PublishOutcome::Done => Ok(()),
         }
     }
 
@@ -272,12 +282,13 @@ impl ConfigService {
     pub(crate) async fn execute_edit<O: CommandOutcome>(
         &self,
         key: ConfigKey,
-        op: ConfigOp,
+        mut op: ConfigOp,
         author: Author,
-        terms: EditTerms,
+        mut terms: EditTerms,
     ) -> Result<O, PublishError> {
+        self.translate_conditions(&key, &mut op, &mut terms).await?;
         let plain = self.edit(key, op, author);
-        let is_ordinary = !plain.op.is_release();
+        let is_ordinary = !plain.op.needs_level_9();
         if is_ordinary && terms.is_empty() {
             return Ok(self.store.execute(plain.command()).await?);
         }
@@ -288,7 +299,7 @@ impl ConfigService {
             outcome => return Ok(outcome?),
         }
         self.read_barrier().await?;
-        if !terms.hold_for(self.index.get(&plain.key).as_deref()) {
+        if !terms.hold_for(self.index.stored(&plain.key).as_deref()) {
             return Err(PublishError::VersionConflict);
         }
         Ok(self.store.execute(plain.command()).await?)

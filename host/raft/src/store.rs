@@ -8,6 +8,7 @@ mod cleanup;
 mod corruption;
 pub(crate) mod deletions;
 mod execute;
+mod history_scan;
 mod lag;
 mod load_state;
 pub(crate) mod members;

@@ -63,7 +63,7 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
         Some("PluginReview" | "ImportConfig") => 7,
         Some("Migration" | "ForgetBases") => 8,
-        Some("ReviewedConfig") => 9,
+        Some("ReviewedConfig" | "ImportSecret") => 9,
         _ => 0,
     }
 }

@@ -38,6 +38,7 @@ pub(crate) struct StatusSources {
     pub(crate) store: Store,
     /// Tracks the clients that fail to authenticate.
     pub(crate) access: AccessControl,
+    pub(crate) configs: muster_config::ConfigService,
     pub(crate) data_file: PathBuf,
     pub(crate) naming: NamingHandle,
     pub(crate) limits: ParamLimits,
@@ -146,6 +147,7 @@ impl StatusCollector {
             access: Some(access.status()),
             admission: Some(self.admission()),
             certificates: Some(certificates.collect()),
+            encryption: self.0.sources.configs.encryption_status(),
             plugin_failures: status.plugin_failures.lasting(clock.date()),
             quarantined_plugins: quarantined.map(|info| info.name).collect(),
             paused_rollouts: paused.map(|view| view.name.clone()).collect(),

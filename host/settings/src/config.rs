@@ -1,9 +1,13 @@
 //! `[config]`: the configuration centre.
 
 use super::reader::SectionReader;
-use super::values::{ByteSize, words};
+use super::tree::SettingValue;
+use super::values::{ByteSize, FromSetting, words};
+use muster_base::secret::Secret;
 use muster_core::approval::{ApprovalRule, ApprovalRules};
-use muster_core::config::{SyntaxCheck, SyntaxRule, SyntaxRules, WildcardPattern, canonical_namespace};
+use muster_core::config::{
+    SecretRule, SyntaxCheck, SyntaxRule, SyntaxRules, WildcardPattern, canonical_namespace, split_list,
+};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -23,6 +27,59 @@ pub struct ConfigSettings {
     pub syntax: SyntaxRules,
     /// The configurations whose changes need approval: `[[config.approval]]`.
     pub approval: ApprovalRules,
+    /// `[config.encryption]`.
+    pub encryption: EncryptionSettings,
+}
+
+/// `[config.encryption]`: the configurations that the node encrypts.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct EncryptionSettings {
+    /// The keys, each of which may be a reference to a secret.
+    pub keys: Vec<Secret>,
+    /// Empty without keys.
+    pub rules: Vec<SecretRule>,
+}
+
+/// Texts in the order of the file.
+struct TextList(Vec<String>);
+
+impl FromSetting for TextList {
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let texts = match node {
+            SettingValue::List(entries) => {
+                entries.iter().map(|entry| entry.node.text().map(str::to_owned)).collect()
+            }
+            // An environment variable is a string. Refusing one would quote it, and it may be a key.
+            SettingValue::Raw(text) | SettingValue::Text(text) => {
+                Some(split_list(text).into_iter().map(String::from).collect())
+            }
+            _ => None,
+        };
+        texts.map(Self).ok_or_else(|| "a list of strings".to_owned())
+    }
+
+    fn show(&self) -> String {
+        self.0.join(",")
+    }
+}
+
+fn encryption(section: &mut SectionReader<'_>) -> EncryptionSettings {
+    let keys = section.optional("keys").map(|TextList(keys)| keys).unwrap_or_default();
+    let rules = match section.optional("match") {
+        None if keys.is_empty() => Vec::new(),
+        None => vec![SecretRule::cipher_names()],
+        Some(TextList(patterns)) => {
+            let rules: Vec<_> = patterns.iter().filter_map(|text| SecretRule::parse(text)).collect();
+            if rules.len() < patterns.len() {
+                let form = "must have patterns such as \"prod:SECRETS:*\" or \"*:*:config/cipher-*\", with a namespace's ID";
+                section.problem("match", form);
+            } else if keys.is_empty() && !rules.is_empty() {
+                section.problem("match", "needs config.encryption.keys");
+            }
+            rules
+        }
+    };
+    EncryptionSettings { keys: keys.iter().map(|key| Secret::new(key)).collect(), rules }
 }
 
 impl Default for ConfigSettings {
@@ -34,6 +91,7 @@ impl Default for ConfigSettings {
             max_listeners_per_client: 500_000,
             syntax: SyntaxRules::default(),
             approval: ApprovalRules::default(),
+            encryption: EncryptionSettings::default(),
         }
     }
 }
@@ -59,6 +117,7 @@ impl ConfigSettings {
                 rules: section.list("rule", rule),
             },
             approval: ApprovalRules(section.list("approval", approval)),
+            encryption: section.section("encryption", encryption),
         }
     }
 }

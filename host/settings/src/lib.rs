@@ -33,7 +33,7 @@ mod values;
 
 pub use access::{AccessMode, AccessSettings};
 pub use cluster::{ClusterColor, MembershipSettings};
-pub use config::ConfigSettings;
+pub use config::{ConfigSettings, EncryptionSettings};
 pub use dns::DnsSettings;
 pub use grpc::GRPC_OFFSET;
 pub use grpc::{GrpcSettings, PortTls, TlsVersion};

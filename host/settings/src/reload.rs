@@ -62,6 +62,7 @@ fn is_reloadable(path: &[String]) -> bool {
         ["health", "targets" | "max-in-flight" | "max-in-flight-per-host"] => false,
         ["health" | "filter" | "subscriber" | "hook" | "validator" | "secrets", ..]
         | ["http" | "grpc", "tls", ..]
+        | ["config", "encryption", ..]
         | ["plugins", "grants", _, "hosts" | "secrets"]
         | ["log", "level" | "access"] => true,
         _ => false,
@@ -100,6 +101,7 @@ impl Settings {
         next.subscribers = newer.subscribers;
         next.hooks = newer.hooks;
         next.validators = newer.validators;
+        next.config.encryption = newer.config.encryption;
         next.secrets = newer.secrets;
         next.http.tls = newer.http.tls;
         next.grpc.tls = newer.grpc.tls;
@@ -127,6 +129,7 @@ mod tests {
     const RELOADABLE: &str = r#"
         log.level = "debug"
         log.access = true
+        config.encryption.keys = ["secret:db"]
         secrets.db = { file = "password" }
         http.tls.min-version = "1.3"
         grpc.tls.min-version = "1.3"
@@ -166,7 +169,7 @@ mod tests {
         let changes = empty.changes(&both);
         assert_eq!(
             changes.reloadable.join(" "),
-            "filter.canary grpc.tls.min-version health.checks.db health.rule health.second-opinions hook.chat \
+            "config.encryption.keys filter.canary grpc.tls.min-version health.checks.db health.rule health.second-opinions hook.chat \
              hook.webhook http.tls.min-version log.access log.level plugins.grants.MYSQL.hosts \
              plugins.grants.MYSQL.secrets secrets.db subscriber"
         );

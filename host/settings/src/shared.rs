@@ -44,6 +44,7 @@ impl Settings {
             ("config.syntax", &config.syntax.fallback),
             ("config.rule", &config.syntax.rules),
             ("config.approval", &config.approval),
+            ("config.encryption.match", &config.encryption.rules),
             ("health or health.rule", &health.rules.clone().with_checks(BTreeMap::new())),
             ("health.checks", &checks.collect::<Vec<_>>()),
             ("health.targets", &health.targets),

@@ -65,6 +65,9 @@ types! {
         /// There is no version for all clients.
         #[serde(default, skip_serializing_if = "is_default")]
         pub beta_only: bool,
+        /// The node has encrypted it.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub secret: bool,
         #[serde(rename = "match", default, skip_serializing_if = "Option::is_none")]
         pub line: Option<ConfigLineMatch>,
     }

@@ -28,6 +28,9 @@ types! {
         /// The latest proposal, which may be decided.
         #[serde(default)]
         pub release: Option<ConfigRelease>,
+        /// Whether the node encrypts this configuration. It may not exist yet, or have versions in plain text.
+        #[serde(default)]
+        pub secret: bool,
     }
 
     pub struct ConfigVersion {
@@ -43,7 +46,11 @@ types! {
         pub app_name: Box<str>,
         pub description: Option<Box<str>>,
         pub tags: Vec<Box<str>>,
+        /// Whether the publisher has encrypted the content, which then has a data key.
         pub encrypted: bool,
+        /// Whether the node has encrypted the content. It is served as plain text.
+        #[serde(default)]
+        pub secret: bool,
     }
 
     /// Selects the clients of a beta version.

@@ -4,6 +4,7 @@
 
 mod catalog;
 mod editing;
+mod encryption;
 mod listeners;
 mod nacos;
 mod releases;
@@ -12,6 +13,7 @@ mod validation;
 
 pub use catalog::*;
 pub use editing::*;
+pub use encryption::*;
 pub use listeners::*;
 pub use nacos::*;
 pub use releases::*;
@@ -54,6 +56,8 @@ routes! {
     CheckConfig: Post "/v3/admin/muster/config/check", Read Configs => ConfigCheck;
     ListConfigChanges: Get "/v3/admin/muster/config/history", Read Configs => ConfigChanges;
     GetConfigAudience: Get "/v3/admin/muster/config/listeners", Read Configs => ConfigAudience;
+    GetEncryption: Get "/v3/admin/muster/config/encryption", Read Configs => EncryptionReport;
+    EncryptConfigs: Post "/v3/admin/muster/config/encryption", Write Configs => EncryptionProgress;
     ExplainConfig: Get "/v3/admin/muster/explain/config", Read Configs => ConfigExplanation;
     ExplainListener: Get "/v3/admin/muster/explain/listener", Read Configs => ListenerExplanation;
 

@@ -168,6 +168,9 @@ types! {
         pub gray_name: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub gray_rule: Option<String>,
+        /// The node has encrypted the stored content.
+        #[serde(default, skip_serializing_if = "crate::common::is_default")]
+        pub secret: bool,
     }
 
     /// A history record. It holds what was created, or what an update or a deletion replaced.

@@ -135,6 +135,9 @@ types! {
         /// The caller may approve it only with a reason.
         pub needs_reason: bool,
         pub may_abort: bool,
+        /// The node has encrypted the proposed content, or the one that it would replace.
+        #[serde(default)]
+        pub secret: bool,
     }
 
     /// The approval rule of a configuration, and what it leaves to the caller.

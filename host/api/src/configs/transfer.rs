@@ -12,6 +12,9 @@ types! {
         pub app_name: Option<String>,
         /// Separated by commas. Replaces the other parameters.
         pub ids: Option<String>,
+        /// Required if the selection has secrets: `include` exports them in plain text, and `skip` leaves them out.
+        #[schemars(extend("enum" = ["include", "skip"]))]
+        pub secrets: Option<String>,
     }
 
     /// Export configurations, as `/v3/admin/cs/config/export` does.

@@ -121,6 +121,9 @@ types! {
         pub admission: Option<AdmissionStatus>,
         #[serde(skip_serializing_if = "Option::is_none")]
         pub certificates: Option<Vec<ServerCertificate>>,
+        /// Omitted if there are no secrets.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub encryption: Option<crate::configs::EncryptionStatus>,
         pub plugin_failures: LastingFailures,
         pub quarantined_plugins: Vec<String>,
         pub paused_rollouts: Vec<String>,

@@ -23,6 +23,9 @@ pub(crate) struct ConfigExportArgs {
     /// Data IDs to export; * is a wildcard
     #[arg(value_name = "PATTERN", default_value = "*")]
     pattern: String,
+    /// Required if there are secrets: export them in plain text, or leave them out
+    #[arg(long, value_name = "CHOICE", value_parser = ["include", "skip"])]
+    secrets: Option<String>,
 }
 
 /// Arguments of `config import`.
@@ -48,12 +51,13 @@ pub(crate) struct ConfigImportArgs {
 
 /// Exports to a file, which appears only once it is complete.
 pub(super) async fn export(
-    ConfigExportArgs { scope, file, pattern }: ConfigExportArgs,
+    ConfigExportArgs { scope, file, pattern, secrets }: ConfigExportArgs,
 ) -> Result<(), Failure> {
     let request = ExportConfigs {
         namespace_id: Some(scope.namespace.clone()),
         group_name: scope.group,
         data_id: Some(pattern),
+        secrets,
         ..ExportConfigs::default()
     };
     let failed = |error| Failure::file("write", &file)(error);

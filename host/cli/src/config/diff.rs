@@ -3,7 +3,7 @@
 use super::{ConfigKeyArgs, content, list, read_text};
 use crate::output::{OutputArgs, print_raw};
 use crate::{Failure, exit};
-use muster_api::configs::ConfigRecordOperation;
+use muster_api::configs::{ConfigRecordOperation, GetConfigState};
 use serde_json::json;
 use similar::TextDiff;
 use std::path::PathBuf;
@@ -22,8 +22,23 @@ pub(crate) struct ConfigDiffArgs {
     /// Compare the current content with this file; - is standard input
     #[arg(long, value_name = "FILE|-")]
     file: Option<PathBuf>,
+    /// Print the differences of a secret
+    #[arg(long)]
+    reveal: bool,
     #[command(flatten)]
     output: OutputArgs,
+}
+
+/// Printed in place of the differences of a secret.
+pub(super) const HIDDEN: &str = "The contents differ. This is a secret: pass --reveal to see how.\n";
+
+async fn is_secret(config: &ConfigKeyArgs) -> Result<bool, Failure> {
+    let request = GetConfigState { config: config.params(), version: None, consistency: None };
+    match config.scope.server.call(&request).await {
+        // A release without this route has no secrets.
+        Err(failure) if failure.error.is_unknown_route() => Ok(false),
+        result => Ok(result?.data.secret),
+    }
 }
 
 /// Returns the content before change `number`, or an empty string if that change created it.
@@ -40,7 +55,7 @@ async fn content_before(
 }
 
 pub(super) async fn run(
-    ConfigDiffArgs { config, one: from, other: to, file, output }: ConfigDiffArgs,
+    ConfigDiffArgs { config, one: from, other: to, file, reveal, output }: ConfigDiffArgs,
 ) -> Result<u8, Failure> {
     let (old, new, names) = if let Some(file) = &file {
         (config.content().await?, read_text(Some(file))?, [config.name.clone(), file.display().to_string()])
@@ -57,7 +72,11 @@ pub(super) async fn run(
             None => (old, config.content().await?, [format!("before {from}"), "now".into()]),
         }
     };
-    let diff = TextDiff::from_lines(&old, &new).unified_diff().header(&names[0], &names[1]).to_string();
+    let diff = if old != new && !reveal && is_secret(&config).await? {
+        HIDDEN.to_owned()
+    } else {
+        TextDiff::from_lines(&old, &new).unified_diff().header(&names[0], &names[1]).to_string()
+    };
     if !output.print(&json!({"from": names[0], "to": names[1], "equal": old == new, "diff": diff}))? {
         print_raw(&diff)?;
     }

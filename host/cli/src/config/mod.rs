@@ -5,6 +5,7 @@ mod archive;
 mod check;
 mod content;
 mod diff;
+mod encryption;
 mod history;
 mod list;
 mod listen;
@@ -61,7 +62,7 @@ pub(super) enum Command {
         /// Data IDs to list; * is a wildcard
         #[arg(value_name = "PATTERN", default_value = "*")]
         pattern: String,
-        /// List only configurations whose content contains this text
+        /// List only configurations whose content contains this text; secrets are not searched
         #[arg(long, value_name = "TEXT")]
         containing: Option<String>,
         /// List the deleted configurations instead, each with the ID that `muster config rollback` restores
@@ -72,7 +73,7 @@ pub(super) enum Command {
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Search all configurations and print the matching lines
+    /// Search all configurations except secrets, and print the matching lines
     Search {
         #[command(flatten)]
         scope: ConfigScopeArgs,
@@ -123,13 +124,28 @@ pub(super) enum Command {
     /// Applies to a namespace (--namespace), a group of the default namespace (--group), or the whole
     /// cluster.
     Quota(quota::QuotaArgs),
+    /// Show which keys the secrets need; exits with 1 if one is in plain text, or a member lacks a key
+    Encryption {
+        #[command(flatten)]
+        server: NodeClient,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Encrypt the secrets that are in plain text or under an older key, in all namespaces
+    ///
+    /// Uses the first key of `config.encryption.keys`, which all members must have. Clients are not notified.
+    Encrypt {
+        #[command(flatten)]
+        server: NodeClient,
+    },
     /// Watch a configuration for changes, optionally syncing it to a file
     Listen(listen::ListenArgs),
 }
 
 impl Command {
-    fn scope_mut(&mut self) -> &mut ConfigScopeArgs {
-        match self {
+    fn scope_mut(&mut self) -> Option<&mut ConfigScopeArgs> {
+        Some(match self {
+            Self::Encryption { .. } | Self::Encrypt { .. } => return None,
             Self::Get { config, .. }
             | Self::Delete { config, .. }
             | Self::History { config, .. }
@@ -145,7 +161,7 @@ impl Command {
             | Self::Export(archive::ConfigExportArgs { scope, .. })
             | Self::Import(archive::ConfigImportArgs { scope, .. })
             | Self::Quota(quota::QuotaArgs { scope, .. }) => scope,
-        }
+        })
     }
 }
 
@@ -206,8 +222,9 @@ impl std::fmt::Display for ConfigKeyArgs {
 
 pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
     runtime()?.block_on(async {
-        let scope = command.scope_mut();
-        scope.namespace = namespace::resolve(&scope.server, &scope.namespace).await?;
+        if let Some(scope) = command.scope_mut() {
+            scope.namespace = namespace::resolve(&scope.server, &scope.namespace).await?;
+        }
         match command {
             Command::Get { config, output } => content::get(&config, output).await,
             Command::Set(set) => content::set(set).await,
@@ -233,6 +250,8 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::Export(export) => archive::export(export).await,
             Command::Import(import) => archive::import(import).await,
             Command::Quota(quota) => quota::run(quota).await,
+            Command::Encryption { server, output } => return encryption::report(&server, output).await,
+            Command::Encrypt { server } => return encryption::encrypt(&server).await,
             Command::Listen(listen) => listen::run(listen).await,
         }
         .map(|()| exit::OK)

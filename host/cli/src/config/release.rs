@@ -26,6 +26,9 @@ pub(crate) enum ReleaseCommand {
     Show {
         #[command(flatten)]
         config: ConfigKeyArgs,
+        /// Print the contents of a secret
+        #[arg(long)]
+        reveal: bool,
         #[command(flatten)]
         output: OutputArgs,
     },
@@ -64,7 +67,7 @@ pub(super) async fn run(command: ReleaseCommand) -> Result<(), Failure> {
         ReleaseCommand::List { scope, all_namespaces, output } => {
             list(&scope, all_namespaces, output).await?
         }
-        ReleaseCommand::Show { config, output } => show(&config, output).await?,
+        ReleaseCommand::Show { config, reveal, output } => show(&config, reveal, output).await?,
         ReleaseCommand::Approve(DecisionArgs { config, id, reason }) => {
             let server = &config.scope.server;
             server.call(&ApproveRelease { config: config.params(), id, reason }).await?;
@@ -105,8 +108,12 @@ async fn list(scope: &ConfigScopeArgs, all_namespaces: bool, output: OutputArgs)
     Ok(())
 }
 
-async fn show(config: &ConfigKeyArgs, output: OutputArgs) -> Result<(), Failure> {
-    let found = config.scope.server.call(&GetRelease(config.params())).await?;
+async fn show(config: &ConfigKeyArgs, reveal: bool, output: OutputArgs) -> Result<(), Failure> {
+    let mut found = config.scope.server.call(&GetRelease(config.params())).await?;
+    let is_hidden = found.data.release.secret && !reveal;
+    if let Some(json) = found.json.as_object_mut().filter(|_| is_hidden) {
+        json.extend(["content", "formalContent"].map(|key| (key.to_owned(), serde_json::Value::Null)));
+    }
     if output.print(&found.json)? {
         return Ok(());
     }
@@ -140,6 +147,9 @@ async fn show(config: &ConfigKeyArgs, output: OutputArgs) -> Result<(), Failure>
     let old = found.data.formal_content.as_deref().unwrap_or_default();
     if old == new {
         return print_raw("\nThe content is unchanged.\n");
+    }
+    if is_hidden {
+        return print_raw(&format!("\n{}", super::diff::HIDDEN));
     }
     print_raw(&format!("\n{}", TextDiff::from_lines(old, new).unified_diff().header("now", "proposed")))
 }

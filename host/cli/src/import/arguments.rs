@@ -41,6 +41,9 @@ pub(crate) struct ImportArgs {
     /// writable side. Alone, add that to the plan
     #[arg(long, conflicts_with = "verify")]
     pub(super) two_way: bool,
+    /// With --two-way, also copy Muster's secrets to Nacos, which stores them in plain text
+    #[arg(long, requires = "two_way")]
+    pub(super) copy_secrets: bool,
     /// Side on which configurations are writable when --two-way begins a migration; a restart keeps the current one
     #[arg(long, value_enum, value_name = "SIDE", default_value = "nacos", requires = "two_way")]
     pub(super) writable: Side,

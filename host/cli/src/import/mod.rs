@@ -259,6 +259,7 @@ async fn follow(
         selection,
         interval: arguments.interval,
         is_two_way: arguments.two_way,
+        copies_secrets: arguments.copy_secrets,
         lease,
         is_text: arguments.output.is_table(),
         status: FollowStatus::new(baseline.left_out, arguments.allow_partial).into(),

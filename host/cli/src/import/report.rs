@@ -70,7 +70,11 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         }
         "encrypted" => {
             "encrypted configurations are copied as cipher text with their keys. Muster does not decrypt them, so \
-             HTTP readers and 1.x clients get the cipher text; only 2.x clients with the plugin can use them"
+             HTTP readers and 1.x clients get the cipher text; only 2.x clients with the plugin can use them. To make \
+             them readable for all, see \"Secrets from Nacos\" in the manual"
+        }
+        "not-encrypted" => {
+            "these are stored in plain text although their names begin with cipher-; set config.encryption.keys first"
         }
         "other-user" => {
             "roles of users that are not imported are not assigned; resolve the user and import again"

@@ -4,7 +4,7 @@
 
 use super::{ConfigGrpcService, MAX_NOTIFY_ATTEMPTS, invalid, reader, validated_key};
 use crate::gauge::{GaugeGuard, ListenerGauges};
-use crate::index::visible_md5;
+use crate::index::{is_locked, visible_md5};
 use crate::listener_limit::ListenerLease;
 use crate::{ConfigIndex, ConfigListener, ListenerInfo};
 use arcstr::ArcStr;
@@ -154,7 +154,7 @@ pub(super) async fn listen(
                 Some(HandlerError::Typed(GrpcFailure { error_code: codes::OVER_THRESHOLD, ..invalid(text) }));
             break;
         }
-        if index.md5(&key, reader) != context.md5 {
+        if index.is_outdated(&key, reader, &context.md5) {
             let ListenContext { group, data_id, tenant, .. } = context;
             changed.push(ChangedConfig { group, data_id, tenant });
         }
@@ -293,7 +293,7 @@ impl ConfigListener for ConnectionListener {
         // Tags arrive per request, so notify about changes for any tag.
         let is_same = |tag: Option<&str>| {
             let reader = ConfigReader { tag, ..reader(&connection) };
-            visible_md5(before, reader) == visible_md5(after, reader)
+            visible_md5(before, reader) == visible_md5(after, reader) || is_locked(after, reader)
         };
         let tags = [before, after].into_iter().flatten().flat_map(|config| config.gray.values());
         let tags = tags.filter_map(|gray| match &gray.rule {

@@ -282,6 +282,7 @@ async fn publish(ctx: &GrpcContext<'_, ConfigGrpcService>, write: WriteRequest) 
         effect: raw("effect").map(Into::into),
         schema: raw("schema").map(Into::into),
         encrypted_key: raw("encryptedDataKey").unwrap_or_default().into(),
+        ..PublishMetadata::default()
     };
     let fields = extra.iter().filter_map(|(name, value)| Some((name.as_str(), value.as_deref()?)));
     let (gray, cas_md5) = guards(ctx, &write, fields)?.for_publish()?;
@@ -328,6 +329,7 @@ impl From<PublishError> for HandlerError {
             | PublishError::ProposalExists
             | PublishError::TooManyProposals
             | PublishError::UpgradeRequired(_)
+            | PublishError::Secret(_)
             | PublishError::TooManyGrayVersions
             | PublishError::TaskFailed
             | PublishError::IncompleteUpload => GrpcFailure::with_error_code(codes::FAIL, error.to_string()),
@@ -344,6 +346,10 @@ impl From<ReadError> for HandlerError {
     fn from(error: ReadError) -> Self {
         Self::Typed(match error {
             ReadError::Get(error) => GrpcFailure::with_error_code(codes::FAIL, incident(&error)),
+            // SDKs then use their snapshot. Another member may not have the key either.
+            ReadError::KeyMissing { .. } | ReadError::NotAuthentic { .. } => {
+                GrpcFailure::with_error_code(codes::FAIL, error.to_string())
+            }
             ReadError::Busy => invalid(error.to_string()),
             // After this code SDKs connect to another member.
             ReadError::NotCaughtUp => {

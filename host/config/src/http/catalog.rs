@@ -45,6 +45,7 @@ fn summary((key, config): &Entry, line: Option<ConfigLineMatch>) -> Option<Confi
         description: description(version).map(Into::into),
         betas: config.gray.len(),
         beta_only: config.formal.is_none(),
+        secret: config.is_secret(),
         line,
     })
 }

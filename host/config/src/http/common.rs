@@ -98,6 +98,7 @@ pub(super) fn publication(call: &Call<'_>) -> Result<Publication, ApiError> {
         effect: boxed("effect"),
         schema: boxed("schema"),
         encrypted_key: boxed("encryptedDataKey").unwrap_or_default(),
+        ..PublishMetadata::default()
     };
     if call.params.flag("keepNotes", BoolSyntax::Strict)? == Some(true) {
         let version = gray.as_ref().map(GrayRule::name).unwrap_or_default();

@@ -37,6 +37,7 @@ fn config_state<'a>(
     key: &ConfigKey,
     config: Option<&Config>,
     content: Option<&'a str>,
+    secret: bool,
 ) -> ConfigState<'a> {
     let formal = config.and_then(|config| config.formal.as_ref()).map(|version| describe("", None, version));
     let gray = config.into_iter().flat_map(|config| &config.gray);
@@ -53,6 +54,7 @@ fn config_state<'a>(
             .proposals()
             .get(key)
             .map(|found| releases::describe(call, key, &found)),
+        secret,
     }
 }
 
@@ -78,6 +80,7 @@ fn describe(name: &str, rule: Option<&GrayRule>, version: &ConfigVersion) -> api
         description: version.annotations.as_ref().and_then(|annotations| annotations.description.clone()),
         tags: version.tags().to_vec(),
         encrypted: !version.encrypted_key.is_empty(),
+        secret: version.seal.is_some(),
     }
 }
 
@@ -86,11 +89,18 @@ async fn state(call: &Call<'_>) -> HttpResult {
     let key = common::key(call)?;
     common::apply_consistency(call).await?;
     let GetConfigState { version, .. } = call.parse()?;
+    let secret = call.app.configs.is_secret(&key, &PublishMetadata::default()).await?;
     match call.app.configs.version(&key, &version.unwrap_or_default()).await? {
         Some(found) => content::json_response(&found, "content", |content| {
-            reply::enveloped(config_state(call, &key, Some(found.config()), Some(content)))
+            reply::enveloped(config_state(call, &key, Some(found.config()), Some(content), secret))
         }),
-        None => reply::data(&config_state(call, &key, call.app.configs.index().get(&key).as_deref(), None)),
+        None => reply::data(&config_state(
+            call,
+            &key,
+            call.app.configs.index().get(&key).as_deref(),
+            None,
+            secret,
+        )),
     }
 }
 
@@ -102,6 +112,9 @@ async fn check_content(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
         PublishMetadata { kind: common::kind(call.params.get("type"), &key), ..PublishMetadata::default() };
     check(content, &metadata, None).map_err(PublishError::from)?;
     let configs = &call.app.configs;
+    if configs.is_secret(&key, &metadata).await? {
+        configs.admit_secret(content.len()).map_err(PublishError::from)?;
+    }
     let (_, kind, error) = configs.find_syntax_error(&key, content.to_owned(), metadata.kind).await?;
     // Validators cost CPU, and their messages may quote the rules.
     let may_write = call.principal.allows(Action::Write, &(&key).into());

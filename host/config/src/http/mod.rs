@@ -9,6 +9,7 @@ mod change;
 mod common;
 mod content;
 mod editing;
+mod encryption;
 mod explain;
 mod filter;
 mod history;
@@ -29,7 +30,7 @@ pub(crate) use common::kind;
 pub use listen::all_changed;
 
 use crate::guards::GuardError;
-use crate::{ConfigService, PublishError, ReadError};
+use crate::{ConfigService, PublishError, ReadError, SecretError};
 use ::http::StatusCode;
 use muster_api::{Method, Route};
 use muster_base::status::NodeStatus;
@@ -132,6 +133,7 @@ pub fn routes(table: &mut HttpRouteTable, state: &Arc<ConfigHttpState>) {
     editing::routes(&mut config_routes);
     terms::routes(&mut config_routes);
     releases::routes(&mut config_routes);
+    encryption::routes(&mut config_routes);
     explain::routes(&mut config_routes);
     let mut namespace_routes = table.scope(state, ResourceKind::Namespaces);
     namespaces::routes(&mut namespace_routes);
@@ -164,6 +166,9 @@ impl From<PublishError> for ApiError {
             PublishError::ApprovalDenied(_) => Self::bad_request(codes::APPROVAL_DENIED, error.to_string()),
             PublishError::ReasonRequired => Self::bad_request(codes::REASON_REQUIRED, error.to_string()),
             PublishError::TooManyProposals => Self::bad_request(codes::ILLEGAL_STATE, error.to_string()),
+            PublishError::Secret(SecretError::TooLarge) => Self::illegal(error.to_string()),
+            PublishError::Secret(SecretError::OlderMember(_)) => conflict(codes::UPGRADE_REQUIRED, &error),
+            PublishError::Secret(_) => key_missing(&error),
             PublishError::Read(error) => error.into(),
             PublishError::Name(problem) => problem.into(),
             PublishError::Invalid(invalid) => Self::illegal(invalid.to_string()),
@@ -187,6 +192,10 @@ impl From<PublishError> for ApiError {
     }
 }
 
+fn key_missing(error: &impl std::fmt::Display) -> ApiError {
+    ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::ENCRYPTION_KEY_MISSING, error.to_string())
+}
+
 /// Returns the Nacos error code for an exceeded quota.
 pub(crate) const fn quota_error_code(exceeded: &QuotaExceeded) -> ResultCode {
     match exceeded {
@@ -202,6 +211,7 @@ impl From<ReadError> for ApiError {
         match error {
             ReadError::Get(error) => Self::internal(&error),
             ReadError::NotCaughtUp => Self::unavailable(&error),
+            ReadError::KeyMissing { .. } | ReadError::NotAuthentic { .. } => key_missing(&error),
             ReadError::Busy => Self::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, error.to_string()),
         }
     }

@@ -39,6 +39,9 @@ pub(super) fn describe(call: &Call<'_>, key: &ConfigKey, proposal: &Proposal) ->
     let (rules, decision) = (call.app.configs.approval_rules(), proposal.decision.as_ref());
     let approval = rules.admit_approval(key, proposal, &call.principal).ok().filter(|_| decision.is_none());
     let (outcome, metadata) = (decision.map(|decision| decision.outcome), &proposal.metadata);
+    let opened =
+        metadata.seal.as_ref().and_then(|seal| call.app.configs.index().keyring().open_digest(key, seal));
+    let (md5, size) = opened.unwrap_or((proposal.md5, proposal.size));
     ConfigRelease {
         namespace_id: key.namespace().to_owned(),
         group_name: key.group().to_owned(),
@@ -53,8 +56,8 @@ pub(super) fn describe(call: &Call<'_>, key: &ConfigKey, proposal: &Proposal) ->
         author: proposal.author.to_string(),
         proposed: proposal.at.0,
         comment: proposal.comment.as_deref().map(Into::into),
-        md5: proposal.md5.to_string(),
-        size: proposal.size,
+        md5: md5.to_string(),
+        size,
         kind: metadata.kind.map(Into::into),
         app_name: metadata.app.clone(),
         description: metadata.description.clone(),
@@ -66,6 +69,7 @@ pub(super) fn describe(call: &Call<'_>, key: &ConfigKey, proposal: &Proposal) ->
         may_approve: approval.is_some(),
         needs_reason: approval == Some(ApprovalKind::Emergency),
         may_abort: decision.is_none() && rules.admit_abort(key, proposal, &call.principal).is_ok(),
+        secret: metadata.seal.is_some() || call.app.configs.is_current_secret(key),
     }
 }
 

@@ -174,8 +174,9 @@ async fn gather(
         permit = Some(permits.acquire(call).await?);
     };
     if with_content {
-        for (key, _, text) in &mut listed.items {
-            *text = configs.version(key, "").await?.map(|loaded| loaded.content().clone());
+        for (key, _, text) in listed.items.iter_mut().filter(|(_, config, _)| !config.is_secret()) {
+            let loaded = configs.version(key, "").await?.filter(|loaded| !loaded.config().is_secret());
+            *text = loaded.map(|loaded| loaded.content().clone());
         }
     }
     Ok(listed)

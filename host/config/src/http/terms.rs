@@ -54,7 +54,7 @@ pub(super) fn terms(call: &Call<'_>, version: &str) -> Result<EditTerms, ApiErro
         let md5 = md5.map_err(|_| ApiError::illegal(format!("{parameter} must be an MD5 or 'none'")))?;
         expected.push(ExpectedVersion { name: name.into(), md5, rule: rule.map(Into::into) });
     }
-    Ok(EditTerms { expected, comment: comment(call, "comment")?, proposal: None })
+    Ok(EditTerms { expected, comment: comment(call, "comment")?, ..EditTerms::default() })
 }
 
 async fn write(call: &Call<'_>) -> HttpResult {

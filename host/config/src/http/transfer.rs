@@ -330,9 +330,40 @@ async fn selected(call: &Call<'_>) -> Result<Vec<ConfigKey>, ApiError> {
     Ok(search::find_readable(call, &search, search::ALL).await?.1.into_iter().map(|(key, _)| key).collect())
 }
 
+/// Applies the parameter `secrets` to the selected `keys`. Returns whether secrets are exported.
+fn choose_secrets(call: &Call<'_>, keys: &mut Vec<ConfigKey>) -> Result<bool, ApiError> {
+    let configs = &call.app.configs;
+    let sealed =
+        |key: &ConfigKey| configs.index().get(key)?.formal.clone().filter(|formal| formal.seal.is_some());
+    let secrets: Vec<_> = keys.iter().filter_map(|key| Some((key.clone(), sealed(key)?))).collect();
+    match (call.params.get("secrets"), secrets.first()) {
+        (None, None) => {}
+        (None, Some((first, _))) => {
+            let text = format!(
+                "the selection has secrets ({}, such as {first}): send secrets=include (--secrets include) to export \
+                 them in plain text, or secrets=skip to leave them out",
+                secrets.len()
+            );
+            return Err(ApiError::bad_request(codes::SECRETS_CHOICE_REQUIRED, text));
+        }
+        (Some("skip"), _) => keys.retain(|key| sealed(key).is_none()),
+        (Some("include"), _) => {
+            // Once the archive is being sent, an error could only truncate it.
+            let mut locked = secrets.iter().filter(|(_, version)| version.is_locked());
+            return match locked.find_map(|(key, version)| Some((key, version.seal.as_ref()?))) {
+                Some((key, seal)) => Err(configs.unreadable(key, seal).into()),
+                None => Ok(true),
+            };
+        }
+        (Some(_), _) => return Err(ApiError::illegal("secrets must be 'include' or 'skip'")),
+    }
+    Ok(false)
+}
+
 /// Streams an archive of the selected configurations.
 pub(super) async fn export(call: &Call<'_>, format: MetadataFormat) -> HttpResult {
-    let keys = selected(call).await?;
+    let mut keys = selected(call).await?;
+    let with_secrets = choose_secrets(call, &mut keys)?;
     let permit = slot_for(call, keys.iter())?;
     let (mut writer, stream) = stream();
     let configs = call.app.configs.clone();
@@ -340,8 +371,8 @@ pub(super) async fn export(call: &Call<'_>, format: MetadataFormat) -> HttpResul
     // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
         let _turn_guard = permit;
-        match configs.export(keys, format, &mut writer).and_then(|()| writer.finish()) {
-            Ok(()) => tracing::info!(count, "exported configurations"),
+        match configs.export(keys, format, with_secrets, &mut writer).and_then(|()| writer.finish()) {
+            Ok(()) => tracing::info!(count, with_secrets, "exported configurations"),
             Err(error) => tracing::warn!(%error, "failed to complete an export"),
         }
     });

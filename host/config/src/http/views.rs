@@ -29,7 +29,8 @@ pub(super) struct ConfigListItem<'a> {
     id: String,
     data_id: &'a str,
     group: &'a str,
-    content: &'a str,
+    /// `None` for a secret in a list.
+    content: Option<&'a str>,
     md5: String,
     encrypted_data_key: &'a str,
     tenant: &'a str,
@@ -39,7 +40,7 @@ pub(super) struct ConfigListItem<'a> {
 }
 
 impl<'a> ConfigListItem<'a> {
-    fn new(key: &'a ConfigKey, id: u64, version: &'a ConfigVersion, content: &'a str) -> Self {
+    fn new(key: &'a ConfigKey, id: u64, version: &'a ConfigVersion, content: Option<&'a str>) -> Self {
         Self {
             id: id.to_string(),
             data_id: key.data_id(),
@@ -56,7 +57,8 @@ impl<'a> ConfigListItem<'a> {
     /// Converts a page of search results.
     pub(super) fn page(list: &'a ConfigList) -> Page<Self> {
         let items = list.items.iter().filter_map(|(key, config, text)| {
-            Some(Self::new(key, config.id, config.formal.as_ref()?, text.as_deref().unwrap_or_default()))
+            let content = (!config.is_secret()).then(|| text.as_deref().unwrap_or_default());
+            Some(Self::new(key, config.id, config.formal.as_ref()?, content))
         });
         page(list.total, list.page, items.collect())
     }
@@ -117,7 +119,7 @@ impl<'a> BetaView<'a> {
         (version, rule): (&'a ConfigVersion, &GrayRule),
         text: &'a str,
     ) -> Self {
-        Self { item: ConfigListItem::new(key, id, version, text), beta_ips: rule.expression() }
+        Self { item: ConfigListItem::new(key, id, version, Some(text)), beta_ips: rule.expression() }
     }
 }
 
@@ -244,5 +246,6 @@ pub(super) fn detail_info<'a>(
         config_tags: tags(version),
         gray_name: rule.map(GrayRule::name),
         gray_rule: rule.map(GrayRule::to_json),
+        secret: version.seal.is_some(),
     }
 }

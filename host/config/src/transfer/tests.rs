@@ -127,7 +127,7 @@ async fn c050_archive_restores_content_type_and_metadata() {
     let exporter = configs.clone();
     let archive = tokio::task::spawn_blocking(move || {
         let mut out = Vec::new();
-        exporter.export(keys, MetadataFormat::Current, &mut out).map(|()| out)
+        exporter.export(keys, MetadataFormat::Current, false, &mut out).map(|()| out)
     });
     let found = archive::read(archive.await.unwrap().unwrap().into()).unwrap();
     assert_eq!(format!("{:?}", found.items), format!("{:?}", [original]));

@@ -121,9 +121,32 @@ pub enum ConfigOp {
 }
 
 impl ConfigOp {
-    /// Returns whether it is a promotion or a decision on a proposal, which need command level 9.
-    pub const fn is_release(&self) -> bool {
-        matches!(self, Self::Promote { .. } | Self::Approve { .. } | Self::Abort { .. })
+    /// Returns whether it is a promotion, a decision on a proposal or the publication of a secret, which need
+    /// command level 9.
+    pub const fn needs_level_9(&self) -> bool {
+        matches!(self, Self::Promote { .. } | Self::Approve { .. } | Self::Abort { .. }) || self.is_sealed()
+    }
+
+    /// Returns whether it publishes a content that the node has encrypted.
+    pub const fn is_sealed(&self) -> bool {
+        match self {
+            Self::Publish { metadata, .. }
+            | Self::PublishPieces { metadata, .. }
+            | Self::CommitUpload { metadata, .. } => metadata.seal.is_some(),
+            _ => false,
+        }
+    }
+
+    /// Returns the gray name of the version that a compare-and-set publishes, and the MD5 that it expects.
+    pub fn cas_mut(&mut self) -> Option<(String, &mut String)> {
+        match self {
+            Self::Publish { gray, expected_md5, .. }
+            | Self::PublishPieces { gray, expected_md5, .. }
+            | Self::CommitUpload { gray, expected_md5, .. } => {
+                Some((gray.as_ref().map(GrayRule::name).unwrap_or_default(), expected_md5.as_mut()?))
+            }
+            _ => None,
+        }
     }
 }
 

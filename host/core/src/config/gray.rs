@@ -154,6 +154,7 @@ pub(super) mod tests {
             modified: Millis(0),
             app: "".into(),
             encrypted_key: "".into(),
+            seal: None,
             user: None,
             ip: "".into(),
             annotations: None,

@@ -14,6 +14,7 @@ mod proposal;
 mod quota;
 mod record;
 mod search;
+mod secret;
 mod syntax;
 mod terms;
 mod validator;
@@ -35,6 +36,7 @@ pub use record::{
     split_list,
 };
 pub use search::{ConfigSearch, WildcardPattern};
+pub use secret::{CIPHER_PREFIX, MAX_SECRET_BYTES, Seal, SecretRule};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
 pub use terms::{EditTerms, ExpectedVersion};
 pub use validator::{RulesName, ValidatorBinding, ValidatorFinding, ValidatorInput, ValidatorMode};

@@ -1,6 +1,6 @@
 //! Stored records of configurations, their history, and namespaces.
 
-use super::{ConfigKey, GrayRule, MAX_TAGS};
+use super::{ConfigKey, GrayRule, MAX_TAGS, Seal};
 use crate::time::Millis;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -150,6 +150,9 @@ pub struct ConfigVersion {
     /// Whether it is unmodified since an import wrote it. A later import may replace it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub imported: bool,
+    /// Present if the node has encrypted the content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seal: Option<Box<Seal>>,
 }
 
 /// Optional descriptive fields of a configuration.
@@ -209,6 +212,12 @@ pub struct PublishMetadata {
     /// Data key of encrypted content.
     #[serde(skip_serializing_if = "str::is_empty")]
     pub encrypted_key: Box<str>,
+    /// Set by the node when it encrypts the content.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seal: Option<Box<Seal>>,
+    /// Whether the content was copied from a secret, and so must be encrypted whatever its name is.
+    #[serde(skip)]
+    pub is_from_secret: bool,
 }
 
 /// Splits a comma-separated list, trimming items and dropping empty ones.
@@ -338,6 +347,9 @@ pub struct ConfigCounters {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "appends")]
     pub append_enabled: bool,
+    /// Whether a secret was ever stored. An older release would serve its cipher text.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_secrets: bool,
     /// Time of the oldest record since the Unix epoch, if known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub oldest: Option<Millis>,

@@ -13,12 +13,15 @@ pub struct EditTerms {
     pub comment: Option<Box<str>>,
     /// If set, the content of a publish is stored as this proposal instead.
     pub proposal: Option<Box<NewProposal>>,
+    /// Whether a publish stores the current content under another key. It keeps the metadata and a waiting proposal.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_reencryption: bool,
 }
 
 impl EditTerms {
     /// Returns whether the change is an ordinary one.
     pub fn is_empty(&self) -> bool {
-        self.expected.is_empty() && self.comment.is_none() && self.proposal.is_none()
+        *self == Self::default()
     }
 
     /// Returns the condition on the version for `gray` in the form of Nacos, where `0` means that there is none.

@@ -28,8 +28,8 @@ pub fn config_events(
     let event = |name: &Option<&str>| {
         let version = after.get(name);
         let kind = if version.is_some() { EventKind::ConfigPublished } else { EventKind::ConfigDeleted };
-        let (md5, user) =
-            (version.map(|version| version.md5), version.and_then(|version| version.user.clone()));
+        let md5 = version.filter(|version| version.seal.is_none()).map(|version| version.md5);
+        let user = version.and_then(|version| version.user.clone());
         let change = (key.namespace(), key.group(), key.data_id(), id, name, before.get(name), version);
         let change = hash(serde_json::json!(change).to_string().as_bytes());
         Event {

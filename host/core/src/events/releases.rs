@@ -28,6 +28,6 @@ pub fn release_event(at: Millis, key: &ConfigKey, proposal: &Proposal) -> Event 
     };
     let change = hash(format!("{key} {} {}", proposal.id, kind.as_str()).as_bytes());
     let release = Some(Box::new(ReleaseNote { id: proposal.id.clone(), message }));
-    let md5 = Some(proposal.md5);
+    let md5 = proposal.metadata.seal.is_none().then_some(proposal.md5);
     Event { at, kind, subject: Subject::Config { key: key.clone(), gray: None, md5, user, change, release } }
 }

@@ -12,7 +12,7 @@ impl ConfigEdit {
     /// Wraps the edit in the command with the lowest level that supports it.
     pub fn command(self) -> Command {
         let command = match &self.op {
-            _ if !self.terms.is_empty() => Command::ReviewedConfig,
+            op if op.is_sealed() || !self.terms.is_empty() => Command::ReviewedConfig,
             ConfigOp::Promote { .. } | ConfigOp::Approve { .. } | ConfigOp::Abort { .. } => {
                 Command::ReviewedConfig
             }
@@ -25,6 +25,17 @@ impl ConfigEdit {
             ConfigOp::Publish { .. } | ConfigOp::Remove { .. } => Command::Config,
         };
         command(Box::new(self))
+    }
+}
+
+impl ConfigImport {
+    /// Wraps the import in the command with the lowest level that supports it.
+    pub fn command(self) -> Command {
+        let is_sealed = match &self {
+            Self::Edit { edit, .. } => edit.op.is_sealed(),
+            Self::History { record, .. } => record.version.seal.is_some(),
+        };
+        if is_sealed { Command::ImportSecret(Box::new(self)) } else { Command::ImportConfig(Box::new(self)) }
     }
 }
 
@@ -95,6 +106,7 @@ pub(super) fn edit<R: Rows>(rows: &R, edit: &ConfigEdit, origin: Origin) -> Resu
     let is_formal =
         |change: &RowChange| matches!(&change.key, RowKey::ConfigContent(_, gray) if gray.is_empty());
     if !matches!(edit.op, ConfigOp::Approve { .. })
+        && !edit.terms.is_reencryption
         && changes.iter().any(is_formal)
         && let Some(stale) = proposal::waiting(rows, &edit.key)?
     {
@@ -143,6 +155,7 @@ pub(super) fn import<R: Rows>(rows: &R, import: &ConfigImport) -> Result<ApplyOu
             let (mut config, mut record) = (read_config(rows, key)?, record.clone());
             record.id = config.as_ref().map_or(0, |config| config.id);
             let mut history = HistoryWriter::read(rows)?;
+            history.note_version(&record.version);
             let appended = config.as_mut().map(|config| &mut config.appended);
             history.add(key.clone(), record, appended, Row::Text(content.clone()));
             let mut changes = history.into_changes();
@@ -178,6 +191,12 @@ fn publish<R: Rows>(
     if before.is_some_and(|before| !origin.may_replace(before)) {
         return Ok((Reply::Conflict, Vec::new()));
     }
+    // The proposing member may not have known yet that this is a secret. An approved content is stored already.
+    let is_new_plain_text =
+        metadata.seal.is_none() && metadata.encrypted_key.is_empty() && approver.is_none();
+    if is_new_plain_text && config.as_ref().is_some_and(|config| config.is_secret()) {
+        return Ok((Reply::Conflict, Vec::new()));
+    }
     if let Some(new) = &edit.terms.proposal {
         return proposal::store(rows, edit, new, (md5, size, metadata), content);
     }
@@ -187,9 +206,13 @@ fn publish<R: Rows>(
     {
         return Ok((Reply::TooMany, Vec::new()));
     }
-    let new =
+    let mut new =
         ConfigVersion { imported: origin.is_import(), ..new_version(edit, before, metadata, md5, size) };
+    if let Some(before) = before.filter(|_| edit.terms.is_reencryption) {
+        (new.annotations, new.imported) = (before.annotations.clone(), before.imported);
+    }
     let mut history = HistoryWriter::read(rows)?;
+    history.note_version(&new);
     history.approver = approver.map(Into::into);
     let mut config = config.unwrap_or_else(|| {
         let created = if let Origin::Import { created, .. } = origin { created } else { edit.at };
@@ -391,7 +414,7 @@ fn new_version(
 ) -> ConfigVersion {
     let tags =
         metadata.tags.clone().unwrap_or_else(|| before.map_or(Vec::new(), |before| before.tags().to_vec()));
-    let PublishMetadata { kind, app, description, usage, effect, schema, encrypted_key, .. } =
+    let PublishMetadata { kind, app, description, usage, effect, schema, encrypted_key, seal, .. } =
         metadata.clone();
     let annotations = ConfigAnnotations { tags, description, usage, effect, schema };
     ConfigVersion {
@@ -405,6 +428,7 @@ fn new_version(
         ip: edit.ip.clone(),
         annotations: (annotations != ConfigAnnotations::default()).then(|| Box::new(annotations)),
         imported: false,
+        seal,
     }
 }
 

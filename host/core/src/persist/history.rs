@@ -62,6 +62,11 @@ impl HistoryWriter {
         Ok(Self { counters, changes: Vec::with_capacity(8), approver: None })
     }
 
+    /// Records in the counters what storing `version` requires of later members.
+    pub(super) fn note_version(&mut self, version: &ConfigVersion) {
+        self.counters.has_secrets |= version.seal.is_some();
+    }
+
     /// Allocates a unique id.
     pub(super) fn next_id(&mut self) -> u64 {
         self.counters.last_id += 1;

@@ -424,8 +424,10 @@ pub enum Command {
     },
     /// Removes bases that a migration has left behind.
     ForgetBases(Vec<ConfigKey>),
-    /// [`Command::Config`] with conditions or a comment, a promotion, or an operation on a proposal.
+    /// [`Command::Config`] with conditions or a comment, a promotion, an operation on a proposal, or a secret.
     ReviewedConfig(Box<ConfigEdit>),
+    /// [`Command::ImportConfig`] of a secret.
+    ImportSecret(Box<ConfigImport>),
 }
 
 impl Command {
@@ -433,7 +435,7 @@ impl Command {
     /// have level 0.
     pub const fn level(&self) -> u32 {
         match self {
-            Self::ReviewedConfig(_) => 9,
+            Self::ReviewedConfig(_) | Self::ImportSecret(_) => 9,
             Self::Migration { .. } | Self::ForgetBases(_) => 8,
             Self::Plugin { kind: PluginKind::ConfigValidator, .. }
             | Self::PluginReview { kind: PluginKind::ConfigValidator, .. } => 9,
@@ -582,7 +584,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         | Command::ReviewedConfig(edit) => {
             return config::edit(rows, edit, Origin::Local);
         }
-        Command::ImportConfig(import) => return config::import(rows, import),
+        Command::ImportConfig(import) | Command::ImportSecret(import) => return config::import(rows, import),
         Command::Migration { change, at } => return migration::run(rows, change, *at),
         Command::ForgetBases(keys) => return migration::forget(rows, keys),
         Command::Upload(op) => return upload::run(rows, op),

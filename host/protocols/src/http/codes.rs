@@ -83,6 +83,8 @@ codes! {
     APPROVAL_DENIED = 60005, "approval denied";
     REASON_REQUIRED = 60006, "reason required";
     UPGRADE_REQUIRED = 60007, "upgrade required";
+    ENCRYPTION_KEY_MISSING = 60008, "encryption key missing";
+    SECRETS_CHOICE_REQUIRED = 60009, "choice for secrets required";
 }
 
 /// The `code` inside a heartbeat response (not the envelope). Source: Nacos `NamingResponseCode`.

@@ -34,6 +34,11 @@ impl<R: BufRead> BackupReader<R> {
         self.verifier.header.as_ref()
     }
 
+    /// Returns the fingerprints of the keys that the secrets read so far need.
+    pub fn keys(&self) -> &std::collections::BTreeSet<String> {
+        &self.verifier.keys
+    }
+
     /// Returns the number of the last line read, starting at 1.
     pub fn line(&self) -> u64 {
         self.verifier.line

@@ -56,8 +56,12 @@ fn backup_round_trips() {
     for count in [0, 10, 997, 2_500] {
         let bytes = build_backup(count);
         assert_eq!(read(&bytes).unwrap(), (usize::from(count) + 1, 2));
-        let expected =
-            VerifiedBackup { header: header(), rows: u64::from(count) + 1, bytes: bytes.len() as u64 };
+        let expected = VerifiedBackup {
+            header: header(),
+            rows: u64::from(count) + 1,
+            bytes: bytes.len() as u64,
+            keys: [].into(),
+        };
         for batch in [1, 100, 1 << 20] {
             assert_eq!(verify_streamed(&bytes, batch).unwrap(), expected);
         }

@@ -2,10 +2,14 @@
 
 use super::{BackupHeader, CHECK, END, FAILED, FORMAT, HEADER, HeaderLine, RunningDigest};
 use serde::Deserialize;
+use std::collections::BTreeSet;
 use std::io;
 
 /// Maximum line length. A row is about as large as the request that wrote it.
 pub(super) const MAX_LINE_BYTES: usize = 64 << 20;
+
+/// Precedes the fingerprint of a secret's key. No string in a row contains it, since its quotes are not escaped.
+const SEAL_KEY: &[u8] = br#""seal":{"key":""#;
 
 /// Error reading a backup. Line numbers start at 1.
 #[derive(Debug, thiserror::Error)]
@@ -94,6 +98,8 @@ pub(super) struct LineVerifier {
     /// Last line covered by a checksum.
     verified: u64,
     pub(super) header: Option<BackupHeader>,
+    /// Fingerprints of the keys that the secrets need.
+    pub(super) keys: BTreeSet<String>,
 }
 
 impl LineVerifier {
@@ -109,6 +115,10 @@ impl LineVerifier {
             return Err(ReadError::Truncated { line: self.line });
         }
         self.line += 1;
+        for at in memchr::memmem::find_iter(line, SEAL_KEY) {
+            let digits = line[at + SEAL_KEY.len()..].iter().take_while(|byte| byte.is_ascii_hexdigit());
+            self.keys.insert(digits.map(|byte| char::from(*byte)).collect());
+        }
         match self.state {
             State::Export => return Ok(LineKind::Content),
             State::End => return Err(self.line_error("unexpected data follows the end mark")),
@@ -200,6 +210,8 @@ pub struct VerifiedBackup {
     pub rows: u64,
     /// Total size.
     pub bytes: u64,
+    /// Fingerprints of the keys that its secrets need.
+    pub keys: BTreeSet<String>,
 }
 
 impl BackupVerifier {
@@ -239,7 +251,7 @@ impl BackupVerifier {
         let header = verifier
             .header
             .ok_or_else(|| ReadError::Line { line: 1, reason: "missing backup header".into() })?;
-        Ok(VerifiedBackup { header, rows, bytes })
+        Ok(VerifiedBackup { header, rows, bytes, keys: verifier.keys })
     }
 }
 

@@ -40,6 +40,8 @@ pub struct RestoreSummary {
     pub rows: u64,
     /// The backup's header; `None` for an export, whose completeness cannot be verified.
     pub header: Option<BackupHeader>,
+    /// Fingerprints of the keys that the secrets need.
+    pub keys: std::collections::BTreeSet<String>,
 }
 
 /// Error restoring a backup. No partial file is left.
@@ -167,7 +169,7 @@ fn build(
     let group = RaftGroupId::generate();
     db.write(Durability::Immediate, |txn| write_bootstrap_state(txn, node, group))?;
     db.close()?;
-    Ok(RestoreSummary { node, group, rows, header: backup.header().cloned() })
+    Ok(RestoreSummary { node, group, rows, header: backup.header().cloned(), keys: backup.keys().clone() })
 }
 
 /// Rows for one transaction.

@@ -9,7 +9,7 @@ use crate::storage::checksum;
 use crate::storage::db_error::TxnError;
 use crate::storage::json_values::{decode, encode};
 use crate::storage::write_back::{AppliedRows, DirtyRows, RowLayer};
-use muster_core::config::ConfigKey;
+use muster_core::config::{ConfigCounters, ConfigKey};
 use muster_core::ids::ServiceKey;
 use muster_core::persist::{Command, Reply, Row, RowChange, RowKey, Rows, apply};
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table};
@@ -237,24 +237,24 @@ pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
     let has_rows = |from: RangeFrom<Vec<u8>>| {
         Ok::<_, TxnError>(rows.range::<&[u8]>(from.start.as_slice()..)?.next().transpose()?.is_some())
     };
+    let counters = config_counters(&rows)?;
     Ok(match () {
-        () if has_rows(since_level_9())? => 9,
+        () if has_rows(since_level_9())? || counters.has_secrets => 9,
         () if has_rows(since_level_8())? => 8,
         () if has_rows(since_level_6())? => 6,
-        () if is_history_append_enabled(&rows)? => 5,
+        () if counters.append_enabled => 5,
         () if has_rows(since_level_4())? || rows.get(row_key(&RowKey::Labels).as_slice())?.is_some() => 4,
         () if has_rows(since_level_3())? => 3,
         () => u32::from(has_rows(since_level_1())?),
     })
 }
 
-/// Returns whether history records are appended.
-fn is_history_append_enabled(
+fn config_counters(
     rows: &impl ReadableTable<&'static [u8], &'static [u8]>,
-) -> Result<bool, TxnError> {
+) -> Result<ConfigCounters, TxnError> {
     let key = row_key(&RowKey::ConfigCounters);
     let row = rows.get(key.as_slice())?.map(|value| decode_row(&key, value.value())).transpose()?;
-    Ok(matches!(row, Some(Row::ConfigCounters(counters)) if counters.append_enabled))
+    Ok(if let Some(Row::ConfigCounters(counters)) = row { counters } else { ConfigCounters::default() })
 }
 
 /// Visits every row in key order, stopping at the first error.

@@ -281,6 +281,7 @@ fn publish(text: &str, gray: Option<GrayRule>) -> Command {
         effect: Some("e".into()),
         schema: Some("s".into()),
         encrypted_key: "key".into(),
+        ..PublishMetadata::default()
     };
     let md5 = Md5([text.len().try_into().expect("a short text"); 16]);
     edit(ConfigOp::Publish { content: text.into(), md5, metadata: metadata.into(), gray, expected_md5: None })

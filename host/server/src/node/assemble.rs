@@ -40,7 +40,7 @@ impl RowObserver for ChangeDispatcher {
     fn changed(&self, changes: Vec<RowChange>) {
         let events = self.events.prepare(
             &changes,
-            |key| self.configs.get(key),
+            |key| self.configs.stored(key),
             |key| self.configs.proposals().get(key),
         );
         let (access_changes, others): (Vec<_>, Vec<_>) =
@@ -96,6 +96,7 @@ impl OpenedNode {
         setup::bootstrap_password(settings, &secrets)?;
         setup::nacos_tokens(settings, &secrets)?;
         let key = setup::member_key(settings, &secrets)?;
+        let keyring = setup::keyring(settings, &secrets)?;
         let Ports { http, grpc, cluster } = Ports::bind(settings)?;
         muster_base::self_connections::watch(http.1);
         let cluster = cluster.zip(key).map(|(port, key)| (port, key, MemberLinks::default()));
@@ -105,6 +106,7 @@ impl OpenedNode {
         let options = setup::raft_options(settings, &data_dir, &host, http.1.port());
         let transport = cluster.as_ref().map(|(_, _, links)| Arc::new(links.clone()) as Arc<dyn Transport>);
         let (configs, accounts) = (Arc::new(ConfigIndex::default()), Arc::new(AccountIndex::default()));
+        configs.set_keyring(keyring);
         let events = Events::new(&settings.hooks);
         let dispatcher =
             ChangeDispatcher { events: events.clone(), configs: configs.clone(), accounts: accounts.clone() };
@@ -193,6 +195,7 @@ impl OpenedNode {
         };
         let inputs = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
         let registry = registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone()).await?;
+        configs.set_peers(&registry.services.peers);
         let updater = durable::StatusUpdater {
             store: store.clone(),
             status: Arc::clone(&status),
@@ -208,6 +211,7 @@ impl OpenedNode {
             grants: registry.grants.clone(),
             binder: registry.binder.clone(),
             hooks,
+            configs: configs.index().clone(),
             rollouts: registry.rollout_context.clone(),
             clock: clock.clone(),
         };
@@ -216,6 +220,7 @@ impl OpenedNode {
             status: Arc::clone(&status),
             store: store.clone(),
             access: access.clone(),
+            configs: configs.clone(),
             data_file: data_dir.file(DATA_FILE),
             limits: super::setup::param_limits(context.settings),
             naming: registry.naming.clone(),

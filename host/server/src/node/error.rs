@@ -25,6 +25,14 @@ pub enum StartError {
     /// A secret is missing.
     #[error(transparent)]
     Secret(#[from] SecretError),
+    /// A key for encrypted configurations is invalid.
+    #[error("config.encryption.keys, number {position}: {source}")]
+    EncryptionKey {
+        /// Its position in the list, from 1.
+        position: usize,
+        /// The cause.
+        source: muster_config::InvalidKey,
+    },
     /// A plugin cannot be loaded.
     #[error(transparent)]
     Plugins(#[from] PluginsError),
@@ -120,6 +128,7 @@ impl StartError {
     pub fn is_caused_by_settings(&self) -> bool {
         match self {
             Self::Secret(_)
+            | Self::EncryptionKey { .. }
             | Self::Filter(_)
             | Self::NamedChecks(_)
             | Self::Hook(_)

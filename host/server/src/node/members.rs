@@ -9,8 +9,8 @@ use super::setup::StartContext;
 use crate::status::{STATUS, StatusCollector};
 use crate::survey::agreement::{AgreementMonitor, AgreementSources};
 use muster_cluster::{ClusterHub, HubOptions, MemberLinks, Psk, RequestHandlers};
-use muster_config::ConfigService;
 use muster_config::listening::LISTENER_QUERY;
+use muster_config::{ConfigService, KEY_QUERY};
 use muster_core::cluster::NodeId;
 use muster_registry::opinions::{SECOND_OPINION, SecondOpinionProber};
 use muster_registry::shutdown;
@@ -97,6 +97,8 @@ fn member_handlers(
     });
     let index = configs.index().clone();
     handlers.register(LISTENER_QUERY, move |query| Arc::clone(&index).serve_listener_query(query));
+    let index = configs.index().clone();
+    handlers.register(KEY_QUERY, move |()| std::future::ready(Some(index.keyring().fingerprints())));
     let plugin_status = registry.plugin_status.clone();
     handlers.register(PLUGIN_VERSIONS, move |request: VersionsRequest| {
         std::future::ready(Some(plugin_status.versions(request.name.as_deref())))

@@ -7,6 +7,7 @@ use super::error::StartError;
 use super::{PortsTls, limits, setup, validators};
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
+use muster_config::{ConfigIndex, Keyring};
 use muster_events::hooks::{Hooks, PreparedHooks};
 use muster_protocols::tls::TlsTerminator;
 use muster_registry::filters::{FilterBinder, LocalFilters};
@@ -43,6 +44,7 @@ pub struct SettingsReloader {
     pub(super) grants: PluginGrants,
     pub(super) binder: FilterBinder,
     pub(super) hooks: Hooks,
+    pub(super) configs: Arc<ConfigIndex>,
     pub(super) rollouts: RolloutContext,
     pub(super) clock: Clock,
 }
@@ -55,6 +57,7 @@ struct PreparedSettings {
     secrets: SecretStore,
     filters: LocalFilters,
     hooks: PreparedHooks,
+    keyring: Keyring,
 }
 
 impl std::fmt::Debug for SettingsReloader {
@@ -101,8 +104,9 @@ impl SettingsReloader {
             Ok::<_, ReloadError>((Arc::new(current.reloaded(newer)), changes, secrets))
         })
         .await??;
+        let keyring = setup::keyring(&settings, &secrets)?;
         let (filters, hooks) = self.bind_plugins(&settings, &secrets).await?;
-        Ok(PreparedSettings { settings, changes, secrets, filters, hooks })
+        Ok(PreparedSettings { settings, changes, secrets, filters, hooks, keyring })
     }
 
     /// Has the active plugins validate the settings that use them.
@@ -122,7 +126,7 @@ impl SettingsReloader {
 
     /// Fails only if the naming loop is overloaded or has stopped, and then has changed nothing.
     async fn apply(&self, prepared: PreparedSettings) -> Result<(), ReloadError> {
-        let PreparedSettings { settings, changes, secrets, filters, hooks } = prepared;
+        let PreparedSettings { settings, changes, secrets, filters, hooks, keyring } = prepared;
         let node = self.clone();
         // In one step of the naming loop, so that no probe starts with the new check and the old grants.
         let applied = self.binder.naming.step(move |naming, now| {
@@ -135,6 +139,8 @@ impl SettingsReloader {
         });
         applied.await?;
         self.binder.replace_local(filters).await;
+        let configs = Arc::clone(&self.configs);
+        tokio::task::spawn_blocking(move || configs.set_keyring(keyring)).await?;
         let SettingsChanges { reloadable, need_restart } = changes;
         if !reloadable.is_empty() {
             tracing::info!(keys = reloadable.join(", "), "applied changed settings");

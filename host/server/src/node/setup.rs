@@ -47,6 +47,20 @@ pub fn member_key(settings: &Settings, secrets: &SecretStore) -> Result<Option<P
     Ok(Some(Psk::new(&secrets.resolve_reference(secret)?, previous.transpose()?.as_ref())?))
 }
 
+/// Loads the keys for encrypted configurations.
+///
+/// # Errors
+/// Fails if a key is missing or invalid.
+pub fn keyring(settings: &Settings, secrets: &SecretStore) -> Result<muster_config::Keyring, StartError> {
+    let muster_settings::EncryptionSettings { keys, rules } = &settings.config.encryption;
+    let mut keyring = muster_config::Keyring { keys: Vec::new(), rules: rules.clone() };
+    for (key, position) in keys.iter().zip(1..) {
+        let key = muster_config::EncryptionKey::parse(secrets.resolve_reference(key)?.reveal());
+        keyring.keys.push(key.map_err(|source| StartError::EncryptionKey { position, source })?);
+    }
+    Ok(keyring)
+}
+
 /// Shared inputs of the startup steps.
 pub(super) struct StartContext<'a> {
     pub(super) settings: &'a Settings,

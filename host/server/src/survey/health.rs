@@ -58,9 +58,7 @@ pub(crate) fn warn_of_unmatched_rule(health: &mut ClusterHealth, rule: &Unmatche
     let UnmatchedRule { table, position, intended_id } = rule;
     health.warnings.push(CodedFinding {
         code: "rule-unmatched".into(),
-        what: format!(
-            "[[{table}]] number {position} protects nothing: its namespace matches no namespace's ID"
-        ),
+        what: format!("{table} number {position} protects nothing: its namespace matches no namespace's ID"),
         advice: match intended_id {
             Some(id) => format!("write the ID {id} instead of the name"),
             None => "correct it (see `muster namespace list`), or create the namespace".into(),

@@ -32,6 +32,7 @@ impl Impact {
             | Code::ConfigStale
             | Code::ReloadFailed
             | Code::CertificateExpiring
+            | Code::SecretsExposed
             // It becomes `PluginFailing` if it lasts.
             | Code::LookupFailing => Self::Notice,
             _ => Self::Fault,

@@ -103,9 +103,9 @@ impl Change {
         Some((self.state.content.as_deref()?, &self.file.as_ref()?.1.content))
     }
 
-    /// Returns the unified difference of an update.
+    /// Returns the unified difference of an update, except of a secret.
     pub(super) fn diff(&self) -> Option<String> {
-        let ((old, new), (path, _)) = (self.contents()?, self.file.as_ref()?);
+        let ((old, new), (path, _)) = (self.contents().filter(|_| !self.state.secret)?, self.file.as_ref()?);
         let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(old, new);
         Some(diff.unified_diff().header(&self.name(), &path.display().to_string()).to_string())
     }
@@ -117,6 +117,8 @@ impl Change {
         let invisible = is_invisible.then(|| "only line endings or a byte order mark differ".to_owned());
         let betas = self.state.versions.iter().filter(|version| !version.name.is_empty());
         let betas = betas.map(|beta| format!("the clients of the beta release {} keep it", beta.name));
-        invisible.into_iter().chain(betas).collect()
+        let secret = (self.state.secret && self.contents().is_some())
+            .then(|| "a secret, so no difference is shown".to_owned());
+        secret.into_iter().chain(invisible).chain(betas).collect()
     }
 }

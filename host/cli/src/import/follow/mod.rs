@@ -131,6 +131,8 @@ pub(super) struct Follower<'a> {
     pub interval: Duration,
     /// Whether the source may be written to.
     pub is_two_way: bool,
+    /// Whether secrets may be written to it.
+    pub copies_secrets: bool,
     /// Present with `--two-way`.
     pub lease: Option<&'a Lease<'a>>,
     pub is_text: bool,

@@ -263,10 +263,15 @@ impl Follower<'_> {
         config: Option<&ConfigDetailInfo<'_>>,
         replaced: Option<&Config>,
     ) -> Result<Result<(), String>, Failure> {
-        if config.is_some() && key.data_id().starts_with("cipher-") {
+        if config.is_some() && key.data_id().starts_with(muster_core::config::CIPHER_PREFIX) {
             return Ok(
                 Err("Nacos would encrypt it again. Change it while Nacos is the writable side".into()),
             );
+        }
+        if config.is_some_and(|config| config.secret) && !self.copies_secrets {
+            return Ok(Err(
+                "it is a secret, which Nacos would store in plain text. Pass --copy-secrets".into()
+            ));
         }
         let publication = config.map(|config| Publication {
             content: &config.content,

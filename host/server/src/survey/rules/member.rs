@@ -2,6 +2,7 @@
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::{Finding, Problem};
+use muster_api::access::ClientAccess;
 use muster_api::members::{MemberCondition, RaftCorruption, ServerCertificate, StatusReport};
 use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
@@ -34,7 +35,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
     };
     let local = [quarantine(name, status), disk(name, status), lookup(member), reload(name, status)];
     let certificates = status.certificates.iter().flatten().map(|one| certificate(name, one));
-    replication.into_iter().chain(local).chain(certificates).flatten().collect()
+    replication.into_iter().chain(local).chain(certificates).chain(secrets(name, status)).flatten().collect()
 }
 
 fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
@@ -179,6 +180,23 @@ fn reload(name: &str, status: &StatusReport) -> Option<Problem> {
     let advice =
         "it keeps the previous values, but may not start again; fix the error in its log, and send SIGHUP";
     Some(Problem::of_member(Code::ReloadFailed, name, what, advice).with_detail(Some(reason)))
+}
+
+fn secrets(name: &str, status: &StatusReport) -> [Option<Problem>; 2] {
+    let Some(encryption) = &status.encryption else { return [None, None] };
+    let missing = (!encryption.missing_keys.is_empty()).then(|| {
+        let keys = encryption.missing_keys.join(", ");
+        let what = format!("{name} cannot decrypt the secrets that need the key {keys}");
+        let advice = "add the key to its config.encryption.keys, and send SIGHUP; if the key is lost, publish those \
+                      configurations again";
+        Problem::of_member(Code::EncryptionKeyMissing, name, what, advice).with_detail(Some(&keys))
+    });
+    let exposed = status.access.as_ref().filter(|access| access.clients == ClientAccess::Open).map(|_| {
+        let what = format!("{name} serves secrets in plain text to clients without a login");
+        let advice = "set access.clients = \"login\"; see \"Require clients to log in\" in the manual";
+        Problem::of_member(Code::SecretsExposed, name, what, advice)
+    });
+    [missing, exposed]
 }
 
 fn certificate(

@@ -1,0 +1,90 @@
+//! `muster config encryption` and `muster config encrypt`.
+
+use crate::node_api::NodeClient;
+use crate::output::{OutputArgs, rows};
+use crate::{Failure, eprint_line, exit, print_line};
+use muster_api::configs::{EncryptConfigs, EncryptionProgress, GetEncryption, StoredContents};
+use muster_base::escape;
+
+fn row(key: String, contents: StoredContents, note: String) -> Vec<String> {
+    let StoredContents { versions, proposals, history_records } = contents;
+    vec![key, versions.to_string(), proposals.to_string(), history_records.to_string(), note]
+}
+
+/// Prints the report. Fails unless every current version is encrypted with a key that all members have.
+pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
+    let found = server.call(&GetEncryption {}).await?;
+    let (report, is_printed) = (found.escaped()?, output.print(&found.json)?);
+    let has_plain = report.plain != StoredContents::default();
+    if !is_printed && report.keys.is_empty() {
+        print_line("Nothing is encrypted: config.encryption.keys is not set.");
+    } else if !is_printed {
+        let keys = report.keys.iter().map(|key| {
+            let note = match (key.lacked_by.is_empty(), key.first) {
+                (false, _) => format!("missing on {}", key.lacked_by.join(", ")),
+                (true, true) => "encrypts".to_owned(),
+                (true, false) if key.contents == StoredContents::default() => {
+                    "needed only by older backups".to_owned()
+                }
+                (true, false) => "decrypts".to_owned(),
+            };
+            row(key.fingerprint.clone(), key.contents, note)
+        });
+        let plain = has_plain.then(|| row("none".into(), report.plain, "plain text".into()));
+        rows(["KEY", "VERSIONS", "PROPOSALS", "HISTORY", "STATE"], keys.chain(plain));
+    }
+    let mut problems = Vec::new();
+    if !report.plain_configs.is_empty() {
+        problems.push(format!(
+            "in plain text until you run `muster config encrypt`: {}",
+            report.plain_configs.join(", ")
+        ));
+    }
+    for key in
+        report.keys.iter().filter(|key| !key.lacked_by.is_empty() && (key.first || key.contents.versions > 0))
+    {
+        problems.push(format!("add the key {} on {}", key.fingerprint, key.lacked_by.join(", ")));
+    }
+    for missing in &report.missing_members {
+        problems.push(format!("the keys of {} are unknown: {}", missing.member, missing.reason));
+    }
+    problems.iter().for_each(|problem| eprint_line(&format!("muster: {problem}")));
+    Ok(if problems.is_empty() { exit::OK } else { exit::FAILED })
+}
+
+/// Encrypts batches until nothing is left, or a batch makes no progress.
+pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
+    let (mut total, mut plain) = (0, 0);
+    let EncryptionProgress { key, remaining, failures, .. } = loop {
+        let progress = match server.call(&EncryptConfigs {}).await {
+            Ok(progress) => progress.data,
+            Err(reason) if total == 0 => return Err(reason.into()),
+            Err(reason) => {
+                return Err(Failure::failed(format!(
+                    "{reason}\nat least {total} were encrypted; run it again"
+                )));
+            }
+        };
+        (total, plain) = (total + progress.encrypted, plain + progress.were_plain);
+        if progress.remaining == 0 || progress.encrypted == 0 {
+            break progress;
+        }
+        eprint_line(&format!("{total} encrypted, {} left …", progress.remaining));
+    };
+    let plural = if total == 1 { "" } else { "s" };
+    print_line(&format!("Encrypted {total} version{plural} with the key {}.", escape::line(&key)));
+    if plain > 0 {
+        eprint_line(&format!(
+            "muster: warning: {plain} had been stored in plain text, which remains in the history, in free pages of the \
+             data files and in older backups. Change those passwords."
+        ));
+    }
+    if total > plain {
+        eprint_line("muster: keep the other keys while `muster config encryption` shows contents under them");
+    }
+    if remaining > 0 {
+        let failures = escape::lines(&failures.join("\n")).to_string();
+        return Err(Failure::failed(format!("{remaining} could not be encrypted:\n{failures}")));
+    }
+    Ok(exit::OK)
+}

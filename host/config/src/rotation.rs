@@ -1,0 +1,176 @@
+//! Reports which keys the secrets need, and encrypts them with the current one.
+
+use crate::error::{PublishError, ReadError, SecretError};
+use crate::secrets::members_without;
+use crate::{Author, ConfigService};
+use futures_util::{StreamExt, stream};
+use muster_api::configs::{EncryptionProgress, EncryptionReport, EncryptionStatus, KeyUsage, StoredContents};
+use muster_cluster::missing_members;
+use muster_core::config::{
+    ConfigKey, ConfigVersion, EditTerms, ExpectedVersion, MAX_SECRET_BYTES, PublishMetadata, Seal,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of versions that one request encrypts.
+const MAX_ENCRYPTED: usize = 1_000;
+/// Number of concurrent publishes, which the store batches into few log entries.
+const CONCURRENT_WRITES: usize = 32;
+/// Maximum number of names and failures in a response.
+const MAX_LISTED: usize = 100;
+
+/// Counts of contents by the fingerprint of their key; `None` for plain text.
+#[derive(Default)]
+struct ContentsByKey(BTreeMap<Option<Box<str>>, StoredContents>);
+
+impl ContentsByKey {
+    fn of(&mut self, seal: Option<&Seal>) -> &mut StoredContents {
+        self.0.entry(seal.map(|seal| seal.key.clone())).or_default()
+    }
+}
+
+impl ConfigService {
+    /// Returns the state of the secrets on this node, if there are any.
+    pub fn encryption_status(&self) -> Option<EncryptionStatus> {
+        let secrets: Vec<_> = self.index.secret_keys().iter().filter_map(|key| self.index.get(key)).collect();
+        let locked =
+            secrets.iter().flat_map(|config| config.versions()).filter(|(_, version)| version.is_locked());
+        let missing: BTreeSet<_> =
+            locked.filter_map(|(_, version)| Some(version.seal.as_ref()?.key.to_string())).collect();
+        let status =
+            EncryptionStatus { secrets: secrets.len() as u64, missing_keys: missing.into_iter().collect() };
+        (!secrets.is_empty()).then_some(status)
+    }
+
+    /// Returns the versions of all secrets with their gray names, except those that a publisher has encrypted.
+    async fn secret_versions(&self) -> Result<Vec<(ConfigKey, String, ConfigVersion)>, ReadError> {
+        let service = self.clone();
+        let list = move || {
+            let mut found = Vec::new();
+            let mut configs = service.index.find_all(|key| service.is_current_secret(key));
+            configs.sort_unstable_by(|(left, _), (right, _)| left.cmp(right));
+            for (key, config) in configs {
+                let versions = config.versions().filter(|(_, version)| version.encrypted_key.is_empty());
+                found.extend(versions.map(|(name, version)| (key.clone(), name.to_owned(), version.clone())));
+            }
+            found
+        };
+        tokio::task::spawn_blocking(list).await.map_err(|_| ReadError::Busy)
+    }
+
+    /// Counts the stored contents of secrets by key. Reads every history record.
+    pub(crate) async fn encryption_report(&self) -> Result<EncryptionReport, ReadError> {
+        let service = self.clone();
+        let counted = self.store.fold_history(ContentsByKey::default(), move |counts, key, record| {
+            let ConfigVersion { seal, encrypted_key, .. } = &record.version;
+            if seal.is_some() || (encrypted_key.is_empty() && service.is_current_secret(key)) {
+                counts.of(seal.as_deref()).history_records += 1;
+            }
+        });
+        let (mut counts, mut plain_configs) = (counted.await?, BTreeSet::new());
+        for (key, _, version) in self.secret_versions().await? {
+            counts.of(version.seal.as_deref()).versions += 1;
+            if version.seal.is_none() && plain_configs.len() < MAX_LISTED {
+                plain_configs.insert(key.to_string());
+            }
+        }
+        for (key, proposal) in self.index.proposals().waiting() {
+            let PublishMetadata { seal, encrypted_key, .. } = &proposal.metadata;
+            if seal.is_some() || (encrypted_key.is_empty() && self.is_current_secret(&key)) {
+                counts.of(seal.as_deref()).proposals += 1;
+            }
+        }
+        let (own, responses) = (self.index.keyring().fingerprints(), self.peer_keys.query().await);
+        let needed = counts.0.keys().flatten().map(ToString::to_string);
+        let known = responses.value.iter().flat_map(|response| response.value.iter().cloned());
+        let others: BTreeSet<_> = needed.chain(known).filter(|key| !own.contains(key)).collect();
+        let address = self.peer_keys.peers.get().map(|peers| peers.address_of(peers.own_id()));
+        let keys = own.iter().chain(&others).map(|fingerprint| {
+            let mut lacked_by = members_without(&responses, fingerprint);
+            lacked_by.extend(others.contains(fingerprint).then(|| address.clone().unwrap_or_default()));
+            lacked_by.sort();
+            KeyUsage {
+                fingerprint: fingerprint.clone(),
+                first: own.first() == Some(fingerprint),
+                lacked_by,
+                contents: counts.0.get(&Some(fingerprint.as_str().into())).copied().unwrap_or_default(),
+            }
+        });
+        Ok(EncryptionReport {
+            keys: keys.collect(),
+            plain: counts.0.get(&None).copied().unwrap_or_default(),
+            plain_configs: plain_configs.into_iter().collect(),
+            missing_members: missing_members(responses.missing.clone()),
+        })
+    }
+
+    /// Encrypts some of the versions that are in plain text or under another key with the first key.
+    pub(crate) async fn encrypt_outdated(&self, author: &Author) -> Result<EncryptionProgress, PublishError> {
+        let key = self.index.keyring().fingerprints().into_iter().next().ok_or(SecretError::NoKey)?;
+        let responses = self.peer_keys.query().await;
+        if let Some(silent) = responses.missing.first() {
+            return Err(SecretError::KeysUnknown {
+                member: silent.member.clone(),
+                reason: silent.reason.clone(),
+            }
+            .into());
+        }
+        let members = members_without(&responses, &key);
+        if !members.is_empty() {
+            return Err(SecretError::KeyNotShared { fingerprint: key.into(), members }.into());
+        }
+        self.read_barrier_before_write().await?;
+        let mut outdated = self.secret_versions().await?;
+        outdated.retain(|(.., version)| version.seal.as_ref().is_none_or(|seal| *seal.key != key));
+        let remaining = outdated.len() as u64;
+        let mut progress =
+            EncryptionProgress { key, encrypted: 0, were_plain: 0, remaining, failures: Vec::new() };
+        // Those that must fail come last, so that they cannot fill every batch.
+        outdated.sort_by_key(|(.., version)| version.is_locked() || version.size > MAX_SECRET_BYTES as u64);
+        let mut writes = Vec::new();
+        for (key, gray, version) in outdated.into_iter().take(MAX_ENCRYPTED) {
+            writes.push(async move {
+                (self.reencrypt(&key, &gray, author.clone()).await, key, version.seal.is_none())
+            });
+        }
+        for (result, key, was_plain) in
+            stream::iter(writes).buffered(CONCURRENT_WRITES).collect::<Vec<_>>().await
+        {
+            match result {
+                Ok(()) => {
+                    progress.encrypted += 1;
+                    progress.remaining -= 1;
+                    progress.were_plain += u64::from(was_plain);
+                }
+                Err(error @ (PublishError::Propose(_) | PublishError::Read(ReadError::Get(_)))) => {
+                    return Err(error);
+                }
+                Err(error) => progress.failures.push(format!("{key}: {error}")),
+            }
+        }
+        progress.failures.truncate(MAX_LISTED);
+        Ok(progress)
+    }
+
+    /// Publishes a version again as it is. Nothing changes for clients, so rules, checks and quotas do not apply.
+    async fn reencrypt(&self, key: &ConfigKey, gray: &str, author: Author) -> Result<(), PublishError> {
+        let found = self.version(key, gray).await?.ok_or(PublishError::VersionConflict)?;
+        let rule = found.rule().cloned();
+        // A content that a publisher has encrypted may have replaced it.
+        let version = found.version().filter(|version| version.encrypted_key.is_empty());
+        let expected = ExpectedVersion {
+            name: gray.into(),
+            md5: Some(version.ok_or(PublishError::VersionConflict)?.md5),
+            rule: rule.as_ref().map(|rule| rule.expression().into()),
+        };
+        let comment = Some("encrypted with the current key".into());
+        let terms = EditTerms { expected: vec![expected], comment, proposal: None, is_reencryption: true };
+        let publication = crate::Publication {
+            key: key.clone(),
+            content: found.content().to_string(),
+            metadata: PublishMetadata { is_from_secret: true, ..PublishMetadata::default() },
+            gray: rule,
+            cas_md5: None,
+        };
+        self.store_version(publication, author, terms).await
+    }
+}

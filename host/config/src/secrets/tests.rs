@@ -1,0 +1,155 @@
+use crate::keyring::tests::key;
+use crate::tests::test_service;
+use crate::{
+    Author, ConfigService, Keyring, PollClient, Publication, PublishError, ReadError, SecretError,
+    WatchedConfig, md5_of,
+};
+use muster_core::config::{
+    ConfigKey, ConfigOp, EditTerms, ExpectedVersion, GrayRule, MAX_SECRET_BYTES, PublishMetadata, SecretRule,
+};
+use muster_core::persist::{Reply, Row, RowKey};
+
+fn name() -> ConfigKey {
+    ConfigKey::new("", "G", "cipher-db")
+}
+
+fn use_keys(configs: &ConfigService, keys: &[u8], has_rule: bool) {
+    let rules = has_rule.then(SecretRule::cipher_names).into_iter().collect();
+    configs.index().set_keyring(Keyring { keys: keys.iter().copied().map(key).collect(), rules });
+}
+
+fn publication(content: &str) -> Publication {
+    Publication {
+        key: name(),
+        content: content.into(),
+        metadata: PublishMetadata::default(),
+        gray: None,
+        cas_md5: None,
+    }
+}
+
+async fn publish(configs: &ConfigService, content: &str) -> Result<(), PublishError> {
+    configs.publish(publication(content), Author::default()).await.map(drop)
+}
+
+async fn read(configs: &ConfigService) -> Result<String, ReadError> {
+    Ok(configs.version(&name(), "").await?.unwrap().content().to_string())
+}
+
+async fn stored(configs: &ConfigService) -> String {
+    match configs.store.get(&RowKey::ConfigContent(name(), String::new())).await.unwrap() {
+        Some(Row::Text(text)) => text,
+        other => unreachable!("{other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn a_secret_of_any_allowed_size_is_stored_encrypted_and_read_back() {
+    let (_dir, configs) = test_service().await;
+    use_keys(&configs, &[1], true);
+    let contents = ["password=1".to_owned(), "=".repeat(MAX_SECRET_BYTES)];
+    for content in &contents {
+        publish(&configs, content).await.unwrap();
+        assert!(read(&configs).await.unwrap() == *content);
+        assert!(!stored(&configs).await.contains(&content[..10]));
+        let served = configs.index().get(&name()).unwrap().formal.clone().unwrap();
+        assert_eq!((served.md5, served.size), (md5_of(content), content.len() as u64));
+    }
+    let (number, record) = configs.history(&name(), 0, 1).await.unwrap().records.remove(0);
+    assert_eq!(record.version.md5, md5_of(&contents[0]));
+    assert_eq!(configs.history_content(&name(), number).await.unwrap().unwrap().1, contents[0]);
+    let refused = publish(&configs, &"x".repeat(MAX_SECRET_BYTES + 1)).await;
+    assert!(matches!(refused, Err(PublishError::Secret(SecretError::TooLarge))), "{refused:?}");
+}
+
+#[tokio::test]
+async fn conditions_use_the_md5_of_the_plain_text() {
+    let (_dir, configs) = test_service().await;
+    use_keys(&configs, &[1], true);
+    publish(&configs, "a").await.unwrap();
+    let cas = async |expected: &str, content: &str| {
+        let cas_md5 = Some(md5_of(expected).to_string());
+        configs.publish(Publication { cas_md5, ..publication(content) }, Author::default()).await
+    };
+    cas("a", "b").await.unwrap();
+    assert!(matches!(cas("a", "c").await, Err(PublishError::Conflict)));
+    let remove = async |expected: &str| {
+        let expected = vec![ExpectedVersion { name: "".into(), md5: Some(md5_of(expected)), rule: None }];
+        configs
+            .remove_on_terms(name(), None, Author::default(), EditTerms { expected, ..EditTerms::default() })
+            .await
+    };
+    assert!(matches!(remove("a").await, Err(PublishError::VersionConflict)));
+    remove("b").await.unwrap();
+}
+
+#[tokio::test]
+async fn without_its_key_a_secret_is_an_error_and_listeners_wait() {
+    let (_dir, configs) = test_service().await;
+    use_keys(&configs, &[1], true);
+    publish(&configs, "a").await.unwrap();
+    read(&configs).await.unwrap();
+    let watched = [WatchedConfig { key: name(), md5: md5_of("older").to_string() }];
+
+    use_keys(&configs, &[], false);
+    let error = read(&configs).await.unwrap_err().to_string();
+    assert!(error.contains(key(1).fingerprint()), "{error}");
+    assert!(configs.index().outdated(&PollClient::default(), &watched).is_empty());
+    assert!(matches!(publish(&configs, "b").await, Err(PublishError::Secret(SecretError::NoKey))));
+    assert_eq!(configs.encryption_status().unwrap().missing_keys, [key(1).fingerprint()]);
+    assert!(configs.store.corruption().is_none());
+
+    use_keys(&configs, &[2, 1], false);
+    assert_eq!(configs.index().outdated(&PollClient::default(), &watched), [0]);
+    assert_eq!(read(&configs).await.unwrap(), "a");
+
+    use_keys(&configs, &[2], false);
+    publish(&configs, "replaced").await.unwrap();
+    assert_eq!(read(&configs).await.unwrap(), "replaced");
+}
+
+#[tokio::test]
+async fn a_secret_stays_one_without_a_rule_and_after_its_deletion() {
+    let (_dir, configs) = test_service().await;
+    use_keys(&configs, &[1], true);
+    publish(&configs, "a").await.unwrap();
+    use_keys(&configs, &[1], false);
+    configs.remove(name(), None, Author::default()).await.unwrap();
+    publish(&configs, "restored").await.unwrap();
+    assert_ne!(stored(&configs).await, "restored");
+
+    // As proposed by a member that lags.
+    let (md5, metadata) = (md5_of("b"), Box::default());
+    let plain = ConfigOp::Publish { content: "b".into(), md5, metadata, gray: None, expected_md5: None };
+    let reply = configs.store.propose(configs.edit(name(), plain, Author::default()).command()).await;
+    assert_eq!(reply.unwrap(), Reply::Conflict);
+}
+
+#[tokio::test]
+async fn encrypting_again_keeps_the_metadata_and_a_proposal() {
+    let (_dir, configs) = test_service().await;
+    let metadata = PublishMetadata { description: Some("notes".into()), ..PublishMetadata::default() };
+    configs.publish(Publication { metadata, ..publication("a") }, Author::default()).await.unwrap();
+    use_keys(&configs, &[1], true);
+    let beta = Publication { gray: GrayRule::beta("127.0.0.9"), ..publication("beta") };
+    configs.publish(beta, Author::default()).await.unwrap();
+    configs.propose(publication("b"), Author::new(Some("ann"), ""), EditTerms::default()).await.unwrap();
+    let before = configs.index().get(&name()).unwrap();
+
+    use_keys(&configs, &[2, 1], true);
+    let progress = configs.encrypt_outdated(&Author::default()).await.unwrap();
+    assert_eq!((progress.encrypted, progress.were_plain, progress.remaining), (2, 1, 0), "{progress:?}");
+    let after = configs.index().get(&name()).unwrap();
+    assert!(
+        before
+            .versions()
+            .map(|(_, version)| version.md5)
+            .eq(after.versions().map(|(_, version)| version.md5))
+    );
+    assert_eq!(after.formal.as_ref().unwrap().annotations, before.formal.as_ref().unwrap().annotations);
+
+    let report = configs.encryption_report().await.unwrap();
+    let counts = report.keys.iter().map(|key| key.contents).chain([report.plain]);
+    let counts: Vec<_> = counts.map(|one| [one.versions, one.proposals, one.history_records]).collect();
+    assert_eq!(counts, [[2, 0, 0], [0, 1, 2], [0, 0, 2]]);
+}

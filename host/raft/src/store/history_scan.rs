@@ -1,0 +1,48 @@
+//! Visits every record of the history.
+
+use super::read::GetError;
+use crate::schema::tables::{ROWS, history_index_range, namespace_history_range};
+use crate::storage::db::blocking;
+use crate::storage::rows::read_change;
+use crate::store::Store;
+use futures_util::future::BoxFuture;
+use muster_core::config::{ConfigKey, HistoryRecord};
+use muster_core::persist::{Row, RowChange, RowKey};
+
+impl Store {
+    /// Folds the history records of all configurations into `state`, in no order and without reading contents.
+    ///
+    /// # Errors
+    /// Returns [`GetError`] if reading fails.
+    pub fn fold_history<T: Send + 'static>(
+        &self,
+        mut state: T,
+        visit: impl Fn(&mut T, &ConfigKey, &HistoryRecord) + Send + 'static,
+    ) -> BoxFuture<'_, Result<T, GetError>> {
+        Box::pin(async move {
+            let read = blocking(&self.0.context.db, move |db| {
+                db.read(|txn| {
+                    let rows = txn.open_table(ROWS)?;
+                    for range in [namespace_history_range(None), history_index_range(0)] {
+                        for entry in rows.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())? {
+                            let (key, value) = entry?;
+                            let RowChange { key, row } = read_change(key.value(), value.value())?;
+                            match (key, row) {
+                                (RowKey::History(key, _), Some(Row::History(record))) => {
+                                    visit(&mut state, &key, &record)
+                                }
+                                (_, Some(Row::Appended(found))) => {
+                                    visit(&mut state, &found.key, &found.record)
+                                }
+                                _ => {}
+                            }
+                        }
+                    }
+                    Ok(())
+                })?;
+                Ok(state)
+            });
+            read.await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+}
