@@ -16,7 +16,7 @@ function content({ password = 'old', pool = 10, timeout = 1 } = {}): string {
 async function expectBlocked(page: Page, name: RegExp, reason: string): Promise<void> {
   await expect(page.getByText(reason)).toBeVisible();
   await expect(button(review(page), name)).toBeDisabled();
-  await expect(page.getByText('Nobody has published since you began')).toBeHidden();
+  await expect(page.getByText('No other user has published since you began')).toBeHidden();
 }
 
 /** Publishes `content()` for everyone, and a beta with a pool of 100. */
@@ -82,7 +82,7 @@ test('a beta that is stopped during its review is not promoted', async ({ page }
   const config = await startBeta(page);
   await config.open();
   await button(page, 'Publish to everyone').click();
-  await expect(page.getByText('Nobody has published since you began')).toBeVisible();
+  await expect(page.getByText('No other user has published since you began')).toBeVisible();
   await api(page, 'DELETE', 'admin/cs/config', { ...config.key, grayName: 'beta' });
   await expectBlocked(page, TO_EVERYONE, 'The beta was stopped');
   expect(await versions(config)).toEqual([content(), null]);
@@ -97,7 +97,7 @@ test.describe('a change just before the write', () => {
     await button(page, 'Publish to everyone').click();
     await beforeNextWrite(page, () => api(page, 'DELETE', 'admin/cs/config', { ...config.key, grayName: 'beta' }));
     await button(review(page), TO_EVERYONE).click();
-    await expect(page.getByText('Not published: somebody changed it')).toBeVisible();
+    await expect(page.getByText('Not published: another user changed it')).toBeVisible();
     expect(await versions(config)).toEqual([content(), null]);
   });
 
@@ -109,14 +109,14 @@ test.describe('a change just before the write', () => {
     await config.publish(content({ pool: 100 }), { betaIps: '127.0.6.22' });
     await expect(page.getByText('Beta for 127.0.6.22')).toBeVisible();
     await button(dialog, /^Stop the beta in/).click();
-    await expect(dialog).toContainText('Somebody changed the configuration');
+    await expect(dialog).toContainText('Another user changed the configuration');
     await button(dialog, 'Cancel').click();
 
     await page.getByRole('link', { name: 'Details' }).click();
     await button(page, 'Delete').click();
     await beforeNextWrite(page, () => config.publish(content({ password: 'new' })));
     await button(dialog, /^Delete 1/).click();
-    await expect(dialog).toContainText('Somebody changed the configuration');
+    await expect(dialog).toContainText('Another user changed the configuration');
     expect(await versions(config)).toEqual([content({ password: 'new' }), content({ pool: 100 })]);
     await button(dialog, 'Cancel').click();
     await page.reload();

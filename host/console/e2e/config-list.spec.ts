@@ -71,7 +71,7 @@ test.describe(() => {
     await expectAccessible(page);
     await beforeNextWrite(page, () => existing.publish('a: fix\n'));
     await button(dialog, `Publish 1 configuration in ${name}`).click();
-    await expect(dialog).toContainText('Stopped at a.yaml: Somebody changed');
+    await expect(dialog).toContainText('Stopped at a.yaml: Another user changed');
     expect(await existing.content()).toBe('a: fix\n');
     await button(dialog, 'Preview').click();
     await expect(dialog.getByRole('textbox', { name: 'Compared content' })).toContainText('a: fix');
@@ -158,7 +158,7 @@ test('activity is filtered by object, user and time, and an entry links to its o
   await expect(row(page, '.yaml')).toHaveText([/Published/]);
   await page.getByRole('combobox', { name: 'When' }).selectOption('Last hour');
   for (const [label, value] of [
-    ['Who', 'nobody'],
+    ['Who', 'unknown-user'],
     ['Until time', '2020-01-01T00:00'],
   ] as const) {
     await page.getByLabel(label, { exact: true }).fill(value);

@@ -176,7 +176,7 @@ class Run {
     if (rival) await beforeNextWrite(page, () => this.confirm(rival));
     await confirm.click();
     const dialog = open?.kind === 'stop' ? page.getByRole('dialog') : review(page);
-    const refusal = dialog.getByText(/somebody changed/i);
+    const refusal = dialog.getByText(/another user changed/i);
     const hasEnded = async (): Promise<boolean> => (await refusal.isVisible()) || !(await dialog.isVisible());
     // The wait includes the rival's whole confirmation.
     await expect.poll(hasEnded, { timeout: 180_000, intervals: [50] }).toBe(true);

@@ -4,7 +4,7 @@ const view = (name: string, rest = ''): string => `services/detail?ns=public&gro
 const DETAIL = '/v3/admin/muster/services/detail';
 const KEEP = { 'muster.keep': 'true' };
 
-test('settings keep what somebody else changed, and ask before they replace it', async ({ page, api }) => {
+test('settings keep what another user changed, and ask before they replace it', async ({ page, api }) => {
   const serviceName = unique('shared');
   const update = (protectThreshold: number, more = {}): Promise<unknown> =>
     api('PUT', '/v3/admin/ns/service', { serviceName, protectThreshold, metadata: JSON.stringify(KEEP), ...more });
@@ -35,7 +35,7 @@ test('settings keep what somebody else changed, and ask before they replace it',
   expect(await api('GET', DETAIL, { serviceName })).toMatchObject({ protectThreshold: 0.3 });
 });
 
-test('the check form sets the timing, and keeps a check that somebody else saved', async ({ page, api }) => {
+test('the check form sets the timing, and keeps a check that another user saved', async ({ page, api }) => {
   const instance = { serviceName: unique('timed'), ip: '127.9.0.4', port: 9 };
   const { serviceName } = instance;
   const cluster = { serviceName, clusterName: 'DEFAULT', checkPort: 80, useInstancePort4Check: true };

@@ -27,7 +27,7 @@ export type Api = <T = unknown>(
 ) => Promise<T>;
 
 interface Fixtures {
-  /** Who is signed in: `nacos` (the administrator), `dana` (an operator), `sam` (read-only) or nobody. */
+  /** Who is signed in: `nacos` (the administrator), `dana` (an operator), `sam` (read-only) or no user. */
   user: string | null;
   /** Statuses of requests that the test makes fail on purpose. Any other browser error fails the test. */
   expectedErrors: RegExp | null;

@@ -130,14 +130,14 @@ export const text = {
     (role) => `只有拥有 ${role} 角色的用户才能删除此配置或停止其灰度。`,
   ),
   changedSinceOpened: tr(
-    'Somebody changed the configuration meanwhile, so it was left as it is. Look at it again first.',
+    'Another user changed the configuration meanwhile, so it was left as it is. Look at it again first.',
     '配置刚刚被他人修改，因此未做改动。请重新查看后再操作。',
   ),
   forkUnknown: tr(
     'The history does not reach back to the start of the beta. Check that the difference undoes no later change.',
     '历史记录未覆盖到灰度开始的时间。请确认这些差异不会撤销此后的修改。',
   ),
-  unchangedSince: tr('Nobody has published since you began', '你开始编辑后无人发布'),
+  unchangedSince: tr('No other user has published since you began', '你开始编辑后无人发布'),
   changedSince: tr(
     (user: string, time: string) => `${user} published another version at ${time}.`,
     (user, time) => `${user} 于 ${time} 发布了另一个版本。`,
@@ -160,7 +160,7 @@ export const text = {
   draftKept: tr('Your draft is kept.', '你的草稿已保留。'),
   mergeFirst: tr('Resolve the concurrent change first', '请先处理他人的修改'),
   changedMeanwhile: tr(
-    'Not published: somebody changed it just now. Your draft is kept.',
+    'Not published: another user changed it just now. Your draft is kept.',
     '未发布：刚刚有人修改了此配置。你的草稿已保留。',
   ),
   merge: tr('Merge the changes', '合并修改'),

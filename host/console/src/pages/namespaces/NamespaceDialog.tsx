@@ -19,7 +19,7 @@ export function NamespaceDialog({ namespace, onClose }: Props): JSX.Element {
       namespaceName: fieldText(form, 'name'),
       namespaceDesc: fieldText(form, 'description'),
     };
-    // Clients can use a namespace that nobody created, and an update of such a one has no effect.
+    // Clients can use a namespace that was never created, and an update of such a one has no effect.
     const isCreated = namespace && (await call('get', '/v3/admin/core/namespace/check', { namespaceId })) > 0;
     await call(isCreated ? 'put' : 'post', '/v3/admin/core/namespace', input);
   }

@@ -117,7 +117,7 @@ export const t = {
     '没有实例的服务会连同设置和健康检查被删除，默认在一到两分钟后。可在“设置”中选择保留。',
   ),
   conflict: tr(
-    'Not saved: somebody changed these values while you were editing.',
+    'Not saved: another user changed these values while you were editing.',
     '未保存：你编辑期间，他人修改了以下内容。',
   ),
   conflictChoice: tr('Save again to replace them with yours.', '再次保存将用你的值覆盖它们。'),

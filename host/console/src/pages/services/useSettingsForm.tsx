@@ -47,7 +47,7 @@ interface SettingsForm {
   notices: JSX.Element;
 }
 
-/** Saves the fields that the user changed on top of the stored ones, and asks first if somebody else changed them too. */
+/** Saves the fields that the user changed on top of the stored ones, and asks first if another user changed them too. */
 export function useSettingsForm({ id, detail, onReset }: SettingsFormProps, options: Options): SettingsForm {
   const [initial] = useState(() => options.read(detail));
   /** The values of others that the user has been shown. */
