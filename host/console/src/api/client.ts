@@ -120,6 +120,8 @@ export async function request<M extends Method, P extends PathOf<M>>(
     headers: { 'X-Muster-Console': '1', ...(method === 'get' ? {} : changeHeaders()), ...headers },
     body: hasForm ? encode(input) : body,
     signal,
+    // A response may hold a secret, which must not reach the browser's disk cache.
+    cache: 'no-store',
   }).catch((error: Error) => {
     throw signal?.aborted ? error : new ApiError(error.message, 0);
   });

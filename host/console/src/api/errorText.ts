@@ -74,12 +74,12 @@ const MESSAGES: [pattern: RegExp, zh: string, en?: string][] = [
   [
     /Cas publish fail/,
     '配置已被他人修改，未发布。',
-    'Somebody changed the configuration meanwhile. Nothing was published.',
+    'Another user changed the configuration meanwhile. Nothing was published.',
   ],
   [
     /settings of the service have changed/,
     '服务的设置刚刚被他人修改，未保存。请再保存一次。',
-    'Somebody changed the service at the same moment. Nothing was saved. Save again.',
+    'Another user changed the service at the same moment. Nothing was saved. Save again.',
   ],
   [/metadata (\S+): must be a whole number from (\d+) to (\d+)/, '$1 必须是 $2 到 $3 之间的整数。'],
   [/metadata (\S+): must be true or false/, '元数据 $1 必须是 true 或 false。'],
@@ -98,7 +98,21 @@ const MESSAGES: [pattern: RegExp, zh: string, en?: string][] = [
     'This proposal was replaced, decided or superseded meanwhile. Nothing was changed.',
   ],
   [/another user's proposal/, '其他用户的申请正在等待审批，请先批准或驳回。'],
-  [/proposals need every member to be upgraded/, '变更说明、灰度转全量和审批需要所有节点完成升级，未做任何修改。'],
+  [
+    /secrets need every member to be upgraded/,
+    '变更说明、灰度转全量、审批和配置加密需要所有节点完成升级，未做任何修改。',
+  ],
+  [
+    /is encrypted with the key (\S+), which this member does not have/,
+    '本节点缺少密钥 $1，无法解密内容。请将其加入 config.encryption.keys 并发送 SIGHUP。如果密钥已丢失，请用 muster config set 重新发布。',
+    'This member lacks the key $1, and cannot decrypt the content. Add it to config.encryption.keys, and send SIGHUP. If the key is lost, publish the configuration again with muster config set.',
+  ],
+  [/has no key to encrypt secrets/, '本节点没有加密密钥。请设置 config.encryption.keys 并发送 SIGHUP。'],
+  [
+    /the key (\S+) is missing on (.+): give/,
+    '$2 缺少密钥 $1。请为所有节点设置相同的 config.encryption.keys 并发送 SIGHUP。',
+  ],
+  [/a secret can have at most (\d+ \w+)/, '加密配置不能超过 $1。请将密码移到单独的配置中。'],
   [/^validation failed: (.*)/s, '校验未通过：$1'],
   [/content is blank/, '内容不能为空。'],
   [/invalid content, over (\d+)/, '内容超过了 $1 字节的上限。'],

@@ -109,6 +109,14 @@ export const namedProblems = {
     (n) => `A certificate of ${n} expires soon`,
     (n) => `${n} 的证书即将过期`,
   ),
+  'encryption-key-missing': sentence(
+    (n) => `${n} lacks an encryption key, and cannot read some configurations`,
+    (n) => `${n} 缺少加密密钥，无法读取部分配置`,
+  ),
+  'secrets-exposed': sentence(
+    (n) => `${n} serves encrypted configurations to clients without a login`,
+    (n) => `${n} 向未登录的客户端提供加密配置`,
+  ),
   'reload-failed': sentence(
     (n) => `The last reload of ${n} failed`,
     (n) => `${n} 上次重新加载失败`,

@@ -1,7 +1,6 @@
 import { Download, FileCode, GitCompareArrows, Plus, Upload } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { useAction } from '../../api/action';
 import { useDefaultNamespace, useNamespaceName } from '../../api/namespaces';
 import { useApi } from '../../api/query';
 import { usePermission } from '../../api/session';
@@ -22,7 +21,6 @@ import { CloneDialog } from './list/CloneDialog';
 import { ConfigTable } from './list/ConfigTable';
 import { CreateDialog } from './list/CreateDialog';
 import { DeletedTable } from './list/DeletedTable';
-import { exportNamespace } from './list/export';
 import { FilterSelects } from './list/FilterSelects';
 import { FILTER_NAMES, useFilters } from './list/filters';
 import { ImportDialog } from './list/ImportDialog';
@@ -30,7 +28,9 @@ import { PendingLinks } from './list/PendingLinks';
 import { SelectionActions } from './list/SelectionActions';
 import { listText } from './list/text';
 import { useConfigs } from './list/useConfigs';
+import { useExport } from './list/useExport';
 import { resource } from './model';
+import { secretText } from './secretText';
 import { text } from './text';
 
 const VIEWS = [
@@ -53,7 +53,7 @@ export function ConfigsPage(): JSX.Element {
   // Actions apply only to rows that the filter shows.
   const selected = useMemo(() => rows.filter(({ id }) => selection.has(id)), [rows, selection]);
   const [dialog, setDialog] = useState<'create' | 'import' | 'clone' | 'delete'>();
-  const exporting = useAction();
+  const exporting = useExport();
   const missing = usePermission('write', 'configs');
   const target = useDefaultNamespace('configs');
   const close = (): void => setDialog(undefined);
@@ -73,7 +73,7 @@ export function ConfigsPage(): JSX.Element {
           {
             label: listText.exportAll(nameOf(target)),
             icon: Download,
-            onClick: () => void exporting.run(() => exportNamespace(target)),
+            onClick: () => exporting.namespace(target),
           },
         ]}
       />
@@ -87,7 +87,11 @@ export function ConfigsPage(): JSX.Element {
         <p>{listText.emptyHint}</p>
       </Empty>
     );
-  const footer = isSearching ? listText.searching : isTruncated ? listText.truncated : undefined;
+  const notes = [
+    isTruncated && listText.truncated,
+    term && all.data?.items.some(({ secret }) => secret) && secretText.notSearched,
+  ].filter(Boolean);
+  const footer = isSearching ? listText.searching : notes.join(' ') || undefined;
   return (
     <Page title={text.configs} namespaced>
       <Heading
@@ -130,6 +134,7 @@ export function ConfigsPage(): JSX.Element {
       {dialog === 'import' && <ImportDialog onClose={close} />}
       {dialog === 'clone' && <CloneDialog configs={selected} onClose={close} />}
       {dialog === 'delete' && <DeleteDialog configs={selected} onClose={close} />}
+      {exporting.dialog}
     </Page>
   );
 }

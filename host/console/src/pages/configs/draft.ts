@@ -1,5 +1,5 @@
 // Drafts belong to the browser tab. They survive navigation, a reload and a new login, but are not left on the disk
-// of a shared computer; closing the tab asks first.
+// of a shared computer; closing the tab asks first. The draft of a secret is only in memory, so a reload loses it.
 import { createStore, useStore } from '../../lib/store';
 import { endingOf, type LineEnding } from './editor/lines';
 import {
@@ -10,6 +10,7 @@ import {
   type ConfigType,
   editable,
   isSameRule,
+  isSecret,
   published,
   resource,
   typeOfName,
@@ -43,6 +44,8 @@ export interface Draft {
   lineEnding?: LineEnding;
   details?: Details;
   comment?: string;
+  /** Keeps the draft out of the browser's storage. */
+  secret?: boolean;
 }
 
 const STORAGE_KEY = 'muster.drafts';
@@ -60,8 +63,9 @@ export function useDrafts(): Record<string, Draft | undefined> {
 
 export function setDraft(key: ConfigKey, draft: Draft | undefined): void {
   drafts.set({ ...drafts.value, [resource(key)]: draft });
+  const storable = Object.entries(drafts.value).filter(([, one]) => !one?.secret);
   try {
-    sessionStorage.setItem(STORAGE_KEY, JSON.stringify(drafts.value));
+    sessionStorage.setItem(STORAGE_KEY, JSON.stringify(Object.fromEntries(storable)));
   } catch {
     // Too large for the browser's storage. The draft stays in memory, and leaving the page asks first.
   }
@@ -98,7 +102,8 @@ export function betaSource(response: ConfigState, name: string): Draft['source']
 export function newDraft(key: ConfigKey, state: ConfigState): Draft {
   const version = published(state);
   const [content, type] = [state.content ?? '', editable(version?.type ?? typeOfName(key.dataId))];
-  return { key, content, type, base: { md5: version?.md5 ?? ABSENT, content, type }, betas: betasOf(state) };
+  const base = { md5: version?.md5 ?? ABSENT, content, type };
+  return { key, content, type, base, betas: betasOf(state), secret: isSecret(state) };
 }
 
 export function lineEndingOf({ lineEnding, content, source, base }: Draft): LineEnding {

@@ -54,6 +54,11 @@ export function published(state: ConfigState): ConfigVersion | undefined {
   return state.versions.find(({ rule }) => !rule);
 }
 
+/** Returns whether the node encrypts the configuration, or the content of its proposal. */
+export function isSecret({ secret, release }: ConfigState): boolean {
+  return !!(secret || release?.secret);
+}
+
 export function hasBetas(state: ConfigState, except?: string): boolean {
   return state.versions.some(({ rule, name }) => rule && name !== except);
 }

@@ -1,4 +1,5 @@
 import type { Schemas } from '../../api/client';
+import { secretText } from './secretText';
 import { text } from './text';
 
 /** A syntax error or a validator's finding. */
@@ -9,13 +10,18 @@ export interface Problem {
   column?: number;
 }
 
+function describeFinding({ plugin, path, message, existing }: Schemas['ConfigFinding']): string {
+  if (plugin === 'encryption') return secretText.plainText;
+  return `${path && `${path}: `}${message} (${existing ? text.existingFinding(plugin) : plugin})`;
+}
+
 /** Returns the problems of a check, errors first. */
 export function problemsOf(check: Schemas['ConfigCheck'] | undefined): Problem[] {
   const findings = (check?.findings ?? []).map(
-    ({ plugin, severity, path, line, message, existing }): Problem => ({
-      tone: severity === 'error' && !existing ? 'bad' : 'warning',
-      message: `${path && `${path}: `}${message} (${existing ? text.existingFinding(plugin) : plugin})`,
-      line: line ?? undefined,
+    (finding): Problem => ({
+      tone: finding.severity === 'error' && !finding.existing ? 'bad' : 'warning',
+      message: describeFinding(finding),
+      line: finding.line ?? undefined,
     }),
   );
   const all: Problem[] = check?.error ? [{ tone: 'bad', ...check.error }, ...findings] : findings;

@@ -15,6 +15,8 @@ export function StopBeta({ change, events }: { change: NodeEvent; events: NodeEv
   const missing = usePermission('write', 'configs', { namespace: namespaceId, group: groupName, name: dataId });
   const latest = events.find((e) => e.dataId === dataId && e.groupName === groupName && e.namespaceId === namespaceId);
   if (beta !== 'beta' || change.kind !== 'config.published' || latest !== change) return null;
+  // The event of a secret has no MD5, so a newer beta could be stopped unseen.
+  if (!change.md5) return null;
   const stop = (): Promise<unknown> =>
     call('delete', '/v3/admin/muster/config', {
       namespaceId,

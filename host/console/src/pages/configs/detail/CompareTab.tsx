@@ -1,11 +1,17 @@
-import { GitCompareArrows } from 'lucide-preact';
+import { Copy, GitCompareArrows } from 'lucide-preact';
 import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
 import { useNamespaceName } from '../../../api/namespaces';
 import { useApi } from '../../../api/query';
 import { useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
+import { Button } from '../../../ui/Button';
 import { Empty } from '../../../ui/Empty';
+import { CloneDialog } from '../list/CloneDialog';
+import { listText } from '../list/text';
 import { published, shortRule } from '../model';
+import { Concealed } from '../Secret';
+import { secretText } from '../secretText';
 import { text } from '../text';
 import { Diff, diffLayout, versionNote } from './Diff';
 import { StartDraftButton } from './StartDraftButton';
@@ -16,7 +22,8 @@ export const BETA_PREFIX = 'beta:';
 
 /** Compares the published version with a beta, or with the configuration of the same name in another namespace. */
 export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
-  const { config, namespace, state, draft } = editing;
+  const { config, namespace, state, draft, missing, isRevealed, setRevealed } = editing;
+  const [isCloning, setCloning] = useState(false);
   const nameOf = useNamespaceName();
   const namespaces = useApi('/v3/admin/core/namespace/list', {});
   const choices = [
@@ -39,6 +46,9 @@ export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
     return <Async query={namespaces}>{() => <Empty icon={GitCompareArrows} title={text.nothingToCompare} />}</Async>;
   const compared = query.data?.versions.find(({ name }) => name === version);
   const content = query.data?.content ?? '';
+  const isHidden = (editing.isSecret || !!query.data?.secret) && !isRevealed;
+  // As a draft, the secret would be stored and published in plain text.
+  const secretId = compared && query.data?.secret && !state.secret ? query.data.id : undefined;
   return (
     <>
       <div class="config-toolbar row between">
@@ -52,22 +62,38 @@ export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
             ))}
           </select>
         </label>
-        <StartDraftButton editing={editing} from={compared && !compared.encrypted ? { content } : undefined}>
-          {text.useContent}
-        </StartDraftButton>
+        {secretId ? (
+          <div class="row">
+            <span class="secondary">{secretText.cloneOnly}</span>
+            <Button icon={Copy} missing={missing} onClick={() => setCloning(true)}>
+              {listText.clone}
+            </Button>
+          </div>
+        ) : (
+          <StartDraftButton editing={editing} from={compared && !compared.encrypted ? { content } : undefined}>
+            {text.useContent}
+          </StartDraftButton>
+        )}
       </div>
       <Async query={query}>
-        {() => (
-          <Diff
-            layout={diffLayout()}
-            type={draft.base.type}
-            original={state.content ?? ''}
-            value={content}
-            left={{ title: version ? text.published : namespace, note: versionNote(published(state)) }}
-            right={{ title: version ? text.beta : nameOf(other), note: versionNote(compared) }}
-          />
-        )}
+        {() =>
+          isHidden ? (
+            <Concealed onReveal={() => setRevealed(true)} />
+          ) : (
+            <Diff
+              layout={diffLayout()}
+              type={draft.base.type}
+              original={state.content ?? ''}
+              value={content}
+              left={{ title: version ? text.published : namespace, note: versionNote(published(state)) }}
+              right={{ title: version ? text.beta : nameOf(other), note: versionNote(compared) }}
+            />
+          )
+        }
       </Async>
+      {isCloning && secretId && (
+        <CloneDialog configs={[{ ...config, namespaceId: other, id: secretId }]} onClose={() => setCloning(false)} />
+      )}
     </>
   );
 }

@@ -1,4 +1,4 @@
-import { Undo2 } from 'lucide-preact';
+import { EyeOff, Undo2 } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useApi } from '../../../api/query';
 import { Button } from '../../../ui/Button';
@@ -7,6 +7,8 @@ import { Badge } from '../../../ui/Status';
 import { Tabs } from '../../../ui/Tabs';
 import { published, shortRule, waitingProposal } from '../model';
 import { proposalText } from '../proposalText';
+import { SecretBadge } from '../Secret';
+import { secretText } from '../secretText';
 import { text } from '../text';
 import { diffLayout } from './Diff';
 import { DiscardButton } from './DiscardButton';
@@ -16,7 +18,8 @@ import type { Editing } from './useEditing';
 const LAYOUTS = (['edit', 'split', 'unified'] as const).map((id) => ({ id, label: text[id] }));
 
 export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }): JSX.Element {
-  const { config, namespace, state, draft, hasDraft, layout, setLayout, missing } = editing;
+  const { config, namespace, state, draft, hasDraft, layout, setLayout, missing, isSecret, isRevealed, setRevealed } =
+    editing;
   const tabs = [
     { id: 'content', label: text.content },
     ...(state.release ? [{ id: 'proposal', label: proposalText.proposal, count: waitingProposal(state) && 1 }] : []),
@@ -32,6 +35,7 @@ export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }):
   return (
     <div class="config-head">
       <h1>{config.dataId}</h1>
+      {isSecret && <SecretBadge />}
       {hasDraft ? <Badge tone="warning">{text.draftBadge}</Badge> : !published(state) && <Badge>{text.newBadge}</Badge>}
       {tab === 'content' && (hasDraft || state.versions.length > 0) && (
         <Badge tone={draft.rule && 'accent'}>
@@ -39,6 +43,11 @@ export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }):
         </Badge>
       )}
       <Tabs tabs={tabs} current={tab} clears={['view', 'change', 'against', 'with']} />
+      {isRevealed && (
+        <Button icon={EyeOff} onClick={() => setRevealed(false)}>
+          {secretText.hide}
+        </Button>
+      )}
       {tab === 'content' && (
         <div class="row">
           {hasDraft && (

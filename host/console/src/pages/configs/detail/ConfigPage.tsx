@@ -48,7 +48,7 @@ function Loaded({ config, state, error }: { config: ConfigKey; state: ConfigStat
     tab === 'content' && editing.layout !== 'edit' && <ReviewPanel editing={editing} />
   );
   return (
-    <Page {...frame(config)} panel={panel}>
+    <Page {...frame(config)} panel={!editing.isConcealed && panel}>
       <ConfigHead editing={editing} tab={tab} />
       <div class="editor-area grow">
         <ErrorNotice error={error} />

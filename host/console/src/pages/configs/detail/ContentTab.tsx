@@ -10,7 +10,9 @@ import { findConflict } from '../conflict';
 import { comparedVersion, lineEndingOf } from '../draft';
 import { type LineEnding, withEnding } from '../editor/lines';
 import { ABSENT, type ConfigVersion, published, waitingProposal } from '../model';
+import { Concealed } from '../Secret';
 import { StopBetaDialog } from '../StopBetaDialog';
+import { secretText } from '../secretText';
 import { text } from '../text';
 import { BetaBand } from './BetaBand';
 import { ConflictBand } from './ConflictBand';
@@ -20,7 +22,8 @@ import { StatusBar } from './StatusBar';
 import type { Editing } from './useEditing';
 
 export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
-  const { config, state, draft, hasDraft, change, layout, check, missing, isEncrypted } = editing;
+  const { config, state, draft, hasDraft, change, layout, check, missing, isEncrypted, isConcealed, setRevealed } =
+    editing;
   const viewRef = useRef<EditorView>(null);
   const [cursor, setCursor] = useState<[number, number]>([1, 1]);
   const [isNew] = useParam('new');
@@ -52,7 +55,10 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
   const isReadOnly = isEncrypted || missing !== undefined;
   const isAgainstBeta = comparedVersion(draft) === draft.source;
   const version = isAgainstBeta ? state.versions.find(({ name }) => name === draft.source?.name) : published(state);
+  // The empty editor of a new secret has nothing to hide, and typing reveals it.
+  const isHidden = isConcealed && (layout !== 'edit' || draft.content !== '');
   function edit(value: string, pasted?: LineEnding): void {
+    if (isConcealed) setRevealed(true);
     // A new configuration takes its line ending from pasted text, unless the user has chosen one.
     const lineEnding = draft.lineEnding ?? (draft.base.md5 === ABSENT && pasted === 'CRLF' ? pasted : undefined);
     change({ lineEnding, content: withEnding(lineEnding ?? lineEndingOf(draft), value) });
@@ -79,23 +85,29 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
               />
             ),
         )}
-      <Diff
-        layout={layout}
-        type={draft.type}
-        original={isAgainstBeta ? comparedVersion(draft).content : (state.content ?? '')}
-        value={draft.content}
-        left={
-          isAgainstBeta && version?.md5 !== draft.source?.md5
-            ? { title: text.beta, note: text.whenYouBegan }
-            : { title: isAgainstBeta ? text.beta : text.published, note: versionNote(version), md5: version?.md5 }
-        }
-        right={{ title: text.yourDraft, note: text.keptInTab }}
-        problems={check.problems}
-        viewRef={viewRef}
-        onCursor={setCursor}
-        onChange={isReadOnly ? undefined : edit}
-      />
-      <StatusBar editing={editing} cursor={cursor} isReadOnly={isReadOnly} viewRef={viewRef} />
+      {isHidden ? (
+        <Concealed onReveal={() => setRevealed(true)} />
+      ) : (
+        <>
+          <Diff
+            layout={layout}
+            type={draft.type}
+            original={isAgainstBeta ? comparedVersion(draft).content : (state.content ?? '')}
+            value={draft.content}
+            left={
+              isAgainstBeta && version?.md5 !== draft.source?.md5
+                ? { title: text.beta, note: text.whenYouBegan }
+                : { title: isAgainstBeta ? text.beta : text.published, note: versionNote(version), md5: version?.md5 }
+            }
+            right={{ title: text.yourDraft, note: draft.secret ? secretText.notStored : text.keptInTab }}
+            problems={check.problems}
+            viewRef={viewRef}
+            onCursor={setCursor}
+            onChange={isReadOnly ? undefined : edit}
+          />
+          <StatusBar editing={editing} cursor={cursor} isReadOnly={isReadOnly} viewRef={viewRef} />
+        </>
+      )}
       {dialog}
     </>
   );

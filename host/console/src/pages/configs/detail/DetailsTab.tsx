@@ -17,6 +17,7 @@ import { CloneDialog } from '../list/CloneDialog';
 import { listText } from '../list/text';
 import { published, TYPE_NAMES } from '../model';
 import { saveDetails } from '../publish';
+import { secretText } from '../secretText';
 import { text } from '../text';
 import type { Editing } from './useEditing';
 
@@ -30,7 +31,8 @@ function EditDialog(props: Pick<Editing, 'config' | 'state'> & { onClose: () => 
   );
 }
 
-export function DetailsTab({ editing: { config, state, missing } }: { editing: Editing }): JSX.Element {
+export function DetailsTab({ editing }: { editing: Editing }): JSX.Element {
+  const { config, state, missing, isConcealed } = editing;
   const [dialog, setDialog] = useState<'edit' | 'clone' | 'delete'>();
   const missingAnywhere = usePermission('write', 'configs');
   const close = (): void => setDialog(undefined);
@@ -52,7 +54,8 @@ export function DetailsTab({ editing: { config, state, missing } }: { editing: E
               [text.application, version.appName || UNKNOWN],
               [text.type, TYPE_NAMES[version.type]],
               [text.size, bytes(version.size)],
-              ['MD5', version.md5],
+              // A short password can be guessed from its digest.
+              ['MD5', isConcealed ? secretText.hiddenValue : version.md5],
               [text.modified, dateTime(version.modified)],
               [text.author, version.user ?? text.anonymous],
             ]}

@@ -6,6 +6,7 @@ import { Async } from '../../../ui/Async';
 import { Segmented } from '../../../ui/Segmented';
 import type { Details, Draft } from '../draft';
 import { type ConfigKey, type ConfigType, editable, published } from '../model';
+import { Concealed } from '../Secret';
 import { text } from '../text';
 import { Diff, diffLayout } from './Diff';
 import { StartDraftButton } from './StartDraftButton';
@@ -100,7 +101,15 @@ export function HistoryDiff({ editing, change }: { editing: Editing; change: Cha
           )}
         </div>
       </div>
-      <Async query={query}>{() => <Diff layout={diffLayout()} type={shown?.type ?? 'text'} {...sides} />}</Async>
+      <Async query={query}>
+        {() =>
+          editing.isConcealed ? (
+            <Concealed onReveal={() => editing.setRevealed(true)} />
+          ) : (
+            <Diff layout={diffLayout()} type={shown?.type ?? 'text'} {...sides} />
+          )
+        }
+      </Async>
     </div>
   );
 }

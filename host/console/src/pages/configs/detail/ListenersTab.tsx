@@ -74,6 +74,8 @@ const COLUMNS: Column<Row>[] = [
   },
 ];
 
+const COLUMNS_WITHOUT_MD5 = COLUMNS.filter(({ id }) => id !== 'md5');
+
 export function ListenersTab({ editing }: { editing: Editing }): JSX.Element {
   const query = useListeners(editing.config);
   const [filter] = useParam('q');
@@ -102,7 +104,7 @@ export function ListenersTab({ editing }: { editing: Editing }): JSX.Element {
           {() => (
             <Table
               label={text.listeners}
-              columns={COLUMNS}
+              columns={editing.isConcealed ? COLUMNS_WITHOUT_MD5 : COLUMNS}
               rows={rows}
               rowKey={(row) => String(row.position)}
               empty={empty}

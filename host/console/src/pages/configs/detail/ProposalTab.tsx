@@ -8,6 +8,7 @@ import { Empty } from '../../../ui/Empty';
 import { Notice } from '../../../ui/Notice';
 import { published, type Release } from '../model';
 import { proposalText } from '../proposalText';
+import { Concealed } from '../Secret';
 import { text } from '../text';
 import { Diff, diffLayout, versionNote } from './Diff';
 import type { Editing } from './useEditing';
@@ -29,7 +30,8 @@ export function ProposalBand({ release: { author, proposed, comment } }: { relea
 }
 
 /** The difference that a proposal would make, or what became of it. */
-export function ProposalTab({ editing: { state }, proposal }: { editing: Editing; proposal: Proposal }): JSX.Element {
+export function ProposalTab({ editing, proposal }: { editing: Editing; proposal: Proposal }): JSX.Element {
+  const { state, isConcealed, setRevealed } = editing;
   const { query, shown, showLatest, type, check } = proposal;
   if (!state.release) return <Empty icon={GitPullRequestArrow} title={proposalText.none} />;
   return (
@@ -50,6 +52,7 @@ export function ProposalTab({ editing: { state }, proposal }: { editing: Editing
           const show = <Button onClick={showLatest}>{proposalText.showNew}</Button>;
           return <Empty icon={GitPullRequestArrow} title={proposalText.replaced} actions={show} />;
         }
+        if (isConcealed) return <Concealed onReveal={() => setRevealed(true)} />;
         return (
           <Diff
             layout={diffLayout()}

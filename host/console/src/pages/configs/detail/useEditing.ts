@@ -1,11 +1,11 @@
-import { useMemo } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { useNamespaceName } from '../../../api/namespaces';
 import { useIsReadOnly } from '../../../api/overview';
 import { usePermission } from '../../../api/session';
 import { useParam } from '../../../lib/router';
 import { changeDraft, type Draft, newDraft, useDrafts } from '../draft';
 import type { Layout } from '../editor/mount';
-import { type ConfigKey, type ConfigState, named, published, resource } from '../model';
+import { type ConfigKey, type ConfigState, isSecret, named, published, resource } from '../model';
 import { type Check, useCheck } from '../useCheck';
 
 /** One configuration while it is open. */
@@ -23,7 +23,15 @@ export interface Editing {
   check: Check;
   /** The write permission, if the user lacks it. */
   missing: string | undefined;
+  /** A client has encrypted the content. */
   isEncrypted: boolean;
+  /** The node encrypts the content. */
+  isSecret: boolean;
+  /** The user has asked to see secrets. This lasts until the user leaves the configuration. */
+  isRevealed: boolean;
+  setRevealed(isRevealed: boolean): void;
+  /** No version may be shown, nor anything that quotes one. */
+  isConcealed: boolean;
   hasQuorum: boolean;
 }
 
@@ -32,6 +40,12 @@ export function useEditing(config: ConfigKey, state: ConfigState): Editing {
   const draft = useMemo(() => stored ?? newDraft(config, state), [stored, config, state]);
   const [view, setLayout] = useParam('view', 'edit');
   const isEncrypted = published(state)?.encrypted ?? false;
+  const secret = isSecret(state);
+  const [isRevealed, setRevealed] = useState(false);
+  // A configuration can become a secret after its draft was stored.
+  useEffect(() => {
+    if (secret && stored && !stored.secret) changeDraft(stored, { secret });
+  }, [secret, stored]);
   return {
     config,
     namespace: useNamespaceName()(config.namespaceId),
@@ -44,6 +58,10 @@ export function useEditing(config: ConfigKey, state: ConfigState): Editing {
     check: useCheck(config, isEncrypted ? '' : draft.content, draft.type, published(state)?.md5),
     missing: usePermission('write', 'configs', named(config)),
     isEncrypted,
+    isSecret: secret,
+    isRevealed,
+    setRevealed,
+    isConcealed: secret && !isRevealed,
     hasQuorum: !useIsReadOnly(),
   };
 }

@@ -6,6 +6,7 @@ import { type Column, Table } from '../../../ui/Table';
 import { useDrafts } from '../draft';
 import { named, resource, TYPE_NAMES } from '../model';
 import { proposalText } from '../proposalText';
+import { SecretBadge } from '../Secret';
 import { text } from '../text';
 import { APP_COLUMN, GROUP_COLUMN, NAMESPACE_COLUMN, Notes } from './columns';
 import { listText } from './text';
@@ -77,6 +78,7 @@ export function ConfigTable({ rows, term, showsNamespace, proposed, selection, o
       cell: (row) => (
         <>
           <span class="name">{row.dataId}</span>
+          {row.secret && <SecretBadge />}
           {row.betas && <Badge tone="accent">{row.betaOnly ? listText.betaOnly : text.beta}</Badge>}
           {proposed.has(resource(row)) && <Badge tone="warning">{proposalText.waiting}</Badge>}
           {drafts[resource(row)] && <Badge tone="warning">{listText.draft}</Badge>}

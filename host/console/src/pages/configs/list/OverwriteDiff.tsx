@@ -1,8 +1,10 @@
 import { useQuery } from '@tanstack/preact-query';
 import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
 import { useNamespaceName } from '../../../api/namespaces';
 import { Async, Skeleton } from '../../../ui/Async';
 import { editable } from '../model';
+import { Concealed } from '../Secret';
 import { useLazy } from '../useLazy';
 import { loadAsPreviewed, type Overwrite } from './overwrite';
 import { listText } from './text';
@@ -11,13 +13,15 @@ const loadDiff = (): Promise<typeof import('../detail/Diff')> => import('../deta
 
 /** The change that a clone makes to an existing configuration. */
 export function OverwriteDiff({ overwrite }: { overwrite: Overwrite }): JSX.Element {
-  const { source, target, sourceMd5, targetMd5 } = overwrite;
+  const { source, target, sourceMd5, targetMd5, hasSecret } = overwrite;
+  const [revealed, setRevealed] = useState<Overwrite>();
   const module = useLazy(loadDiff);
   const name = useNamespaceName();
   const query = useQuery({
     queryKey: ['overwrite', overwrite],
     queryFn: () => Promise.all([loadAsPreviewed(target, targetMd5), loadAsPreviewed(source, sourceMd5)]),
   });
+  if (hasSecret && revealed !== overwrite) return <Concealed onReveal={() => setRevealed(overwrite)} />;
   return (
     <div class="editor-area overwrite-diff">
       <Async query={query}>

@@ -1,16 +1,15 @@
 import { Copy, Download, Trash2 } from 'lucide-preact';
 import type { JSX } from 'preact';
-import type { Action } from '../../../api/action';
 import { usePermission } from '../../../api/session';
 import { Button } from '../../../ui/Button';
 import { text } from '../text';
-import { exportConfigs } from './export';
 import { listText } from './text';
 import type { ConfigRow } from './useConfigs';
+import type { Exporting } from './useExport';
 
 interface Props {
   configs: ConfigRow[];
-  exporting: Action;
+  exporting: Exporting;
   onOpen: (dialog: 'clone' | 'delete') => void;
 }
 
@@ -19,11 +18,7 @@ export function SelectionActions({ configs, exporting, onOpen }: Props): JSX.Ele
   return (
     <div class="row">
       <span class="secondary">{listText.selected(configs.length)}</span>
-      <Button
-        icon={Download}
-        disabled={exporting.isPending}
-        onClick={() => void exporting.run(() => exportConfigs(configs))}
-      >
+      <Button icon={Download} disabled={exporting.isPending} onClick={() => exporting.configs(configs)}>
         {listText.export}
       </Button>
       <Button icon={Copy} missing={missing} onClick={() => onOpen('clone')}>

@@ -45,6 +45,7 @@ export function TransferReport({ plan: { report, overwrites } }: { plan: Plan })
   const groups: [Tone, string, Item[]][] = [
     ['bad', outcomes.conflict, items(report.failData)],
     ['bad', outcomes.syntax, items(report.syntaxData)],
+    ['warning', outcomes.findings, items(report.validationData)],
     ['warning', outcomes.overwrite, overwrites ? changed : items(report.overwriteData)],
     ['good', outcomes.create, items(report.createData)],
     ['muted', outcomes.identical, compared.filter(({ difference }) => !difference)],

@@ -130,6 +130,7 @@ export const listText = {
     skip: tr('Skip', '跳过'),
     conflict: tr('Stops here', '在此终止'),
     syntax: tr('Syntax error', '语法错误'),
+    findings: tr('Warning', '警告'),
     ignored: tr('Not imported', '不导入'),
   },
 
