@@ -53,7 +53,8 @@ class Suite:
 
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
-SDK_MODULES = (*(sdk.replace("-", "_") for sdk in SDKS), "fuzzy", "grpc_health", "java_maintainer", "login", "redo", "tls")
+SHARED_SDK_MODULES = ("approval", "fuzzy", "grpc_health", "java_maintainer", "login", "redo", "secrets", "tls", "validators")
+SDK_MODULES = (*(sdk.replace("-", "_") for sdk in SDKS), *SHARED_SDK_MODULES)
 # Scenarios that need neither other SDKs nor Nacos's default timers.
 QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", "persistent", "namespaces", "configure", "listen")
 

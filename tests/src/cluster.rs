@@ -226,6 +226,14 @@ impl Cluster {
         self.nodes[index].as_ref().expect("it runs")
     }
 
+    /// Like [`Cluster::node`], for changing its settings.
+    ///
+    /// # Panics
+    /// If it was never started.
+    pub fn node_mut(&mut self, index: usize) -> &mut Node {
+        self.nodes[index].as_mut().expect("it was started")
+    }
+
     /// All running nodes.
     pub fn all(&self) -> impl Iterator<Item = &Node> {
         self.running().map(|index| self.node(index))

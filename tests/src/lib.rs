@@ -10,6 +10,7 @@ pub mod clock;
 pub mod cluster;
 pub mod config;
 pub mod dns;
+pub mod encryption;
 pub mod grpc;
 pub mod http;
 pub mod linearizability;

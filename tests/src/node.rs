@@ -268,6 +268,11 @@ impl Node {
 }
 
 impl Node {
+    /// Returns its settings.
+    pub fn config(&self) -> &Config {
+        &self.config
+    }
+
     /// Rewrites the settings file without restarting or signalling the node.
     ///
     /// # Panics

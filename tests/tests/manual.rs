@@ -105,6 +105,7 @@ fn settings_examples_are_valid() {
         files.write(secret, "a secret of more than 16 characters");
     }
     files.write("bot-url", "http://127.0.0.1:9/robot/send");
+    files.write("config.key", "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=");
     files.write("bot-secret", "a signing secret");
     files.write(
         "muster.toml",

@@ -136,16 +136,17 @@ fn consumer_tracks_its_provider_across_node_restart_and_provider_move() {
 }
 
 /// The application starts without an optional configuration, and is notified of changes and of its later
-/// creation.
+/// creation. Its first value comes from a secret.
 #[test]
 fn e191_e194_an_application_is_configured_and_refreshed() {
-    let node = Node::start();
+    let node = Node::with(muster_tests::encryption::with_keys(Config::new(), &[1]));
     let publish = |id: &str, text: &str| {
         let form = format!("dataId={id}&group=G&type=yaml&content={}", encode(text));
         node.http().send(&Request::new("POST", "/nacos/v1/cs/configs").form(form)).is(200, "true");
     };
-    publish("greeting.yaml", "greeting:\n  text: first\n");
-    let import = "nacos:greeting.yaml?group=G&refreshEnabled=true,optional:nacos:shared.yaml?group=G&refreshEnabled=true";
+    publish("cipher-db.yaml", "db:\n  password: first\n");
+    publish("greeting.yaml", "greeting:\n  text: ${db.password}\n");
+    let import = "nacos:cipher-db.yaml?group=G,nacos:greeting.yaml?group=G&refreshEnabled=true,optional:nacos:shared.yaml?group=G&refreshEnabled=true";
     let mut application = start(&node, "muster.provider.Provider", "configured", import);
     let address = wait_registered(&node, &mut application, "configured");
     let application = Http { addr: address };

@@ -17,6 +17,7 @@ mod naming;
 mod output;
 mod packaging;
 mod relaxed_names;
+mod secrets;
 mod signals;
 mod trust;
 mod user_errors;

@@ -21,7 +21,7 @@ fn publish(node: &Node, id: &str, text: &str) {
 }
 
 #[track_caller]
-fn wait_notified(client: &Client, id: &str, text: &str, deadline: Duration) {
+pub(crate) fn wait_notified(client: &Client, id: &str, text: &str, deadline: Duration) {
     eventually(deadline, || {
         let contents = client.config_contents(id);
         let received = contents.last().is_some_and(|last| last == text);
@@ -42,7 +42,7 @@ pub(crate) fn configure(sdk: &'static Sdk) -> ScenarioResult {
 
 /// Adds a listener and waits until the client has the current content. Some SDKs miss earlier changes until
 /// their next resync.
-fn listen_and_wait(client: &Client, node: &Node, id: &str) -> ScenarioResult {
+pub(crate) fn listen_and_wait(client: &Client, node: &Node, id: &str) -> ScenarioResult {
     client.call_ok("listen", json!({"config": id}))?;
     let found = get_config(node, id);
     let md5 = found.header("content-md5").expect("a digest");

@@ -17,7 +17,7 @@ mod lasting;
 mod life;
 mod login;
 mod redo;
-
+mod secrets;
 mod tls;
 mod validators;
 

@@ -33,6 +33,7 @@ mod plugin_restarts;
 mod plugins;
 mod rollouts;
 mod secret_rotation;
+mod secrets;
 mod seeds;
 mod snapshots;
 mod stale;

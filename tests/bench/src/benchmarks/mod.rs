@@ -11,6 +11,7 @@ mod memory;
 mod notify;
 mod publish;
 mod restart;
+mod secrets;
 mod swap;
 mod targets;
 mod tokens;
@@ -47,6 +48,8 @@ pub(crate) enum Benchmark {
     Lists,
     /// Requests with a token against requests without
     Tokens,
+    /// Reads of an encrypted configuration against reads of a plain one
+    Secrets,
     /// The schema validator against native code
     Validator,
 }
@@ -74,6 +77,7 @@ impl Benchmark {
             Self::Hooks => Runtime::new()?.block_on(hooks::run(context)),
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
             Self::Tokens => Runtime::new()?.block_on(tokens::run(context)),
+            Self::Secrets => Runtime::new()?.block_on(secrets::run(context)),
             Self::Validator => validator::run(context),
         }
     }
