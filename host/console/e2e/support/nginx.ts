@@ -1,9 +1,7 @@
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ROOT, start } from './processes';
+import { freePort, ROOT, start } from './processes';
 
 /** Returns the manual's `location` block, for the node at `url`. */
 export function manualLocation(url: string): string {
@@ -11,14 +9,6 @@ export function manualLocation(url: string): string {
   const [, block] = /```nginx\n(.*?)```/s.exec(manual) ?? [];
   if (!block) throw new Error('The manual has no nginx block.');
   return block.replace('http://127.0.0.1:8848/nacos/', url);
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
 
 export async function startNginx(locations: string[]): Promise<{ port: number; stop(): Promise<void> }> {

@@ -12,12 +12,12 @@ export interface Node {
 }
 
 /** Starts a new standalone node, at another context path than the demo's. `more` are lines of its settings. */
-export async function startNode(more: string[] = []): Promise<Node> {
+export async function startNode(more: string[] = [], port = 0): Promise<Node> {
   const directory = mkdtempSync(join(tmpdir(), 'muster-console-'));
   const settings = join(directory, 'muster.toml');
   const lines = [
     'node.data-dir = "data"',
-    'http = { bind = "127.0.0.1:0", context-path = "/registry" }',
+    `http = { bind = "127.0.0.1:${port}", context-path = "/registry" }`,
     'health.targets = ["loopback"]',
     ...more,
   ];

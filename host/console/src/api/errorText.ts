@@ -47,6 +47,8 @@ const MESSAGES: [pattern: RegExp, zh: string, en?: string][] = [
   ],
   [/has no administrator yet/, '集群还没有管理员，请先创建管理员。'],
   [/too many wrong passwords: try again in (\d+) s/, '密码错误次数过多，请在 $1 秒后重试。'],
+  [/identity provider is unavailable/, '身份提供方不可用，请稍后重试。本地用户仍可登录。'],
+  [/has no role in Muster.*(muster access role assign [^`]*)/s, '此账号所在的用户组都没有角色。请管理员运行：$1'],
   [/^Tps Flow restricted/, '来自此地址的请求过多，请稍后重试。'],
   [/Code: 401|token (?:expired|invalid)!/, '登录已失效，请重新登录。', 'Your login has ended. Sign in again.'],
   [/a web page of another origin/, '节点认为请求来自其他网站。如果使用了代理，请让它传递带端口的 Host 请求头。'],

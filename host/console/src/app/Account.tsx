@@ -1,17 +1,19 @@
 import { KeyRound, LogIn } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { accountProvider } from '../api/accounts';
 import { useSession } from '../api/session';
 import { href, hrefWith, useRoute } from '../lib/router';
 import { Button } from '../ui/Button';
 import { Dialog } from '../ui/Dialog';
+import { Properties } from '../ui/Properties';
 import { ChangePassword } from './ChangePassword';
 import { signOut } from './signIn';
 import { t } from './text';
 
 /** The last item of the sidebar: the user, or the way to sign in. */
 export function Account(): JSX.Element {
-  const { user, administrator, setupRequired } = useSession();
+  const { user, administrator, setupRequired, groups, roles } = useSession();
   const [dialog, setDialog] = useState<'account' | 'password'>();
   const close = (): void => setDialog(undefined);
   useRoute();
@@ -24,22 +26,37 @@ export function Account(): JSX.Element {
       </a>
     );
   }
+  const isLocal = !accountProvider(user);
   return (
     <>
-      <button type="button" class="nav-item" title={t.account} onClick={() => setDialog('account')}>
+      <button
+        type="button"
+        class="nav-item"
+        title={isLocal ? t.account : t.providerAccount}
+        onClick={() => setDialog('account')}
+      >
         <span class="avatar" aria-hidden="true">
-          {[...user][0]}
+          {[...user.slice(user.indexOf(':') + 1)][0]}
         </span>
         <span class="nav-label">{user}</span>
         {administrator && <small class="muted">{t.administrator}</small>}
       </button>
       {dialog === 'account' && (
         <Dialog title={t.signedInAs(user)} confirm={t.signOut} onSubmit={signOut} onClose={close}>
-          <div class="row">
-            <Button icon={KeyRound} onClick={() => setDialog('password')}>
-              {t.changePassword}…
-            </Button>
-          </div>
+          {isLocal ? (
+            <div class="row">
+              <Button icon={KeyRound} onClick={() => setDialog('password')}>
+                {t.changePassword}…
+              </Button>
+            </div>
+          ) : (
+            <Properties
+              items={[
+                [t.groups, groups.join(', ')],
+                [t.roles, roles.join(', ')],
+              ]}
+            />
+          )}
         </Dialog>
       )}
       {dialog === 'password' && <ChangePassword user={user} onClose={close} />}

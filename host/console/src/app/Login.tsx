@@ -7,18 +7,19 @@ import { queryClient, SESSION } from '../api/query';
 import { useSession } from '../api/session';
 import { dotted } from '../lib/format';
 import { language, setLanguage } from '../lib/i18n';
-import { href, navigate, useRoute } from '../lib/router';
+import { href, hrefWith, navigate, useRoute } from '../lib/router';
 import { Button } from '../ui/Button';
 import { ErrorNotice } from '../ui/ErrorState';
 import { Field, fieldText } from '../ui/Field';
 import { Brand } from './Brand';
 import { ClusterName } from './ClusterStrip';
+import { SingleSignOn } from './SingleSignOn';
 import { showSession, startSession } from './signIn';
 import { t } from './text';
 
 /** The login form, or the form for the first administrator while there is none. */
 export function Login(): JSX.Element {
-  const { setupRequired, access, cluster } = useSession();
+  const { setupRequired, access, cluster, ldap } = useSession();
   const { path, params } = useRoute();
   const action = useAction();
   const title = setupRequired ? t.setUpTitle : t.signIn;
@@ -59,6 +60,7 @@ export function Login(): JSX.Element {
           name="username"
           value={setupRequired ? 'nacos' : ''}
           autocomplete="username"
+          hint={ldap && !setupRequired ? t.ldapHint : undefined}
           required
         />
         <Field label={t.password} name="password" type="password" autocomplete={autocomplete} required />
@@ -69,6 +71,7 @@ export function Login(): JSX.Element {
         <Button submit variant="primary" disabled={action.isPending}>
           {setupRequired ? t.setUp : t.signIn}
         </Button>
+        <SingleSignOn next={path === 'login' ? (params.next ?? '') : hrefWith({})} />
         {access.services.read !== 'none' && (
           <Button variant="plain" href={href('')}>
             {t.withoutLogin}

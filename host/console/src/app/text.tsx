@@ -36,6 +36,8 @@ export const t = {
   },
   administrator: tr('Administrator', '管理员'),
   signIn: tr('Sign in', '登录'),
+  singleSignOn: tr('Sign in with SSO', '使用单点登录'),
+  ldapHint: tr('You can use your LDAP account.', '可以使用 LDAP 账号。'),
   signOut: tr('Sign out', '退出登录'),
   signedInAs: tr(
     (user: string) => `Signed in as ${user}`,
@@ -98,6 +100,9 @@ export const t = {
   ),
   skip: tr('Skip to the content', '跳到内容'),
   account: tr('Change the password or sign out', '修改密码或退出登录'),
+  providerAccount: tr('See your roles or sign out', '查看角色或退出登录'),
+  groups: tr('Groups', '用户组'),
+  roles: tr('Roles', '角色'),
   changePassword: tr('Change password', '修改密码'),
   changePasswordText: tr(
     (user: string) =>
@@ -112,6 +117,10 @@ export const t = {
   signInAgain: tr(
     (user: string) => `Enter the password of ${user} to continue. Until then, you cannot change anything.`,
     (user) => `请输入 ${user} 的密码以继续。在此之前无法做任何修改。`,
+  ),
+  signInAtProvider: tr(
+    'Sign in again to continue. You return to this page, and drafts of configurations are kept.',
+    '请重新登录以继续。登录后将返回此页面，配置草稿会保留。',
   ),
   discardAndSignOut: tr('Discard drafts and sign out', '放弃草稿并退出'),
   cookieLost: tr(

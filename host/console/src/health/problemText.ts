@@ -113,6 +113,10 @@ export const namedProblems = {
     (n) => `The last reload of ${n} failed`,
     (n) => `${n} 上次重新加载失败`,
   ),
+  'provider-unavailable': sentence(
+    (n) => `${n} cannot use an identity provider`,
+    (n) => `${n} 无法使用身份提供方`,
+  ),
   'member-list-differs': sentence(
     (n) => `${n} has a different member list`,
     (n) => `${n} 的节点列表与其他节点不一致`,

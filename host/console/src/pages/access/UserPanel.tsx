@@ -1,5 +1,6 @@
 import { Plus } from 'lucide-preact';
 import type { JSX } from 'preact';
+import { isGroup } from '../../api/accounts';
 import { call } from '../../api/client';
 import { usePermission, useSession } from '../../api/session';
 import { Field, fieldText } from '../../ui/Field';
@@ -18,16 +19,19 @@ function UserActions({ user: { name: username, isAdministrator } }: { user: User
   const asWriter = { missing: usePermission('write', 'users', username) };
   const asAdministrator = { missing: session.administrator ? undefined : text.administrator };
   const forPassword = session.user === username ? { missing: undefined } : isAdministrator ? asAdministrator : asWriter;
+  const isUser = !isGroup(username);
   async function setPassword(form: FormData): Promise<void> {
     await call('put', '/v3/auth/user', { username, newPassword: enteredPassword(form) });
     toast(text.passwordSet);
   }
   return (
     <div class="row">
-      <ActionButton label={text.setPassword} subject={username} needs={forPassword} onSubmit={setPassword}>
-        <PasswordFields label={text.newPassword} />
-        <p>{text.setPasswordEffect(username)}</p>
-      </ActionButton>
+      {isUser && (
+        <ActionButton label={text.setPassword} subject={username} needs={forPassword} onSubmit={setPassword}>
+          <PasswordFields label={text.newPassword} />
+          <p>{text.setPasswordEffect(username)}</p>
+        </ActionButton>
+      )}
       <ActionButton
         label={isAdministrator ? text.demote : text.promote}
         subject={username}
@@ -40,13 +44,13 @@ function UserActions({ user: { name: username, isAdministrator } }: { user: User
       </ActionButton>
       {!isAdministrator && (
         <ActionButton
-          label={text.deleteUser}
+          label={isUser ? text.deleteUser : text.removeGroup}
           subject={username}
           danger
           needs={asWriter}
           onSubmit={() => call('delete', '/v3/auth/user', { username })}
         >
-          <p>{text.deleteUserEffect}</p>
+          <p>{isUser ? text.deleteUserEffect : text.removeGroupEffect}</p>
         </ActionButton>
       )}
     </div>

@@ -1,5 +1,6 @@
 import { Plus, Users } from 'lucide-preact';
 import type { JSX } from 'preact';
+import { isGroup } from '../../api/accounts';
 import { call } from '../../api/client';
 import { useSession } from '../../api/session';
 import { useParam } from '../../lib/router';
@@ -10,6 +11,7 @@ import type { Column } from '../../ui/Table';
 import { common } from '../../ui/text';
 import { AccessFrame } from './AccessFrame';
 import { ActionButton } from './ActionButton';
+import { AddGroup } from './AddGroup';
 import { type User, useDirectory } from './directory';
 import { NamedList } from './NamedList';
 import { enteredPassword, PasswordFields } from './password';
@@ -38,6 +40,7 @@ export function UsersTab(): JSX.Element {
       cell: ({ name }) => (
         <>
           <span class="name">{name}</span> {name === session.user && <Badge>{text.you}</Badge>}
+          {isGroup(name) && <Badge>{text.group}</Badge>}
         </>
       ),
     },
@@ -50,10 +53,13 @@ export function UsersTab(): JSX.Element {
     },
   ];
   const action = (
-    <ActionButton icon={Plus} variant="primary" label={text.createUser} onSubmit={create}>
-      <Field label={common.name} name="name" required />
-      <PasswordFields label={text.password} />
-    </ActionButton>
+    <>
+      <AddGroup onAdded={setName} />
+      <ActionButton icon={Plus} variant="primary" label={text.createUser} onSubmit={create}>
+        <Field label={common.name} name="name" required />
+        <PasswordFields label={text.password} />
+      </ActionButton>
+    </>
   );
   return (
     <AccessFrame

@@ -50,6 +50,23 @@ export const text = {
     '其登录将立即失效。没有其他用户的角色及其权限将一并删除。',
   ),
 
+  group: tr('Group', '用户组'),
+  addGroup: tr('Add group', '添加用户组'),
+  provider: tr('Identity provider', '身份提供方'),
+  groupNameHint: tr(
+    'Exactly as the provider sends it, including case.',
+    '须与身份提供方返回的名称完全一致，区分大小写。',
+  ),
+  groupRoleHint: tr(
+    'Its members get this role. A new name creates the role.',
+    '组内成员将获得此角色。角色不存在时会自动创建。',
+  ),
+  removeGroup: tr('Remove group', '移除用户组'),
+  removeGroupEffect: tr(
+    'Its members lose its roles at once. Roles that nobody else has are deleted with their permissions.',
+    '组内成员将立即失去该组的角色。没有其他用户的角色及其权限将一并删除。',
+  ),
+
   createRole: tr('Create role', '新建角色'),
   roleExists: tr('A role with this name exists.', '同名角色已存在。'),
   noRoles: tr('No roles yet', '还没有角色'),
