@@ -104,6 +104,9 @@ fn settings_examples_are_valid() {
     {
         files.write(secret, "a secret of more than 16 characters");
     }
+    for secret in ["oidc.secret", "ldap.secret"] {
+        files.write(secret, "a provider's secret");
+    }
     files.write("bot-url", "http://127.0.0.1:9/robot/send");
     files.write("bot-secret", "a signing secret");
     files.write(
