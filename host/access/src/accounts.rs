@@ -6,8 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use dashmap::DashMap;
 use muster_core::Millis;
 use muster_core::access::{
-    ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, Login, Permission,
-    PermissionSet, RedactedString, Role, User,
+    ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, Identity, Login,
+    Permission, PermissionSet, RedactedString, Role, User, is_group,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
@@ -20,6 +20,17 @@ use tokio::sync::Notify;
 
 /// Prefix of the name of a revoked session. No API key has it, because their names contain no colon.
 pub const REVOCATION_PREFIX: &str = "logout:";
+
+/// Returns the name of the revocation that ends the logins of a provider's `account` up to `date`. It has a colon where
+/// that of a session has a user.
+pub(crate) fn logout_name(account: &str, date: Millis) -> String {
+    format!("{REVOCATION_PREFIX}:{}:{}", account.to_lowercase(), date.0)
+}
+
+fn parse_logout(name: &str) -> Option<(&str, Millis)> {
+    let (account, date) = name.strip_prefix(REVOCATION_PREFIX)?.strip_prefix(':')?.rsplit_once(':')?;
+    Some((account, Millis(date.parse().ok()?)))
+}
 
 /// A user and its effective permissions.
 #[derive(Debug)]
@@ -68,6 +79,8 @@ pub struct AccountIndex {
     keys: DashMap<Box<str>, Arc<ApiKeyEntry>>,
     /// When each revoked session expires, by the name of its revocation.
     revocations: DashMap<String, Millis>,
+    /// The revocations that [`logout_name`] names.
+    logouts: RwLock<BTreeSet<(String, Millis)>>,
     token_key: ArcSwapOption<hmac::Key>,
     policy: AtomicU8,
     has_administrator: AtomicBool,
@@ -128,19 +141,18 @@ impl AccountIndex {
     }
 
     fn put_user(&self, name: &str, user: User) {
-        let roles = self.roles.read();
+        let account = Arc::new(self.account_with(name, user.roles.clone()));
+        self.users.insert(name.into(), Arc::new(UserEntry { user, account }));
+    }
+
+    /// Returns an account with the current permissions of `roles`.
+    pub(crate) fn account_with(&self, name: &str, roles: BTreeSet<String>) -> Account {
+        let known = self.roles.read();
         let mut permissions = PermissionSet::default();
-        for role in &user.roles {
-            permissions = permissions.with(role, roles.get(role).iter().flat_map(|role| &role.permissions));
+        for role in &roles {
+            permissions = permissions.with(role, known.get(role).iter().flat_map(|role| &role.permissions));
         }
-        drop(roles);
-        let account = Account {
-            name: name.into(),
-            is_admin: user.is_administrator(),
-            permissions,
-            roles: user.roles.clone(),
-        };
-        self.users.insert(name.into(), Arc::new(UserEntry { user, account: Arc::new(account) }));
+        Account { name: name.into(), is_admin: roles.contains(ADMINISTRATOR), permissions, roles }
     }
 
     fn put_role(&self, name: String, role: Role) {
@@ -160,11 +172,19 @@ impl AccountIndex {
         }
     }
 
-    /// Adds the revocation of a session that `expires`, or removes it.
+    /// Adds a revocation that `expires`, or removes it.
     pub(crate) fn put_revocation(&self, name: &str, expires: Option<Millis>) {
         match expires {
             Some(expires) => drop(self.revocations.insert(name.to_owned(), expires)),
             None => drop(self.revocations.remove(name)),
+        }
+        if let Some((account, date)) = parse_logout(name) {
+            let (mut logouts, logout) = (self.logouts.write(), (account.to_owned(), date));
+            if expires.is_some() {
+                logouts.insert(logout)
+            } else {
+                logouts.remove(&logout)
+            };
         }
         self.change_count.fetch_add(1, Ordering::Release);
     }
@@ -173,18 +193,24 @@ impl AccountIndex {
         self.revocations.contains_key(name)
     }
 
+    /// Returns whether the person's logins were ended since the provider vouched for `identity`.
+    pub(crate) fn is_logged_out(&self, identity: &Identity) -> bool {
+        let account = identity.account.to_lowercase();
+        let since = (account.clone(), identity.verified)..=(account, Millis(u64::MAX));
+        self.logouts.read().range(since).next().is_some()
+    }
+
     pub(crate) fn revocations(&self) -> Vec<(Millis, String)> {
         self.revocations.iter().map(|entry| (*entry.value(), entry.key().clone())).collect()
     }
 
-    /// Returns the permissions of a user's roles, or of the API key `key:NAME`.
-    pub(crate) fn permissions_of(&self, account: &str) -> BTreeSet<Permission> {
-        if let Some(entry) = self.keys.iter().find(|entry| *entry.account.name == *account) {
+    /// Returns the permissions of an account's roles, or of its API key.
+    pub(crate) fn permissions_of(&self, account: &Account) -> BTreeSet<Permission> {
+        if let Some(entry) = self.keys.iter().find(|entry| entry.account.name == account.name) {
             return entry.key.permissions.clone();
         }
-        let Some(entry) = self.user(account) else { return BTreeSet::new() };
         let roles = self.roles.read();
-        let held = entry.user.roles.iter().filter_map(|role| roles.get(role));
+        let held = account.roles.iter().filter_map(|role| roles.get(role));
         held.flat_map(|role| role.permissions.iter().cloned()).collect()
     }
 
@@ -209,18 +235,32 @@ impl AccountIndex {
         }
     }
 
+    /// Returns a local user. Never a group, so that nobody can log in as one.
     pub(crate) fn user(&self, name: &str) -> Option<Arc<UserEntry>> {
+        self.user_or_group(name).filter(|_| !is_group(name))
+    }
+
+    pub(crate) fn user_or_group(&self, name: &str) -> Option<Arc<UserEntry>> {
         self.users.get(name).map(|entry| entry.clone())
+    }
+
+    /// Returns the names of the users and groups that `is_selected` accepts.
+    pub(crate) fn user_names(&self, is_selected: impl Fn(&str) -> bool) -> Vec<String> {
+        self.users
+            .iter()
+            .filter(|entry| is_selected(entry.key()))
+            .map(|entry| entry.key().to_string())
+            .collect()
     }
 
     pub(crate) fn key(&self, digest: &str) -> Option<Arc<ApiKeyEntry>> {
         self.keys.get(digest).map(|entry| entry.clone())
     }
 
-    /// Returns the account of a user, or of `key:NAME` unless that has expired at `date`.
+    /// Returns the account of a user or group, or of `key:NAME` unless that has expired at `date`.
     pub(crate) fn account(&self, name: &str, date: Millis) -> Option<Arc<Account>> {
         let Some(name) = name.strip_prefix(KEY_ACCOUNT_PREFIX) else {
-            return self.user(name).map(|entry| entry.account.clone());
+            return self.user_or_group(name).map(|entry| entry.account.clone());
         };
         let found = self.keys.iter().find(|entry| &*entry.name == name && !entry.is_expired(date))?;
         Some(found.account.clone())
@@ -301,6 +341,32 @@ mod tests {
         assert!(!index_after(vec![create("dana", &[])]).has_administrator());
         let index = index_after(vec![create("nacos", &[ADMINISTRATOR])]);
         assert!(index.has_administrator() && index.user("nacos").unwrap().account.is_admin);
+    }
+
+    #[test]
+    fn a_group_has_an_account_but_is_no_user() {
+        let group = "oidc-group:dev";
+        let assign = AccessCommand::AssignGroupRole { role: "r".into(), group: group.into(), at: Millis(1) };
+        let index = index_after(vec![assign]);
+        assert!(index.user(group).is_none() && index.account(group, Millis(1)).unwrap().roles.contains("r"));
+    }
+
+    #[test]
+    fn a_logout_ends_only_the_earlier_logins_of_its_account() {
+        let index = AccountIndex::default();
+        let is_logged_out = |account: &str, verified| {
+            index.is_logged_out(&Identity {
+                account: account.into(),
+                groups: Vec::new(),
+                verified: Millis(verified),
+            })
+        };
+        let name = logout_name("oidc:Dana", Millis(10));
+        index.put_revocation(&name, Some(Millis(99)));
+        assert!(is_logged_out("oidc:dana", 10) && !is_logged_out("oidc:dana", 11));
+        assert!(!is_logged_out("ldap:dana", 1) && !is_logged_out("oidc:dan", 1));
+        index.put_revocation(&name, None);
+        assert!(!is_logged_out("oidc:dana", 10));
     }
 
     #[test]

@@ -3,15 +3,16 @@
 
 use super::AccessControl;
 use super::accounts::UserEntry;
+use super::subject::{LoginError, Subject};
 use super::throttle::LoginAttempt;
 use muster_protocols::access::AccessDenied;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Charges an attempt when dropped, so that a client cannot avoid the charge by closing its connection.
-struct PendingCharge<'a> {
-    access: &'a AccessControl,
-    attempt: Option<LoginAttempt>,
+pub(crate) struct PendingCharge<'a> {
+    pub(crate) access: &'a AccessControl,
+    pub(crate) attempt: Option<LoginAttempt>,
 }
 
 impl Drop for PendingCharge<'_> {
@@ -36,17 +37,32 @@ impl AccessControl {
         name: &str,
         password: &str,
         from: IpAddr,
-    ) -> Option<Result<Arc<UserEntry>, AccessDenied>> {
+    ) -> Option<Result<Subject, AccessDenied>> {
+        let result = match self.directory_name(name) {
+            Some(name) => self.cached_directory_result(&name, password, from),
+            None => self.cached_local_result(name, password, from),
+        };
+        if let Some(Err(_)) = result {
+            self.0.monitor.login_failed(self.0.clock.now(), name, from);
+        }
+        result
+    }
+
+    fn cached_local_result(
+        &self,
+        name: &str,
+        password: &str,
+        from: IpAddr,
+    ) -> Option<Result<Subject, AccessDenied>> {
         let inner = &*self.0;
         let (entry, attempt) = self.attempt(name, password, from);
         if inner.throttle.was_rejected(&attempt) {
-            inner.monitor.login_failed(inner.clock.now(), name, from);
             return Some(Err(AccessDenied::Unauthenticated));
         }
-        entry.filter(|_| inner.throttle.is_trusted(&attempt, inner.clock.now())).map(Ok)
+        entry.filter(|_| inner.throttle.is_trusted(&attempt, inner.clock.now())).map(Subject::Local).map(Ok)
     }
 
-    /// Returns the user with this name and password.
+    /// Returns the local user, or else the person in the LDAP directory, with this name and password.
     ///
     /// # Errors
     /// [`AccessDenied::Unauthenticated`] if either is wrong, and [`AccessDenied::LoginThrottled`] after too many wrong ones.
@@ -55,13 +71,17 @@ impl AccessControl {
         name: &str,
         password: &str,
         from: IpAddr,
-    ) -> Result<Arc<UserEntry>, AccessDenied> {
+    ) -> Result<Subject, LoginError> {
         if let Some(cached) = self.cached_result(name, password, from) {
-            return cached;
+            return Ok(cached?);
         }
-        let verified = self.verify_password(name, password, from).await;
+        let verified = match self.directory_name(name) {
+            Some(name) => Box::pin(self.verify_in_directory(&name, password, from)).await,
+            None => self.verify_password(name, password, from).await.map(Subject::Local).map_err(Into::into),
+        };
         match &verified {
             Ok(_) => self.0.monitor.login_succeeded(name, from),
+            Err(LoginError::Denied(AccessDenied::ProviderUnavailable)) => {}
             Err(_) => self.0.monitor.login_failed(self.0.clock.now(), name, from),
         }
         verified

@@ -1,8 +1,9 @@
 //! Authentication of requests and audit logging.
 
-use super::accounts::UserEntry;
 use super::nacos_tokens::{NacosTokens, may_use_nacos_tokens};
+use super::renewals::identity_epoch;
 use super::sessions::revocation_name;
+use super::subject::Subject;
 use super::tokens::TokenOwner;
 use super::{AccessControl, files, tokens};
 use futures_util::future::BoxFuture;
@@ -79,11 +80,17 @@ impl AccessControl {
         if claims.sid.as_deref().is_some_and(is_revoked) {
             return Err(AccessDenied::Expired);
         }
-        let entry = inner.accounts.user(&claims.sub).filter(|entry| entry.user.epoch == claims.epoch);
-        let entry = entry.ok_or(AccessDenied::Expired)?;
-        let expires = Millis(claims.exp.saturating_mul(1_000));
-        let issued = Some(claims.issuance());
-        Ok(TokenOwner { account: entry.account.clone(), login: entry.login(Some(expires)), issued })
+        let (expires, issued) = (Millis(claims.exp.saturating_mul(1_000)), Some(claims.issuance()));
+        let subject = match claims.identity {
+            Some(identity) => self.account_of(&identity).map(|account| Subject::External(identity, account)),
+            None => inner
+                .accounts
+                .user(&claims.sub)
+                .filter(|entry| entry.user.epoch == claims.epoch)
+                .map(Subject::Local),
+        };
+        let subject = subject.ok_or(AccessDenied::Expired)?;
+        Ok(TokenOwner { account: subject.account().clone(), login: subject.login(Some(expires)), issued })
     }
 
     fn look_up_nacos_token(
@@ -103,8 +110,15 @@ impl AccessControl {
     }
 
     /// Returns the principal of a request that carries the user's password.
-    fn password_principal(&self, entry: &UserEntry) -> Principal {
-        self.principal(entry.account.clone(), Some(entry.login(None)))
+    fn password_principal(&self, subject: &Subject) -> Principal {
+        // Muster does not learn of changes at a provider, so these subscriptions last only as long as a token.
+        let expires = match subject {
+            Subject::Local(_) => None,
+            Subject::External(..) => {
+                Some(self.0.clock.date() + Millis::from_secs(self.0.options.token_ttl.as_secs()))
+            }
+        };
+        self.principal(subject.account().clone(), Some(subject.login(expires)))
     }
 }
 
@@ -148,7 +162,7 @@ impl Authenticator for AccessControl {
         };
         Some(
             self.cached_result(name, password, credentials.from)?
-                .map(|entry| self.password_principal(&entry)),
+                .map(|subject| self.password_principal(&subject)),
         )
     }
 
@@ -159,9 +173,10 @@ impl Authenticator for AccessControl {
         Box::pin(async move {
             match (self.try_authenticate(&credentials), credentials.login) {
                 (Some(result), _) => result,
-                (None, Some((name, password))) => Ok(self.password_principal(
-                    &*self.authenticate_password(name, password, credentials.from).await?,
-                )),
+                (None, Some((name, password))) => {
+                    let subject = self.authenticate_password(name, password, credentials.from).await;
+                    Ok(self.password_principal(&subject.map_err(|error| error.denial())?))
+                }
                 (None, None) => Err(AccessDenied::Unauthenticated),
             }
         })
@@ -179,6 +194,7 @@ impl Authenticator for AccessControl {
             // It may have been revoked meanwhile. The client presents it again, at another member.
             return Err(LoginEnded::Expired);
         }
+        let has_expired = login.expires.is_some_and(|expires| expires <= date);
         let account = match &login.credential {
             Credential::Key(digest) => {
                 let entry = inner.accounts.key(digest).filter(|entry| !entry.is_expired(date));
@@ -187,11 +203,19 @@ impl Authenticator for AccessControl {
             Credential::Password { user, epoch } => {
                 let entry = inner.accounts.user(user).filter(|entry| entry.user.epoch == *epoch);
                 let entry = entry.ok_or(LoginEnded::Revoked)?;
-                let has_expired = login.expires.is_some_and(|expires| expires <= date);
                 if has_expired && !inner.renewals.is_renewed(user, *epoch, address, date) {
                     return Err(LoginEnded::Expired);
                 }
                 entry.account.clone()
+            }
+            Credential::Provider(identity) => {
+                let account = self.account_of(identity).ok_or(LoginEnded::Revoked)?;
+                if has_expired
+                    && !inner.renewals.is_renewed(&account.name, identity_epoch(identity), address, date)
+                {
+                    return Err(LoginEnded::Expired);
+                }
+                account
             }
         };
         Ok(self.principal(account, None))

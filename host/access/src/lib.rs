@@ -2,21 +2,25 @@
 //!
 //! All durable state is replicated through Raft, so a login is valid on every member and is revoked on all of
 //! them at once. A password is verified once and then cached as a keyed digest for the lifetime of the
-//! process.
+//! process. People from an identity provider have no stored account: their tokens name their groups, which have roles.
 
 mod accounts;
 mod audit_object;
 mod authenticate;
 mod authenticator;
+mod directory_logins;
 mod failures;
 pub mod files;
 pub mod http;
+mod identities;
 mod migration;
 mod monitor;
 mod nacos_tokens;
 mod passwords;
+pub mod providers;
 mod renewals;
 mod sessions;
+mod subject;
 mod throttle;
 mod tokens;
 mod users;
@@ -60,6 +64,8 @@ pub struct AccessOptions {
     pub directory: PathBuf,
     /// Tells browsers which cluster they log in to.
     pub cluster: Option<muster_api::access::ClusterLabel>,
+    /// The OIDC provider and the LDAP directory, if any.
+    pub providers: providers::Providers,
 }
 
 impl Default for AccessOptions {
@@ -72,6 +78,7 @@ impl Default for AccessOptions {
             nacos_tokens: None,
             directory: PathBuf::new(),
             cluster: None,
+            providers: providers::Providers::default(),
         }
     }
 }
@@ -90,6 +97,8 @@ struct AccessControlInner {
     monitor: monitor::LoginMonitor,
     renewals: Renewals,
     tokens: tokens::TokenCache,
+    identities: identities::IdentityCache,
+    directory_logins: directory_logins::DirectoryLogins,
     /// Whether the node started with data, which an earlier release may have written.
     started_with_data: AtomicBool,
     /// Key with which the local CLI signs requests.

@@ -48,6 +48,11 @@ fn is_imported(user: &User) -> bool {
     user.epoch == imported_epoch(&user.password.0)
 }
 
+/// Returns whether a user was imported without a password, and has got none since.
+pub(crate) fn is_locked(user: &User) -> bool {
+    user.password.0.starts_with(LOCKED_PREFIX)
+}
+
 /// Returns a hash that no password has. It depends on the source's, so that a repeated import recognizes it.
 fn locked_hash(source: Option<&RedactedString>) -> String {
     let source = digest(&SHA256, source.map_or("", |hash| hash.0.as_str()).as_bytes());

@@ -155,6 +155,7 @@ impl AccessControl {
             locked_out_count: entries.len(),
             incomplete: is_incomplete,
             has_administrator: Some(self.0.accounts.has_administrator()),
+            providers: self.0.options.providers.status(),
         }
     }
 

@@ -1,6 +1,8 @@
 //! Recent logins, which extend the subscriptions that the same user made from the same address with an older token.
 
 use muster_core::Millis;
+use muster_core::access::Identity;
+use muster_core::cluster::owner::hash;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use serde::{Deserialize, Serialize};
@@ -11,6 +13,11 @@ use std::sync::Arc;
 const MAX_RENEWALS: usize = 65_536;
 /// Maximum number of renewals waiting to be sent to the other members. Further ones are not sent.
 const MAX_UNSENT: usize = 4_096;
+
+/// Returns what takes the place of the password epoch for a provider's login. A login with other groups renews nothing.
+pub(crate) fn identity_epoch(identity: &Identity) -> u64 {
+    hash(identity.groups.join("\n").as_bytes())
+}
 
 /// A token issued to a user at an address.
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -2,14 +2,16 @@
 //!
 //! Logging in writes nothing and works without a quorum. Logging out stores a revocation until the token expires.
 //! Revocations are stored as API keys that have no permissions and no secret, because members of every release can
-//! replicate those.
+//! replicate those. All logins of a provider's account are ended in the same way, because it has no password to change.
 
-use super::accounts::{REVOCATION_PREFIX, UserEntry};
+use super::accounts::{REVOCATION_PREFIX, logout_name};
+use super::subject::Subject;
 use super::tokens::{self, Claims};
 use super::{AccessControl, AccessError};
 use muster_core::Millis;
-use muster_core::access::{AccessCommand, ApiKey};
+use muster_core::access::{AccessCommand, ApiKey, Provider};
 use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
+use muster_settings::MAX_TOKEN_TTL;
 use std::collections::BTreeSet;
 
 /// Maximum number of revocations per user. Beyond it, those that expire first are removed.
@@ -24,7 +26,7 @@ pub(crate) fn revocation_name(user: &str, session: &str) -> String {
 
 impl AccessControl {
     /// Returns the token of a new session, and its lifetime in seconds.
-    pub(crate) async fn start_session(&self, user: &UserEntry) -> Result<(String, u64), AccessError> {
+    pub(crate) async fn start_session(&self, user: &Subject) -> Result<(String, u64), AccessError> {
         let (key, mut claims) = self.new_claims(user).await?;
         claims.sid = Some(hex::encode(rand::random::<[u8; 16]>()));
         Ok((tokens::issue(&key, &claims), claims.exp - claims.iat))
@@ -38,9 +40,28 @@ impl AccessControl {
         let (accounts, date) = (&self.0.accounts, self.0.clock.date());
         let claims = accounts.token_key().and_then(|key| tokens::verify(&key, token, date.0 / 1_000).ok());
         let Some(Claims { sub, exp, sid: Some(session), .. }) = claims else { return Ok(()) };
-        let (name, expires) = (revocation_name(&sub, &session), Millis(exp.saturating_mul(1_000)));
+        self.revoke(revocation_name(&sub, &session), Millis(exp.saturating_mul(1_000))).await
+    }
+
+    /// Ends the sessions, tokens and subscriptions that a provider's account has now.
+    ///
+    /// # Errors
+    /// Fails for any other name, and like [`AccessControl::end_session`].
+    pub(crate) async fn end_logins(&self, account: &str) -> Result<(), AccessError> {
+        if Provider::of_account(account).and_then(|(provider, name)| provider.account(name)).is_none() {
+            let text =
+                "expected oidc:NAME or ldap:NAME; to end the logins of a local user, change the password";
+            return Err(AccessError::Rejected(text.into()));
+        }
+        // A token may be older than the present `access.token-ttl`, and issued minutes after its person was verified.
+        let (date, kept) = (self.0.clock.date(), Millis::from_secs(MAX_TOKEN_TTL.as_secs() + 3_600));
+        self.revoke(logout_name(account, date), date + kept).await
+    }
+
+    async fn revoke(&self, name: String, expires: Millis) -> Result<(), AccessError> {
+        let (accounts, date) = (&self.0.accounts, self.0.clock.date());
         let obsolete =
-            obsolete(accounts.revocations(), &sub, self.0.clock.deletion_date().unwrap_or_default());
+            obsolete(accounts.revocations(), &name, self.0.clock.deletion_date().unwrap_or_default());
         accounts.put_revocation(&name, Some(expires));
         obsolete.iter().filter(|old| **old != name).for_each(|old| accounts.put_revocation(old, None));
         let digest = hex::encode(rand::random::<[u8; 32]>());
@@ -56,12 +77,15 @@ impl AccessControl {
     }
 }
 
-/// Selects the revocations to remove before one is added for `user`.
-fn obsolete(mut all: Vec<(Millis, String)>, user: &str, date: Millis) -> Vec<String> {
+/// Selects the revocations to remove before the one named `added` is stored.
+fn obsolete(mut all: Vec<(Millis, String)>, added: &str, date: Millis) -> Vec<String> {
     all.sort();
     let (expired, current): (Vec<_>, Vec<_>) = all.into_iter().partition(|(expires, _)| *expires <= date);
-    let prefix = revocation_name(user, "");
-    let mut own: Vec<_> = current.into_iter().filter(|(_, name)| name.starts_with(&prefix)).collect();
+    // Not by prefix: that of the user `oidc` would cover everyone at that provider.
+    fn owner(name: &str) -> Option<&str> {
+        name.rsplit_once(':').map(|(owner, _)| owner)
+    }
+    let mut own: Vec<_> = current.into_iter().filter(|(_, name)| owner(name) == owner(added)).collect();
     own.truncate((own.len() + 1).saturating_sub(MAX_REVOCATIONS_PER_USER));
     own.into_iter().chain(expired).take(MAX_REMOVED).map(|(_, name)| name).collect()
 }
@@ -75,7 +99,9 @@ mod tests {
         let of = |user: &str, expires: u64| (Millis(expires), revocation_name(user, &expires.to_string()));
         let mut all: Vec<_> = (100..200).map(|expires| of("dana", expires)).collect();
         all.extend([of("lee", 5), of("lee", 50)]);
-        assert_eq!(obsolete(all.clone(), "lee", Millis(10)), ["logout:lee:5"]);
-        assert_eq!(obsolete(all, "dana", Millis(10)), ["logout:dana:100", "logout:lee:5"]);
+        assert_eq!(obsolete(all.clone(), "logout:lee:new", Millis(10)), ["logout:lee:5"]);
+        assert_eq!(obsolete(all, "logout:dana:new", Millis(10)), ["logout:dana:100", "logout:lee:5"]);
+        let others = (100..200).map(|expires| of("oidc:dana", expires)).collect();
+        assert_eq!(obsolete(others, "logout:oidc:new", Millis(10)), [""; 0]);
     }
 }

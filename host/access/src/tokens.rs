@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use muster_core::Millis;
-use muster_core::access::{Account, Login};
+use muster_core::access::{Account, Identity, Login};
 use muster_protocols::access::AccessDenied;
 use quick_cache::sync::Cache;
 use ring::hmac;
@@ -28,6 +28,9 @@ pub(crate) struct Claims {
     /// Id of a browser session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sid: Option<String>,
+    /// Set for a login at a provider. `sub` then names no user, so older releases refuse the token.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) identity: Option<Arc<Identity>>,
 }
 
 impl Claims {
@@ -53,9 +56,14 @@ impl Issuance {
 }
 
 pub(crate) fn issue(key: &hmac::Key, claims: &Claims) -> String {
+    sign(JWT_HEADER, key, claims)
+}
+
+/// Signs `claims`. The signature covers `header`, so what is signed for one purpose is invalid for any other.
+pub(crate) fn sign(header: &str, key: &hmac::Key, claims: &impl Serialize) -> String {
     // Serializing strings and numbers cannot fail.
     let payload = serde_json::to_vec(claims).unwrap_or_default();
-    let signed = format!("{JWT_HEADER}.{}", URL_SAFE_NO_PAD.encode(payload));
+    let signed = format!("{header}.{}", URL_SAFE_NO_PAD.encode(payload));
     let signature = URL_SAFE_NO_PAD.encode(hmac::sign(key, signed.as_bytes()));
     format!("{signed}.{signature}")
 }
@@ -144,7 +152,7 @@ mod tests {
     }
 
     fn token() -> String {
-        issue(&key(1), &Claims { sub: "nacos".into(), exp: 100, iat: 1, epoch: 7, sid: None })
+        issue(&key(1), &Claims { sub: "nacos".into(), exp: 100, iat: 1, epoch: 7, sid: None, identity: None })
     }
 
     #[test]
@@ -185,6 +193,17 @@ mod tests {
         for invalid in ["", "abc", "a.b", "a.b.c", &unsigned, &format!("{}.{}.", parts[0], parts[1])] {
             assert!(verify(&key(1), invalid, 1).is_err(), "{invalid}");
         }
+    }
+
+    #[test]
+    fn what_is_signed_for_another_purpose_is_no_token() {
+        let claims = verify(&key(1), &token(), 1).unwrap();
+        let code = sign("code", &key(1), &claims);
+        assert_eq!(verify(&key(1), &code, 1), Err(AccessDenied::InvalidToken));
+        assert_eq!(
+            verify(&key(1), &code.replacen("code", JWT_HEADER, 1), 1),
+            Err(AccessDenied::InvalidSignature)
+        );
     }
 
     #[test]

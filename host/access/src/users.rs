@@ -1,10 +1,12 @@
 //! Replicated changes to users, roles and API keys, and initialization of the group's access control state.
 
-use super::accounts::UserEntry;
+use super::directory_logins::DirectoryLogins;
+use super::identities::IdentityCache;
 use super::monitor::LoginMonitor;
 use super::nacos_tokens::changed_password_epoch;
 use super::passwords::PasswordError;
-use super::renewals::{Renewal, Renewals};
+use super::renewals::{Renewal, Renewals, identity_epoch};
+use super::subject::Subject;
 use super::{
     AccessControl, AccessControlInner, AccessOptions, AccountIndex, DEFAULT_ADMIN, LoginThrottle,
     PasswordVerifier, files, tokens,
@@ -14,7 +16,8 @@ use base64::engine::general_purpose::STANDARD;
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::access::{
-    ADMINISTRATOR, AccessCommand, ApiKey, AuthPolicy, InvalidPermission, Permission, RedactedString, User,
+    ADMINISTRATOR, AccessCommand, ApiKey, AuthPolicy, InvalidPermission, MAX_GROUP_CHARS, Permission,
+    Provider, RedactedString, User,
 };
 use muster_core::audit::AuditActor;
 use muster_core::persist::Command;
@@ -47,6 +50,11 @@ pub enum AccessError {
     /// The name is too long or has a forbidden character.
     #[error("a name must have at most {MAX_NAME_CHARS} characters and no spaces, commas or colons")]
     InvalidName,
+    /// The name of a provider's group is invalid.
+    #[error(
+        "a group's name must have 1 to {MAX_GROUP_CHARS} characters, no control characters, and no spaces at its ends"
+    )]
+    InvalidGroup,
     /// The password is invalid.
     #[error(transparent)]
     Password(#[from] PasswordError),
@@ -102,6 +110,8 @@ impl AccessControl {
         Ok(Self(Arc::new(AccessControlInner {
             monitor: LoginMonitor::new(clock.now()),
             renewals: Renewals::new(),
+            identities: IdentityCache::new(),
+            directory_logins: DirectoryLogins::new(),
             accounts,
             store,
             clock,
@@ -125,6 +135,8 @@ impl AccessControl {
         tasks.spawn("login-failures", |stop| access.summarize_failures(stop));
         let access = self.clone();
         tasks.spawn("password-checks", |stop| access.verify_in_background(stop));
+        let providers = self.0.options.providers.clone();
+        tasks.spawn("identity-providers", |stop| providers.watch(stop));
     }
 
     /// If this node bootstraps the group, waits until the policy is stored and the configured administrator
@@ -243,7 +255,7 @@ impl AccessControl {
     /// Fails while the group cannot commit the token secret.
     pub(crate) async fn issue_token(
         &self,
-        user: &UserEntry,
+        user: &Subject,
         address: IpAddr,
     ) -> Result<(String, u64), AccessError> {
         let (token_key, claims) = self.new_claims(user).await?;
@@ -258,16 +270,25 @@ impl AccessControl {
     /// Returns the signing key, and the claims of a new token.
     pub(crate) async fn new_claims(
         &self,
-        user: &UserEntry,
+        user: &Subject,
     ) -> Result<(Arc<ring::hmac::Key>, tokens::Claims), AccessError> {
         let inner = &*self.0;
-        if inner.accounts.token_key().is_none() {
+        let token_key = self.signing_key().await?;
+        let iat = inner.clock.date().0 / 1_000;
+        let (sub, exp) = (user.account().name.to_string(), iat + inner.options.token_ttl.as_secs());
+        let (epoch, identity) = match user {
+            Subject::Local(entry) => (entry.user.epoch, None),
+            Subject::External(identity, _) => (identity_epoch(identity), Some(identity.clone())),
+        };
+        Ok((token_key, tokens::Claims { sub, exp, iat, epoch, sid: None, identity }))
+    }
+
+    /// Returns the key that signs tokens, which is created if the group has none yet.
+    pub(crate) async fn signing_key(&self) -> Result<Arc<ring::hmac::Key>, AccessError> {
+        if self.0.accounts.token_key().is_none() {
             self.initialize().await;
         }
-        let token_key = inner.accounts.token_key().ok_or(ProposeError::NoLeader)?;
-        let iat = inner.clock.date().0 / 1_000;
-        let (sub, exp) = (user.account.name.to_string(), iat + inner.options.token_ttl.as_secs());
-        Ok((token_key, tokens::Claims { sub, exp, iat, epoch: user.user.epoch, sid: None }))
+        Ok(self.0.accounts.token_key().ok_or(ProposeError::NoLeader)?)
     }
 
     pub(crate) async fn propose<O: CommandOutcome>(&self, command: AccessCommand) -> Result<O, AccessError> {
@@ -324,6 +345,11 @@ impl AccessControl {
     /// # Errors
     /// See [`AccessError`].
     pub async fn set_password(&self, name: &str, password: &str) -> Result<(), AccessError> {
+        if Provider::of_account(name).or(Provider::of_group(name)).is_some() {
+            return Err(AccessError::Rejected(format!(
+                "{name} belongs to an identity provider, and has no password in Muster"
+            )));
+        }
         let password = RedactedString(self.0.passwords.hash(name, password).await?);
         let command =
             AccessCommand::SetPassword { name: name.to_owned(), password, epoch: changed_password_epoch() };
@@ -346,13 +372,26 @@ impl AccessControl {
         }
     }
 
-    /// Assigns a role to a user.
+    /// Assigns a role to a user, or to a provider's group.
     ///
     /// # Errors
     /// See [`AccessError`].
     pub async fn assign_role(&self, role: &str, user: &str) -> Result<(), AccessError> {
         let role = validate_name(role, "role")?;
-        match self.propose(AccessCommand::AssignRole { role: role.clone(), user: user.to_owned() }).await? {
+        if let Some((provider, _)) = Provider::of_account(user) {
+            let provider = provider.as_str();
+            return Err(AccessError::Rejected(format!(
+                "{user} cannot have a role: assign it to a group, as {provider}-group:NAME"
+            )));
+        }
+        let command = match Provider::of_group(user) {
+            None => AccessCommand::AssignRole { role: role.clone(), user: user.to_owned() },
+            Some((provider, name)) => {
+                let group = provider.group(name).ok_or(AccessError::InvalidGroup)?;
+                AccessCommand::AssignGroupRole { role: role.clone(), group, at: self.0.clock.date() }
+            }
+        };
+        match self.propose(command).await? {
             AssignRoleOutcome::Missing => Err(AccessError::Rejected(format!("user '{user}' not found!"))),
             AssignRoleOutcome::Exists => {
                 Err(AccessError::Rejected(format!("user '{user}' already bound to the role '{role}'!")))

@@ -224,6 +224,7 @@ problem_codes! {
     PluginQuarantined: Plugin,
     PluginFailing: Plugin,
     LookupFailing: Member,
+    ProviderUnavailable: Member,
     MemberLagging: Member,
     MemberNotVoter: Member,
     MemberUnlisted: Member,

@@ -66,6 +66,7 @@ fn validate(settings: &Settings, findings: &mut Findings) -> Result<(), Failure>
     if let Some(secrets) = &secrets {
         findings.record(member_key(settings, secrets));
         findings.record(muster_server::node::bootstrap_password(settings, secrets));
+        findings.record(muster_server::node::identity_providers(settings, secrets));
         if let Some(tokens) = findings.record(muster_server::node::nacos_tokens(settings, secrets)).flatten()
         {
             findings.warnings.push(tokens.describe(date));

@@ -14,7 +14,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
 /// Keeps libraries at `warn` unless `log.level` names them.
-const LIBRARY_DIRECTIVES: &str = "openraft=warn,wasmtime=warn,cranelift_codegen=warn,h2=warn,hyper=warn";
+const LIBRARY_DIRECTIVES: &str =
+    "openraft=warn,wasmtime=warn,cranelift_codegen=warn,h2=warn,hyper=warn,ldap3=error";
 
 /// Handle for changing the level and the access log at runtime.
 pub(super) struct LogControl {

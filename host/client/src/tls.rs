@@ -66,6 +66,11 @@ impl Tls {
         self
     }
 
+    /// Returns the configuration, for a protocol other than HTTP.
+    pub fn config(&self) -> Arc<ClientConfig> {
+        self.0.clone()
+    }
+
     pub(crate) async fn connect(self, host: &str, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
         TlsConnector::from(self.0).connect(name, stream).await

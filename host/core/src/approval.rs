@@ -1,6 +1,6 @@
 //! Rules that require a second person's approval for changes of configurations.
 
-use crate::access::{Action, Principal};
+use crate::access::{Action, Principal, is_same_person};
 use crate::config::{ConfigKey, Proposal, WildcardPattern};
 use std::collections::BTreeSet;
 
@@ -118,7 +118,7 @@ impl ApprovalRules {
         proposal: &Proposal,
         caller: &Principal,
     ) -> Result<ApprovalKind, ApprovalDenied> {
-        let is_author = caller.name() == Some(&proposal.author);
+        let is_author = caller.name().is_some_and(|name| is_same_person(name, &proposal.author));
         let is_admin = caller.account.as_ref().is_some_and(|account| account.is_admin);
         match self.resolve(key) {
             None if caller.allows(Action::Write, &key.into()) => Ok(ApprovalKind::Ordinary),

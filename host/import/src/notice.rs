@@ -72,7 +72,7 @@ notice_kinds! {
     HistorySkipped, Note, "history entries that are left out; see --history";
     AllUsersDisabled, Note,
         "users that are imported as enabled, because the dump disables every user and Nacos ignores the flag";
-    LdapUser, Note, "users created by an LDAP login, which are imported without a password";
+    LdapUser, Note, "users created by an LDAP login, which are imported without a password; with [access.ldap] they log in as before and keep their roles";
     Vanished, Note, "configurations that were deleted while the source was being read";
     NamingOnly, Note, "the source runs with functionMode=naming, so it serves no configurations";
     ConfigOnly, Note, "the source runs with functionMode=config, so it has no services";

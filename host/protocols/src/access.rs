@@ -93,6 +93,9 @@ pub enum AccessDenied {
     /// The node has withdrawn, so its users and keys may be out of date.
     #[error("this node cannot verify credentials while its durable data is out of date. Ask another member")]
     Unverifiable,
+    /// The identity provider cannot be asked.
+    #[error("the identity provider is unavailable: try again later. `muster status` shows the cause")]
+    ProviderUnavailable,
 }
 
 impl AccessDenied {
@@ -120,7 +123,8 @@ impl AccessDenied {
             | Self::NoAdministrator
             | Self::ForeignOrigin
             | Self::MissingConsoleHeader
-            | Self::Unverifiable => self.to_string(),
+            | Self::Unverifiable
+            | Self::ProviderUnavailable => self.to_string(),
         }
     }
 
@@ -137,6 +141,7 @@ impl AccessDenied {
             Self::ForeignOrigin => "foreign-origin",
             Self::MissingConsoleHeader => "missing-header",
             Self::Unverifiable => "unverifiable",
+            Self::ProviderUnavailable => "provider-unavailable",
         }
     }
 }

@@ -128,6 +128,9 @@ impl EncodedCommand {
         if plugin.is_some_and(|fields| fields.starts_with(r#"":{"kind":"config-validator""#)) {
             return 9;
         }
+        if unwrapped.starts_with(r#"Access":{"assign-group-role""#) {
+            return 9;
+        }
         level_of(kind).max(level_of(audited.and_then(|(_, command)| command.split('"').next())))
     }
 
@@ -204,6 +207,17 @@ mod tests {
             let audited = Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(plain) }));
             assert_eq!(EncodedCommand::new(&audited).unwrap().level(), level.max(3));
         }
+    }
+
+    #[test]
+    fn a_role_for_a_group_needs_members_that_know_groups() {
+        let (role, group) = ("r".into(), "oidc-group:dev".into());
+        let assign = muster_core::access::AccessCommand::AssignGroupRole { role, group, at: Millis(1) };
+        let plain = Command::Access(Box::new(assign));
+        let audited =
+            Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(plain.clone()) }));
+        assert_eq!(plain.level(), 9);
+        assert_eq!([plain, audited].map(|command| EncodedCommand::new(&command).unwrap().level()), [9, 9]);
     }
 
     #[test]

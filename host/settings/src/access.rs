@@ -1,9 +1,14 @@
 //! `[access]`: authentication.
 
+use super::providers::{LdapSettings, OidcSettings};
 use super::reader::SectionReader;
 use super::values::words;
 use muster_base::secret::Secret;
+use std::path::PathBuf;
 use std::time::Duration;
+
+/// The highest value of `access.token-ttl`.
+pub const MAX_TOKEN_TTL: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// `[access]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +27,10 @@ pub struct AccessSettings {
     pub nacos_token_secret: Option<Secret>,
     /// How long Nacos's tokens are accepted, from the first start with that secret.
     pub nacos_token_window: Duration,
+    /// Logins at an OpenID Connect provider.
+    pub oidc: Option<OidcSettings>,
+    /// Logins with the passwords of an LDAP directory.
+    pub ldap: Option<LdapSettings>,
 }
 
 /// Whether authentication is required.
@@ -45,6 +54,8 @@ impl Default for AccessSettings {
             bootstrap_password: None,
             nacos_token_secret: None,
             nacos_token_window: Duration::from_secs(72 * 3600),
+            oidc: None,
+            ldap: None,
         }
     }
 }
@@ -61,7 +72,7 @@ impl AccessSettings {
             token_ttl: section.within(
                 "token-ttl",
                 default.token_ttl,
-                &(Duration::from_secs(60)..=Duration::from_secs(30 * 24 * 3600)),
+                &(Duration::from_secs(60)..=MAX_TOKEN_TTL),
             ),
             bootstrap_password: bootstrap_password.as_deref().map(Secret::new),
             nacos_token_secret: nacos_token_secret.as_deref().map(Secret::new),
@@ -70,6 +81,14 @@ impl AccessSettings {
                 default.nacos_token_window,
                 &(Duration::from_secs(1)..=Duration::from_secs(30 * 24 * 3600)),
             ),
+            oidc: section.optional_section("oidc", OidcSettings::read),
+            ldap: section.optional_section("ldap", LdapSettings::read),
         }
+    }
+
+    /// Returns the paths, for resolving relative ones.
+    pub(super) fn files(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let oidc = self.oidc.iter_mut().flat_map(|oidc| &mut oidc.ca);
+        oidc.chain(self.ldap.iter_mut().flat_map(|ldap| &mut ldap.ca))
     }
 }

@@ -22,6 +22,7 @@ mod naming;
 mod node;
 pub mod plugin_secrets;
 mod plugins;
+mod providers;
 mod reader;
 mod reload;
 mod renamed;
@@ -31,7 +32,7 @@ mod tree;
 mod validators;
 mod values;
 
-pub use access::{AccessMode, AccessSettings};
+pub use access::{AccessMode, AccessSettings, MAX_TOKEN_TTL};
 pub use cluster::{ClusterColor, MembershipSettings};
 pub use config::ConfigSettings;
 pub use dns::DnsSettings;
@@ -47,6 +48,7 @@ pub use plugins::{FILTER_TIMEOUT, FILTER_TIMEOUT_RANGE, STANDALONE};
 pub use plugins::{
     FilterPolicy, FilterSettings, GrantSettings, LookupSettings, PluginSettings, SubscriberSettings,
 };
+pub use providers::{LdapSettings, OidcSettings};
 pub use reload::{CurrentSettings, SettingsChanges, WrittenValues};
 pub use tree::{InvalidSetting, SettingLocation};
 pub use values::ByteSize;
@@ -384,6 +386,7 @@ impl Settings {
             SecretSource::File(path) => Some(path),
             _ => None,
         });
+        let files = files.chain(self.access.files());
         for path in
             paths.into_iter().flatten().chain(files).chain(self.grpc.tls.files()).chain(self.http.tls.files())
         {

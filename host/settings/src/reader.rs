@@ -134,6 +134,16 @@ impl<'a> SectionReader<'a> {
         self.inner(path, location, table, read)
     }
 
+    /// Reads the table `key`, or returns `None` if it is missing.
+    pub(super) fn optional_section<T>(
+        &mut self,
+        key: &'static str,
+        read: impl FnOnce(&mut SectionReader<'_>) -> T,
+    ) -> Option<T> {
+        let is_set = self.table.contains_key(key);
+        self.section(key, |section| is_set.then(|| read(section)))
+    }
+
     /// Reads every table of the list `key`, which may be missing.
     pub(super) fn list<T>(
         &mut self,

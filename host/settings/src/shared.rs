@@ -26,11 +26,27 @@ impl Settings {
             .map(|hook| (&hook.name, (&hook.plugin, &hook.filter, hook.settings.keys().collect::<Vec<_>>())));
         let mut trust_keys: Vec<_> = plugins.trust_keys.iter().map(|key| format!("{key:?}")).collect();
         trust_keys.sort();
+        // Members may reach a provider in different ways.
+        let oidc = access.oidc.as_ref().map(|oidc| {
+            (
+                &oidc.issuer,
+                &oidc.client_id,
+                &oidc.console_url,
+                &oidc.scopes,
+                &oidc.name_claim,
+                &oidc.groups_claim,
+            )
+        });
+        let ldap = access.ldap.as_ref().map(|ldap| {
+            [&ldap.base, &ldap.user_filter, &ldap.name_attribute, &ldap.group_base, &ldap.group_filter]
+        });
         let values: &[(&str, &dyn Debug)] = &[
             ("access.clients", &access.clients),
             ("access.administration", &access.administration),
             ("access.token-ttl", &access.token_ttl),
             ("access.nacos-token-secret", &access.nacos_token_secret.is_some()),
+            ("access.oidc", &oidc),
+            ("access.ldap", &ldap),
             ("naming.reconnect-grace", &naming.reconnect_grace),
             ("naming.empty-service-expiry", &naming.empty_service_expiry),
             ("naming.metadata-expiry", &naming.metadata_expiry),
@@ -79,6 +95,13 @@ mod tests {
         assert_eq!(differing("", local), [""; 0]);
         let shared = "[access]\nclients = 'login'\n[naming]\nprotection = 'off'";
         assert_eq!(differing("", shared), ["access.clients", "naming.protection"]);
+        let ldap = |rest: &str| format!("[access.ldap]\nbase = 'dc=example'\n{rest}");
+        let first = ldap("urls = ['ldaps://a']");
+        assert_eq!(
+            differing(&first, &ldap("urls = ['ldaps://b']\nbind-dn = 'b'\nbind-password = 'b'")),
+            [""; 0]
+        );
+        assert_eq!(differing(&first, &ldap("urls = ['ldaps://a']\ngroup-base = 'ou=a'")), ["access.ldap"]);
         let validator = "[[validator]]\nplugin = 'json-schema'\n";
         assert_eq!(differing("", validator), ["validator"]);
         assert_eq!(differing(validator, &format!("{validator}mode = 'refuse'")), ["validator"]);

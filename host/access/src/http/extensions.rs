@@ -60,6 +60,8 @@ fn me(call: &Call<'_>, _: GetCaller) -> Result<Caller, ApiError> {
     Ok(Caller {
         name: call.principal.name().map(Into::into),
         administrator: call.principal.is_administrator(),
+        groups: call.principal.groups().to_vec(),
+        roles: call.principal.roles().cloned().collect(),
     })
 }
 
@@ -84,7 +86,9 @@ fn check(call: &Call<'_>, request: CheckAccess) -> Result<AccessDecision, ApiErr
             let why = format!("{name} has expired");
             return Ok(AccessDecision { allowed: false, reason: DecisionReason::Expired, why, by: None });
         }
-        let text = format!("user {name} not found; for an API key, use key:NAME");
+        let text = format!(
+            "user {name} not found; for an API key, use key:NAME, and for a person at a provider, oidc-group:NAME or ldap-group:NAME"
+        );
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
     };
     let principal = call.app.principal(account, None);
@@ -112,7 +116,7 @@ fn check(call: &Call<'_>, request: CheckAccess) -> Result<AccessDecision, ApiErr
 }
 
 /// Write permission on users would otherwise allow privilege escalation.
-fn require_administrator(call: &Call<'_>) -> Result<(), AccessDenied> {
+pub(super) fn require_administrator(call: &Call<'_>) -> Result<(), AccessDenied> {
     if call.principal.is_administrator() { Ok(()) } else { Err(AccessDenied::Forbidden) }
 }
 

@@ -4,9 +4,14 @@
 mod audit;
 mod extensions;
 mod nacos;
+mod oidc;
+mod page;
+mod providers;
 mod session;
 
 use super::{AccessControl, AccessError};
+use crate::subject::LoginError;
+use http::StatusCode;
 use muster_core::access::{ResourceKind, ResourceRef};
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::{HttpRouteTable, codes};
@@ -26,6 +31,8 @@ const fn user_resource(name: &str) -> ResourceRef<'_> {
 pub fn routes(table: &mut HttpRouteTable, access: &Arc<AccessControl>) {
     nacos::routes(&mut table.scope(access, ResourceKind::Users));
     session::routes(&mut table.scope(access, ResourceKind::Users));
+    oidc::routes(&mut table.scope(access, ResourceKind::Users));
+    providers::routes(&mut table.scope(access, ResourceKind::Users));
     extensions::routes(&mut table.scope(access, ResourceKind::Users));
 }
 
@@ -35,6 +42,17 @@ impl From<AccessError> for ApiError {
             AccessError::Propose(error) if error.is_internal() => Self::internal(&error),
             AccessError::Propose(error) => Self::unavailable(&error),
             error => Self::bad_request(codes::PARAMETER_VALIDATE_ERROR, error.to_string()),
+        }
+    }
+}
+
+impl From<LoginError> for ApiError {
+    fn from(error: LoginError) -> Self {
+        match error {
+            LoginError::Denied(denied) => denied.into(),
+            LoginError::NoRole { .. } | LoginError::TooManyGroups(_) => {
+                Self::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, error.to_string())
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::{ALL_USERS, AccessControl, Call, user_resource};
 use crate::DEFAULT_ADMIN;
 use crate::monitor::truncate_name;
+use crate::subject::Subject;
 use http::StatusCode;
 use http::header::{AUTHORIZATION, HeaderValue};
 use muster_api::Route;
@@ -94,33 +95,36 @@ fn token_reply(token: &LoginToken) -> HttpResult {
 async fn login(call: &Call<'_>) -> HttpResult {
     let name = call.params.credential("username").map(str::trim).unwrap_or_default();
     let password = call.params.credential("password").unwrap_or_default();
-    match call.app.authenticate_password(name, password, client_ip(call)).await {
-        Ok(entry) => {
-            let (token, ttl) = call.app.issue_token(&entry, client_ip(call)).await?;
-            token_reply(&LoginToken {
-                access_token: token,
-                token_ttl: ttl,
-                global_admin: entry.account.is_admin,
-                username: entry.account.name.to_string(),
-                anonymous: false,
-            })
-        }
-        Err(AccessDenied::LoginThrottled(wait)) => {
-            let text = AccessDenied::LoginThrottled(wait).to_string();
-            Ok(reply::text(StatusCode::TOO_MANY_REQUESTS, text))
-        }
-        Err(_) if !call.app.requires_client_login() => {
-            // Random and unsigned.
-            token_reply(&LoginToken {
-                access_token: format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::random_token()),
-                token_ttl: ANONYMOUS_TOKEN_SECONDS,
-                global_admin: false,
-                username: truncate_name(name).into(),
-                anonymous: true,
-            })
-        }
-        Err(denied) => Ok(reply::text(StatusCode::FORBIDDEN, denied.to_string())),
+    let error = match call.app.authenticate_password(name, password, client_ip(call)).await {
+        Ok(subject) => return token_reply_for(call, &subject).await,
+        Err(error) => error,
+    };
+    let denial = error.denial();
+    if call.app.requires_client_login() || matches!(denial, AccessDenied::LoginThrottled(_)) {
+        return Ok(reply::text(ApiError::from(denial).status(), error.to_string()));
     }
+    token_reply(&LoginToken {
+        // Random and unsigned.
+        access_token: format!("{ANONYMOUS_TOKEN_PREFIX}{}", crate::files::random_token()),
+        token_ttl: ANONYMOUS_TOKEN_SECONDS,
+        global_admin: false,
+        username: truncate_name(name).into(),
+        anonymous: true,
+        refusal: (denial != AccessDenied::Unauthenticated).then(|| error.to_string()),
+    })
+}
+
+/// Responds with a new token.
+pub(super) async fn token_reply_for(call: &Call<'_>, subject: &Subject) -> HttpResult {
+    let (access_token, token_ttl) = call.app.issue_token(subject, client_ip(call)).await?;
+    token_reply(&LoginToken {
+        access_token,
+        token_ttl,
+        global_admin: subject.account().is_admin,
+        username: subject.account().name.to_string(),
+        anonymous: false,
+        refusal: None,
+    })
 }
 
 /// Creates the first administrator, once per cluster. Requires the bootstrap token rather than trusting the
@@ -211,9 +215,11 @@ async fn set_password(call: &Call<'_>) -> HttpResult {
 async fn change_password(call: &Call<'_>) -> HttpResult {
     let name = call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
     let (old, new) = (password(call, "oldPassword")?, password(call, "newPassword")?);
-    match call.app.authenticate_password(name, old, client_ip(call)).await {
+    match call.app.authenticate_password(name, old, client_ip(call)).await.map_err(|error| error.denial()) {
         Ok(_) => {}
-        Err(throttled @ AccessDenied::LoginThrottled(_)) => return Err(throttled.into()),
+        Err(denied @ (AccessDenied::LoginThrottled(_) | AccessDenied::ProviderUnavailable)) => {
+            return Err(denied.into());
+        }
         Err(_) => return reply::rest_failed(401, "Old password is invalid"),
     }
     call.app.set_password(name, new).await?;

@@ -4,7 +4,8 @@ use super::nacos::client_ip;
 use super::{AccessControl, Call};
 use http::header::{CACHE_CONTROL, HeaderValue, SET_COOKIE};
 use muster_api::access::{
-    AccessScope, EndSession, EndedSession, GetSession, KindAccess, Session, SessionAccess, StartSession,
+    AccessScope, EndSession, EndedSession, GetSession, KindAccess, Session, SessionAccess, StartOidcLogin,
+    StartSession,
 };
 use muster_core::access::{AccessRequirement, Action, Principal, ResourceKind, ResourceRef};
 use muster_protocols::access::AccessDenied;
@@ -54,7 +55,8 @@ fn describe(call: &Call<'_>, principal: &Principal) -> HttpResult {
         read: scope(principal, Action::Read, kind),
         write: scope(principal, Action::Write, kind),
     };
-    let permissions = principal.name().map(|name| call.app.0.accounts.permissions_of(name));
+    let permissions = principal.account.as_ref().map(|account| call.app.0.accounts.permissions_of(account));
+    let providers = &call.app.0.options.providers;
     let mut reply = respond::<GetSession>(&Session {
         auth_enabled: call.app.requires_client_login(),
         setup_required: !call.app.has_administrator(),
@@ -63,6 +65,10 @@ fn describe(call: &Call<'_>, principal: &Principal) -> HttpResult {
         expires_at: principal.login.as_ref().and_then(|login| login.expires).map(|at| at.0),
         permissions: permissions.iter().flatten().map(Into::into).collect(),
         cluster: call.app.0.options.cluster.clone(),
+        groups: principal.groups().to_vec(),
+        roles: principal.roles().cloned().collect(),
+        oidc_login_url: providers.oidc.as_ref().map(|oidc| oidc.url_of::<StartOidcLogin>()),
+        ldap: providers.ldap.is_some(),
         access: SessionAccess {
             services: access(ResourceKind::Services),
             configs: access(ResourceKind::Configs),

@@ -2,12 +2,14 @@
 
 mod audit;
 mod keys;
+mod providers;
 mod session;
 mod status;
 mod users;
 
 pub use audit::*;
 pub use keys::*;
+pub use providers::*;
 pub use session::*;
 pub use status::*;
 pub use users::*;
@@ -20,6 +22,9 @@ routes! {
     StartSession: Post "/v3/auth/session", Public => Session;
     EndSession: Delete "/v3/auth/session", Public => EndedSession;
     LogIn: Post "/v3/auth/user/login", Public => LoginToken, output = Output::Json;
+    StartOidcLogin: Get "/v3/auth/oidc/login", Public => (), output = Output::Stream("text/html");
+    FinishOidcLogin: Get "/v3/auth/oidc/callback", Public => (), output = Output::Stream("text/html");
+    RedeemLoginCode: Post "/v3/auth/oidc/token", Public => LoginToken, output = Output::Json;
     BootstrapAdministrator: Post "/v3/auth/user/admin", Public => Option<FirstAdministrator>;
     CreateUser: Post "/v3/auth/user", Write Users => String;
     SetPassword: Put "/v3/auth/user", Authenticated => String;
@@ -36,6 +41,8 @@ routes! {
     ListPermissions: Get "/v3/auth/permission/list", Read Users => Page<RolePermission>;
     PromoteUser: Post "/v3/admin/muster/access/administrator", Write Users => String;
     DemoteUser: Delete "/v3/admin/muster/access/administrator", Write Users => String;
+    EndLogins: Post "/v3/admin/muster/access/logout", Write Users => String;
+    TestProvider: Post "/v3/admin/muster/access/test", Write Users => ProviderTest;
     GetCaller: Get "/v3/admin/muster/access/me", Authenticated => Caller;
     CheckAccess: Get "/v3/admin/muster/access/check", Read Users => AccessDecision;
     ListRequirements: Get "/v3/admin/muster/access/rights", Public => Vec<RouteRequirement>;

@@ -54,6 +54,17 @@ types! {
         pub access: SessionAccess,
         /// Null unless `cluster.name` is set.
         pub cluster: Option<ClusterLabel>,
+        /// The groups at the identity provider that had a role at the login.
+        #[serde(default)]
+        pub groups: Vec<String>,
+        #[serde(default)]
+        pub roles: Vec<String>,
+        /// Where a browser starts a login at the OIDC provider. Null unless `access.oidc` is set.
+        #[serde(default)]
+        pub oidc_login_url: Option<String>,
+        /// Whether passwords of an LDAP directory are accepted.
+        #[serde(default)]
+        pub ldap: bool,
     }
 
     pub struct ClusterLabel {
@@ -79,7 +90,8 @@ types! {
 
     /// Get a token.
     ///
-    /// A failed login is answered in plain text, with status 403, or 429 while logins are throttled.
+    /// A failed login is answered in plain text, with status 403, or 429 while logins are throttled, or 503 while the
+    /// LDAP directory is unavailable.
     pub struct LogIn { pub username: String, pub password: Verbatim }
 
     pub struct LoginToken {
@@ -91,16 +103,27 @@ types! {
         /// Set if the login failed but clients need none. The token then grants nothing.
         #[serde(default, skip_serializing_if = "is_default")]
         pub anonymous: bool,
+        /// With `anonymous`: the cause, unless it is a wrong name or password.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub refusal: Option<String>,
     }
 
     /// Get the caller's identity.
     pub struct GetCaller {}
 
-    pub struct Caller { pub name: Option<String>, pub administrator: bool }
+    pub struct Caller {
+        pub name: Option<String>,
+        pub administrator: bool,
+        /// The groups at the identity provider that had a role at the login.
+        #[serde(default)]
+        pub groups: Vec<String>,
+        #[serde(default)]
+        pub roles: Vec<String>,
+    }
 
     /// Check whether a user may perform an action, and by which permission.
     pub struct CheckAccess {
-        /// A user, or `key:NAME`.
+        /// A user, `key:NAME`, `oidc-group:NAME` or `ldap-group:NAME`.
         pub user: String,
         /// `NAMESPACE:GROUP:config/NAME`, `NAMESPACE:GROUP:naming/NAME`, or a path such as `plugins/NAME`.
         pub resource: String,

@@ -38,6 +38,16 @@ types! {
         /// Older releases do not report it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub has_administrator: Option<bool>,
+        /// The identity providers that the member has tried to reach.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub providers: Vec<ProviderStatus>,
+    }
+
+    pub struct ProviderStatus {
+        #[schemars(extend("enum" = ["ldap", "oidc"]))]
+        pub name: String,
+        /// Why the last attempt failed. Null if it succeeded.
+        pub error: Option<String>,
     }
 
     pub struct LockedOutClient {

@@ -73,6 +73,8 @@ types! {
     pub struct SearchUsers { pub username: Option<String> }
 
     /// Assign a role to a user, creating the role if needed.
+    ///
+    /// The user may be a group of an identity provider: `oidc-group:NAME` or `ldap-group:NAME`.
     pub struct AssignRole { pub role: String, pub username: String }
 
     /// Remove a role from a user, or from all users.

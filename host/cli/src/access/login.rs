@@ -4,44 +4,83 @@ use crate::identity::{self, password};
 use crate::node_api::NodeClient;
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use http::header::AUTHORIZATION;
-use muster_api::access::{BootstrapAdministrator, GetCredentialFiles, LogIn};
+use muster_access::providers::s256;
+use muster_api::Route;
+use muster_api::access::{
+    BootstrapAdministrator, GetCredentialFiles, GetSession, LogIn, LoginToken, RedeemLoginCode,
+};
 use muster_api::common::Verbatim;
+use muster_base::escape;
 use muster_base::text::decode_bom;
 use serde_json::Value;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct LoginArgs {
-    /// User name
+    /// User name, local or in the LDAP directory
     #[arg(value_name = "USER", default_value = muster_access::DEFAULT_ADMIN)]
     user: String,
+    /// Log in at the OIDC provider: open the address that is printed in any browser, and paste the code that it shows
+    #[arg(long, conflicts_with = "user")]
+    sso: bool,
     #[command(flatten)]
     server: NodeClient,
 }
 
 pub(crate) fn log_in(login: &LoginArgs) -> Result<u8, Failure> {
     runtime()?.block_on(async {
-        let LoginArgs { user, server } = login;
-        let secret = password(&format!("password for {user}: "))?;
-        let token = token(server, user, secret.reveal()).await?;
-        let path = identity::store_login(&server.url, user, &token)?;
-        server.print(&format!("logged in as {user}; the token is stored in {}", path.display()));
+        let LoginArgs { user, sso, server } = login;
+        let token = if *sso { single_sign_on(server).await? } else { password_login(server, user).await? };
+        let path = identity::store_login(&server.url, &token.username, &token.access_token)?;
+        server.print(&format!(
+            "logged in as {}; the token is stored in {}",
+            escape::line(&token.username),
+            path.display()
+        ));
         Ok(exit::OK)
     })
 }
 
-async fn token(server: &NodeClient, user: &str, password: &str) -> Result<String, Failure> {
-    let request = LogIn { username: user.into(), password: Verbatim(password.into()) };
-    // The form carries the credentials, so disable the key file fallback.
-    let token = server
-        .send(&request, |request| request.with_header(AUTHORIZATION.as_str(), "none".into()).read_only())
-        .await?
-        .data;
+async fn password_login(server: &NodeClient, user: &str) -> Result<LoginToken, Failure> {
+    let secret = password(&format!("password for {user}: "))?;
+    let token =
+        send_login(server, &LogIn { username: user.into(), password: Verbatim(secret.reveal().into()) })
+            .await?;
     // With authentication disabled, a node accepts any password so that SDKs can connect.
     if token.anonymous {
-        return Err(Failure::failed(format!("{}: wrong user or password", server.url)));
+        let reason = token.refusal.as_deref().unwrap_or("wrong user or password");
+        return Err(Failure::failed(format!("{}: {reason}", server.url)));
     }
-    Ok(token.access_token)
+    Ok(token)
+}
+
+/// Needs neither a browser on this machine nor a port, so it works over SSH.
+async fn single_sign_on(server: &NodeClient) -> Result<LoginToken, Failure> {
+    let Some(url) = send_login(server, &GetSession {}).await?.oidc_login_url else {
+        return Err(Failure::failed(format!(
+            "{}: OIDC is not configured; log in with `muster login USER`",
+            server.url
+        )));
+    };
+    let verifier = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
+    eprint_line(&format!(
+        "Open this address in a browser, and sign in:\n\n{}?challenge={}\n",
+        escape::line(&url),
+        s256(&verifier)
+    ));
+    let code = password("code that the page shows: ")?;
+    send_login(
+        server,
+        &RedeemLoginCode { code: Verbatim(code.reveal().into()), verifier: Verbatim(verifier) },
+    )
+    .await
+}
+
+/// Sends a request of a login. It needs no other credentials, so the key file fallback is disabled.
+async fn send_login<R: Route>(server: &NodeClient, request: &R) -> Result<R::Response, Failure> {
+    let sent = server
+        .send(request, |request| request.with_header(AUTHORIZATION.as_str(), "none".into()).read_only());
+    Ok(sent.await?.data)
 }
 
 #[derive(Debug, clap::Args)]

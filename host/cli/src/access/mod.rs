@@ -5,6 +5,7 @@ mod disconnect;
 mod key;
 pub(crate) mod lockouts;
 mod login;
+mod providers;
 mod role;
 mod user;
 
@@ -14,7 +15,8 @@ pub(super) use login::{LoginArgs, LogoutArgs, log_in, log_out};
 use super::node_api::NodeClient;
 use super::{Failure, exit, print_line, runtime};
 use crate::output::OutputArgs;
-use muster_api::access::{AccountPage, Caller, CheckAccess, GetCaller};
+use muster_api::access::{AccountPage, Caller, CheckAccess, EndLogins, GetCaller};
+use muster_base::escape;
 use muster_server::permissions::{ApiPermission, apis};
 use serde_json::json;
 
@@ -26,7 +28,7 @@ pub(super) enum Command {
     /// only that user can read. From another machine, copy that file and pass it with --token-file.
     #[command(alias = "first")]
     Bootstrap(login::BootstrapArgs),
-    /// Show the current principal and whether it is an administrator
+    /// Show the current principal and whether it is an administrator; for OIDC and LDAP also its groups and roles
     Whoami {
         #[command(flatten)]
         output: OutputArgs,
@@ -37,7 +39,7 @@ pub(super) enum Command {
     ///
     /// Example: muster access check dana write dev:DEFAULT_GROUP:config/app.yaml
     Check {
-        /// User name, or key:NAME
+        /// User name, key:NAME, oidc-group:NAME or ldap-group:NAME
         user: String,
         /// read or write
         action: String,
@@ -60,6 +62,20 @@ pub(super) enum Command {
     ///
     /// Their ephemeral instances are removed. Connections with a valid login stay open.
     Disconnect(disconnect::DisconnectArgs),
+    /// End all logins of a person from OIDC or LDAP, on every member
+    ///
+    /// The person can log in again unless you also disable them at the provider.
+    Logout {
+        /// oidc:NAME or ldap:NAME
+        account: String,
+        #[command(flatten)]
+        server: NodeClient,
+    },
+    /// Try each step of a login at an identity provider, and show the one that fails
+    Test {
+        #[command(subcommand)]
+        command: providers::Command,
+    },
     /// Manage users
     User {
         #[command(subcommand)]
@@ -103,9 +119,12 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
             Command::Whoami { server, output } => {
                 let caller = server.call(&GetCaller {}).await?;
                 if !output.print(&caller.json)? {
-                    let Caller { name, administrator } = caller.data;
+                    let Caller { name, administrator, groups, roles } = caller.escaped()?;
                     let suffix = if administrator { " (administrator)" } else { "" };
                     server.print(&format!("{}{suffix}", name.as_deref().unwrap_or("anonymous")));
+                    if !groups.is_empty() {
+                        print_line(&format!("groups: {}\nroles: {}", groups.join(", "), roles.join(", ")));
+                    }
                 }
             }
             Command::Check { user, action, resource, server, output } => {
@@ -118,6 +137,11 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 return Ok(code);
             }
             Command::Permissions { text, output } => list_permissions(&text.unwrap_or_default(), output)?,
+            Command::Logout { account, server } => {
+                server.call(&EndLogins { username: account.clone() }).await?;
+                print_line(&format!("{}: logged out everywhere", escape::line(&account)));
+            }
+            Command::Test { command } => return command.run().await,
             Command::User { command } => command.run().await?,
             Command::Role { command } => command.run().await?,
             Command::Key { command } => command.run().await?,

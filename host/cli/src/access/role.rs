@@ -38,7 +38,7 @@ pub(crate) enum Command {
 pub(crate) struct RoleBindingArgs {
     /// Name of the role
     role: String,
-    /// Name of the user
+    /// Name of the user, or of a provider's group: oidc-group:NAME or ldap-group:NAME
     user: String,
     #[command(flatten)]
     server: NodeClient,

@@ -59,7 +59,8 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         }
         "no-password" => {
             "users of LDAP, disabled users and users without a bcrypt hash are locked, so their clients could not \
-             log in. Set a password with `muster access user password NAME` before the cut-over"
+             log in. Before the cut-over, configure [access.ldap], with which LDAP_NAME logs in as NAME and keeps its \
+             roles; give the others a password with `muster access user password NAME`"
         }
         "unusable-hash" => {
             "users whose hash is not bcrypt with a cost of 4 to 12 are locked. Set a password with \

@@ -1,6 +1,7 @@
 //! Commands that change users, roles and API keys.
 
 use super::{ApiKey, AuthPolicy, Permission, RedactedString, User};
+use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
 /// A deterministic change to users, roles or API keys.
@@ -47,8 +48,18 @@ pub enum AccessCommand {
         /// User name.
         user: String,
     },
+    /// Assigns a role to a provider's group, which exists only while it has roles. Replies
+    /// [`Reply::Missing`](crate::persist::Reply) if the group would be the first administrator.
+    AssignGroupRole {
+        /// The role.
+        role: String,
+        /// The group, with its prefix.
+        group: String,
+        /// The time since the Unix epoch.
+        at: Millis,
+    },
     /// Removes a role from one or all users. Replies [`Reply::Forbidden`](crate::persist::Reply) if no
-    /// administrator would remain.
+    /// administrator with a password would remain.
     #[serde(rename = "unbind")]
     UnassignRole {
         /// The role.

@@ -1,5 +1,6 @@
 //! The login behind a request, kept by subscriptions that outlive the request.
 
+use super::Identity;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -16,6 +17,8 @@ pub enum Credential {
     },
     /// An API key, identified by its digest.
     Key(Box<str>),
+    /// A login at an identity provider.
+    Provider(Arc<Identity>),
 }
 
 /// A successful authentication.
@@ -33,6 +36,6 @@ pub struct Login {
 pub enum LoginEnded {
     /// The token expired. The password is still valid, so the client can get a new token.
     Expired,
-    /// The password changed, the user or key was removed, or the key expired.
+    /// The password changed, the user or key was removed, the key expired, or a provider's login was ended or has no role.
     Revoked,
 }

@@ -6,6 +6,7 @@ mod lockout;
 mod login;
 mod permission;
 mod principal;
+mod provider;
 mod record;
 mod resource_pattern;
 mod resource_ref;
@@ -15,6 +16,7 @@ pub use lockout::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, Missin
 pub use login::{Credential, Login, LoginEnded};
 pub use permission::{Actions, InvalidPermission, Permission, PermissionSet};
 pub use principal::{Account, AnonymousAccess, Grant, Principal};
+pub use provider::{Identity, MAX_GROUP_CHARS, Provider, is_group, is_same_person};
 pub use record::{ADMINISTRATOR, AccessKey, AccessRow, ApiKey, AuthPolicy, RedactedString, Role, User};
 pub use resource_ref::ResourceRef;
 

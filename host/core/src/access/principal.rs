@@ -1,7 +1,9 @@
 //! The principal of a request and its current permissions.
 
 use super::lockout::{Lockout, MissingPermission};
-use super::{AccessRequirement, Action, Login, Permission, PermissionSet, ResourceKind, ResourceRef};
+use super::{
+    AccessRequirement, Action, Credential, Login, Permission, PermissionSet, ResourceKind, ResourceRef,
+};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -48,7 +50,7 @@ impl AnonymousAccess {
 /// An authenticated user or API key.
 #[derive(Clone, Debug)]
 pub struct Account {
-    /// User name, or `key:NAME` for an API key.
+    /// User name, `key:NAME` for an API key, or a provider's account such as `oidc:NAME`.
     pub name: Arc<str>,
     /// Whether the account has all permissions.
     pub is_admin: bool,
@@ -114,6 +116,19 @@ impl Principal {
     /// Returns the account name, or `None` if anonymous.
     pub fn name(&self) -> Option<&str> {
         self.account.as_ref().map(|account| &*account.name)
+    }
+
+    /// Returns the groups through which a provider's account has its roles.
+    pub fn groups(&self) -> &[String] {
+        match self.login.as_ref().map(|login| &login.credential) {
+            Some(Credential::Provider(identity)) => &identity.groups,
+            _ => &[],
+        }
+    }
+
+    /// Returns the account's roles.
+    pub fn roles(&self) -> impl Iterator<Item = &String> {
+        self.account.iter().flat_map(|account| &account.roles)
     }
 
     /// Returns whether the principal has administrative access.

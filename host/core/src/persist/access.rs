@@ -1,7 +1,9 @@
 //! Applies commands to users, roles and API keys.
 
 use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
-use crate::access::{ADMINISTRATOR, AccessCommand, AccessKey, AccessRow, Role, User};
+use crate::access::{
+    ADMINISTRATOR, AccessCommand, AccessKey, AccessRow, RedactedString, Role, User, is_group,
+};
 use std::collections::BTreeMap;
 
 fn key(key: AccessKey) -> RowKey {
@@ -64,7 +66,8 @@ impl<R: Rows> AccessTransaction<'_, R> {
         self.put_role(role, assigned);
         if let Some(mut user) = self.user(name)? {
             user.roles.remove(role);
-            self.put_user(name, user);
+            let row = (!is_group(name) || !user.roles.is_empty()).then_some(AccessRow::User(user));
+            self.changed.insert(AccessKey::User(name.to_owned()), row);
         }
         Ok(())
     }
@@ -95,7 +98,9 @@ impl<R: Rows> AccessTransaction<'_, R> {
                 }
             }
             AccessCommand::SetPassword { name, password, epoch } => {
-                let Some(user) = self.user(name)? else { return Ok(Reply::Missing) };
+                let Some(user) = self.user(name)?.filter(|_| !is_group(name)) else {
+                    return Ok(Reply::Missing);
+                };
                 self.put_user(name, User { password: password.clone(), epoch: *epoch, ..user });
             }
             AccessCommand::DeleteUser { name } => {
@@ -115,13 +120,27 @@ impl<R: Rows> AccessTransaction<'_, R> {
                 }
                 self.assign_role(role, name, user)?;
             }
+            AccessCommand::AssignGroupRole { role, group, at } => {
+                if !is_group(group) || (role == ADMINISTRATOR && self.role(role)?.users.is_empty()) {
+                    return Ok(Reply::Missing);
+                }
+                let new =
+                    || User { password: RedactedString::default(), epoch: 0, roles: [].into(), created: *at };
+                let user = self.user(group)?.unwrap_or_else(new);
+                if user.roles.contains(role) {
+                    return Ok(Reply::Exists);
+                }
+                self.assign_role(role, group, user)?;
+            }
             AccessCommand::UnassignRole { role, user } => {
                 let assigned = self.role(role)?.users;
                 let removed: Vec<String> = match user {
                     Some(user) => assigned.get(user).cloned().into_iter().collect(),
                     None => assigned.iter().cloned().collect(),
                 };
-                if role == ADMINISTRATOR && !removed.is_empty() && removed.len() == assigned.len() {
+                // Groups do not count: their provider may be down.
+                let is_none_left = || assigned.iter().all(|name| is_group(name) || removed.contains(name));
+                if role == ADMINISTRATOR && !removed.is_empty() && is_none_left() {
                     return Ok(Reply::Forbidden);
                 }
                 for name in removed {
@@ -182,7 +201,7 @@ pub(super) fn run<R: Rows>(rows: &R, command: &AccessCommand) -> Result<(Reply, 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::access::{AuthPolicy, Permission, RedactedString};
+    use crate::access::{AuthPolicy, Permission};
     use crate::persist::{Command, MemoryRows};
     use crate::time::Millis;
 
@@ -267,6 +286,42 @@ mod tests {
         assert_eq!(apply_command(&mut rows, AccessCommand::DeleteUser { name: "dana".into() }), Reply::Done);
         assert_eq!(role(&rows, "r"), None);
         assert_eq!(rows, MemoryRows::default());
+    }
+
+    fn assign_group(rows: &mut MemoryRows, role: &str, group: &str) -> Reply {
+        apply_command(
+            rows,
+            AccessCommand::AssignGroupRole { role: role.into(), group: group.into(), at: Millis(1) },
+        )
+    }
+
+    fn unassign(rows: &mut MemoryRows, role: &str, user: &str) -> Reply {
+        apply_command(rows, AccessCommand::UnassignRole { role: role.into(), user: Some(user.into()) })
+    }
+
+    #[test]
+    fn a_group_exists_only_while_it_has_roles_and_takes_no_password() {
+        let (mut rows, group) = (MemoryRows::default(), "oidc-group:dev");
+        assert_eq!(assign_group(&mut rows, "a", "dana"), Reply::Missing);
+        let replies = ["a", "a", "b"].map(|role| assign_group(&mut rows, role, group));
+        assert_eq!(replies, [Reply::Done, Reply::Exists, Reply::Done]);
+        let set_password =
+            AccessCommand::SetPassword { name: group.into(), password: RedactedString("h".into()), epoch: 1 };
+        assert_eq!(apply_command(&mut rows, set_password), Reply::Missing);
+        unassign(&mut rows, "a", group);
+        assert!(role(&rows, "b").unwrap().users.contains(group));
+        unassign(&mut rows, "b", group);
+        assert_eq!(rows, MemoryRows::default());
+    }
+
+    #[test]
+    fn a_group_is_neither_the_first_nor_the_last_administrator() {
+        let (mut rows, group) = (MemoryRows::default(), "ldap-group:platform");
+        assert_eq!(assign_group(&mut rows, ADMINISTRATOR, group), Reply::Missing);
+        create(&mut rows, "nacos", &[ADMINISTRATOR]);
+        assert_eq!(assign_group(&mut rows, ADMINISTRATOR, group), Reply::Done);
+        assert_eq!(unassign(&mut rows, ADMINISTRATOR, "nacos"), Reply::Forbidden);
+        assert_eq!(unassign(&mut rows, ADMINISTRATOR, group), Reply::Done);
     }
 
     #[test]

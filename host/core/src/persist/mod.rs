@@ -443,6 +443,7 @@ impl Command {
             Self::ImportConfig(_) => 7,
             Self::EnableHistoryAppend => 5,
             Self::AuditedHealth(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
+            Self::Access(command) if matches!(**command, AccessCommand::AssignGroupRole { .. }) => 9,
             Self::Access(_) | Self::Audited(_) => 3,
             Self::ConfigV2(_) | Self::Piece { .. } => 2,
             Self::Config(_) | Self::Namespace { .. } => 1,

@@ -23,7 +23,7 @@ impl From<AccessDenied> for HandlerError {
     fn from(denied: AccessDenied) -> Self {
         let code = match denied {
             AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => codes::OVER_THRESHOLD,
-            AccessDenied::Unverifiable => codes::FAIL,
+            AccessDenied::Unverifiable | AccessDenied::ProviderUnavailable => codes::FAIL,
             _ => codes::ACCESS_DENIED,
         };
         Self::Typed(GrpcFailure::with_error_code(code, denied.to_string()))

@@ -96,11 +96,11 @@ pub(super) fn session_token<'a>(
 
 /// Returns the name of the console's cookie. Browsers share cookies between the ports of a host, where other
 /// clusters may be.
-fn cluster_cookie(authenticator: &dyn Authenticator) -> String {
+pub(super) fn cluster_cookie(authenticator: &dyn Authenticator) -> String {
     authenticator.cluster_id().map_or_else(|| SESSION_COOKIE.into(), |id| format!("{SESSION_COOKIE}_{id}"))
 }
 
-fn cookie<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
+pub(super) fn cookie<'a>(head: &'a Parts, name: &str) -> Option<&'a str> {
     // Bytes, because the cookies of other applications on this host need not be ASCII.
     let lines = head.headers.get_all(COOKIE).into_iter();
     let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
@@ -120,7 +120,6 @@ pub(super) fn set_cookie(
     // The origin reveals TLS that ends at a proxy.
     let is_secure = head.extensions.get::<OverTls>().is_some()
         || header_text(&head.headers, ORIGIN).is_some_and(|origin| origin.starts_with("https://"));
-    let secure = if is_secure { "; Secure" } else { "" };
     let is_path = |path: &&str| {
         path.starts_with('/') && path.bytes().all(|byte| byte.is_ascii_graphic() && byte != b';')
     };
@@ -128,6 +127,17 @@ pub(super) fn set_cookie(
         Some(path) => (cluster_cookie(authenticator), path.trim_end_matches('/')),
         None => (SESSION_COOKIE.into(), context_path),
     };
+    session_cookie(&name, path, is_secure, token, seconds)
+}
+
+pub(super) fn session_cookie(
+    name: &str,
+    path: &str,
+    is_secure: bool,
+    token: &str,
+    seconds: u64,
+) -> Option<HeaderValue> {
+    let secure = if is_secure { "; Secure" } else { "" };
     let path = if path.is_empty() { "/" } else { path };
     format!("{name}={token}; Path={path}; Max-Age={seconds}; HttpOnly; SameSite=Strict{secure}")
         .try_into()

@@ -176,6 +176,28 @@ impl HttpRequest<'_> {
         browser::set_cookie(self.head, &**self.authenticator, context_path, token, seconds)
     }
 
+    /// Like [`HttpRequest::session_cookie`], for a console at `path` that did not send this request.
+    pub fn console_cookie(
+        &self,
+        path: &str,
+        is_secure: bool,
+        token: &str,
+        seconds: u64,
+    ) -> Option<HeaderValue> {
+        browser::session_cookie(
+            &browser::cluster_cookie(&**self.authenticator),
+            path,
+            is_secure,
+            token,
+            seconds,
+        )
+    }
+
+    /// Returns the value of a cookie.
+    pub fn cookie(&self, name: &str) -> Option<&str> {
+        browser::cookie(self.head, name)
+    }
+
     /// Returns a predicate that checks whether the caller may still be notified about a resource, for long
     /// polls.
     pub fn notification_check(&self) -> impl Fn(&ResourceRef<'_>) -> bool + Send + use<> {

@@ -210,7 +210,9 @@ impl From<AccessDenied> for ApiError {
     fn from(denied: AccessDenied) -> Self {
         let status = match denied {
             AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
-            AccessDenied::Unverifiable => return Self::unavailable(&denied),
+            AccessDenied::Unverifiable | AccessDenied::ProviderUnavailable => {
+                return Self::unavailable(&denied);
+            }
             _ => StatusCode::FORBIDDEN,
         };
         Self { status, kind: ApiErrorKind::Denied(denied, None) }

@@ -95,6 +95,7 @@ impl OpenedNode {
         };
         setup::bootstrap_password(settings, &secrets)?;
         setup::nacos_tokens(settings, &secrets)?;
+        setup::identity_providers(settings, &secrets)?;
         let key = setup::member_key(settings, &secrets)?;
         let Ports { http, grpc, cluster } = Ports::bind(settings)?;
         muster_base::self_connections::watch(http.1);

@@ -66,6 +66,9 @@ pub enum StartError {
     /// Nacos's token secret is not acceptable.
     #[error("access.nacos-token-secret: {0}")]
     NacosTokens(#[from] muster_access::NacosTokenError),
+    /// An identity provider's settings cannot be used.
+    #[error(transparent)]
+    Provider(#[from] muster_access::providers::InvalidProvider),
     /// A rate limit names an unknown API.
     #[error("limits.apis.{api:?}: there is no such API{}; `muster access permissions` lists them", .suggestion.as_ref().map_or_else(String::new, |suggestion| format!("; did you mean {suggestion:?}?")))]
     UnknownApi {
@@ -129,6 +132,7 @@ impl StartError {
             | Self::ClusterSecret(_)
             | Self::BootstrapPassword(_)
             | Self::NacosTokens(_)
+            | Self::Provider(_)
             | Self::UnknownApi { .. }
             | Self::NoClusterSecret { .. }
             | Self::MemberData { .. } => true,

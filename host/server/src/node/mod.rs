@@ -26,7 +26,7 @@ pub use data_dir::{DATA_FILE, DataDir, LOCK_FILE, ReadOnlyDataDir};
 pub use error::{RunError, StartError};
 pub use limits::rate_limits;
 pub use reload::SettingsReloader;
-pub use setup::{bootstrap_password, grpc_tls, http_tls, member_key, nacos_tokens};
+pub use setup::{bootstrap_password, grpc_tls, http_tls, identity_providers, member_key, nacos_tokens};
 pub use validators::{InvalidValidator, prepare_validators};
 
 use assemble::OpenedNode;

@@ -160,6 +160,7 @@ fn read(current: &Settings, clock: &Clock) -> Result<(Settings, SecretStore), Re
     setup::member_key(&newer, &secrets)?;
     setup::bootstrap_password(&newer, &secrets)?;
     setup::nacos_tokens(&newer, &secrets)?;
+    setup::identity_providers(&newer, &secrets)?;
     // If a section is unchanged, a bad certificate is not the fault of the settings.
     if newer.http.tls != current.http.tls {
         unexpired(setup::http_tls(&newer), clock)?;

@@ -4,6 +4,7 @@ use super::data_dir::{DATA_FILE, DataDir};
 use super::error::StartError;
 use super::{REQUESTS_SHARE, ShutdownStages};
 use crate::http::METRICS;
+use muster_access::providers::Providers;
 use muster_access::{AccessControl, AccountIndex};
 use muster_base::clock::Clock;
 use muster_base::secret::Secret;
@@ -124,6 +125,7 @@ pub(super) fn access(
             .transpose()?,
         directory: directory.clone(),
         cluster: cluster_label(settings),
+        providers: identity_providers(settings, secrets)?,
     };
     let access = AccessControl::new(accounts, store, clock, options);
     access.map_err(|source| StartError::File {
@@ -161,6 +163,11 @@ pub fn nacos_tokens(
     let Some(secret) = &settings.access.nacos_token_secret else { return Ok(None) };
     let (secret, window) = (secrets.resolve_reference(secret)?, settings.access.nacos_token_window);
     Ok(Some(muster_access::NacosTokens::load(&secret, window, &settings.node.data_dir)?))
+}
+
+/// Returns the clients of the OIDC provider and the LDAP directory. Contacts neither.
+pub fn identity_providers(settings: &Settings, secrets: &SecretStore) -> Result<Providers, StartError> {
+    Ok(Providers::load(&settings.access, secrets)?)
 }
 
 /// Capabilities announced to clients. Source: Nacos `AbilityKey`.

@@ -31,6 +31,7 @@ impl Impact {
             | Code::ServiceEmpty
             | Code::ConfigStale
             | Code::ReloadFailed
+            | Code::ProviderUnavailable
             | Code::CertificateExpiring
             // It becomes `PluginFailing` if it lasts.
             | Code::LookupFailing => Self::Notice,

@@ -155,6 +155,24 @@ impl<'a> Translation<'a> {
         bind.and_then(|bind| bind.rsplit_once(':')?.1.parse().ok()).unwrap_or(DEFAULT_PORT)
     }
 
+    /// Refuses a kind of login that is not set up, since its users would be locked out.
+    fn system_type(&mut self) {
+        let name = "NACOS_AUTH_SYSTEM_TYPE";
+        let kind = self.get(name).unwrap_or("nacos").to_ascii_lowercase();
+        let message = match kind.as_str() {
+            "nacos" => return,
+            "ldap" | "oidc" if tree::get(self.table, &format!("access.{kind}")).is_some() => return,
+            "ldap" => {
+                "needs [access.ldap]: set MUSTER_ACCESS__LDAP__URLS, __BASE, __BIND_DN and __BIND_PASSWORD"
+            }
+            "oidc" => {
+                "needs [access.oidc]: set MUSTER_ACCESS__OIDC__ISSUER, __CLIENT_ID, __CLIENT_SECRET and __CONSOLE_URL"
+            }
+            _ => "must be nacos, ldap or oidc. Remove it, and create users with `muster access user add`",
+        };
+        self.refuse(name, message);
+    }
+
     fn access(&mut self) {
         for (name, key) in
             [("NACOS_AUTH_ENABLE", "access.clients"), ("NACOS_AUTH_ADMIN_ENABLE", "access.administration")]
@@ -176,12 +194,7 @@ impl<'a> Translation<'a> {
             Some(secret) => self.set("NACOS_AUTH_TOKEN", "access.nacos-token-secret", secret),
             None => {}
         }
-        if self.get("NACOS_AUTH_SYSTEM_TYPE").is_some_and(|kind| !kind.eq_ignore_ascii_case("nacos")) {
-            self.refuse(
-                "NACOS_AUTH_SYSTEM_TYPE",
-                "only \"nacos\" is supported. Remove it, and create users with `muster access user add`",
-            );
-        }
+        self.system_type();
         if self.flag("NACOS_AUTH_USER_AGENT_AUTH_WHITE_ENABLE") == Some(true) {
             self.refuse(
                 "NACOS_AUTH_USER_AGENT_AUTH_WHITE_ENABLE",

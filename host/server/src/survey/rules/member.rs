@@ -2,6 +2,7 @@
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::{Finding, Problem};
+use muster_api::access::ProviderStatus;
 use muster_api::members::{MemberCondition, RaftCorruption, ServerCertificate, StatusReport};
 use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
@@ -34,7 +35,8 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
     };
     let local = [quarantine(name, status), disk(name, status), lookup(member), reload(name, status)];
     let certificates = status.certificates.iter().flatten().map(|one| certificate(name, one));
-    replication.into_iter().chain(local).chain(certificates).flatten().collect()
+    let providers = status.access.iter().flat_map(|access| &access.providers).map(|one| provider(name, one));
+    replication.into_iter().chain(local).chain(certificates).chain(providers).flatten().collect()
 }
 
 fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
@@ -179,6 +181,17 @@ fn reload(name: &str, status: &StatusReport) -> Option<Problem> {
     let advice =
         "it keeps the previous values, but may not start again; fix the error in its log, and send SIGHUP";
     Some(Problem::of_member(Code::ReloadFailed, name, what, advice).with_detail(Some(reason)))
+}
+
+fn provider(member: &str, ProviderStatus { name, error }: &ProviderStatus) -> Option<Problem> {
+    let title = if name == "ldap" { "LDAP directory" } else { "OIDC provider" };
+    let detail = format!("the {title} is unavailable: {}", error.as_ref()?);
+    let advice =
+        format!("new logins fail, while tokens, keys and local users work; run `muster access test {name}`");
+    Some(
+        Problem::of_member(Code::ProviderUnavailable, member, format!("on {member}, {detail}"), advice)
+            .with_detail(Some(&detail)),
+    )
 }
 
 fn certificate(

@@ -1,0 +1,92 @@
+//! Turns the people that a provider vouches for into accounts.
+//!
+//! A login writes no row. Its token names the groups that had a role, and their current roles are looked up when it
+//! is used. So a change in Muster applies at once, and a change at the provider at the next login.
+
+use crate::AccessControl;
+use crate::migration::is_locked;
+use crate::providers::Person;
+use crate::subject::{LoginError, Subject};
+use muster_core::Millis;
+use muster_core::access::{Account, Identity, Provider, is_group};
+use muster_protocols::access::AccessDenied;
+use quick_cache::sync::Cache;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// Prefix of the users that Nacos creates for LDAP logins. Source: Nacos `AuthConstants.LDAP_PREFIX`.
+const NACOS_LDAP_PREFIX: &str = "LDAP_";
+/// Maximum size of an identity as JSON, which keeps its token within the 4,096 bytes of a cookie.
+const MAX_IDENTITY_BYTES: usize = 2_300;
+const MAX_CACHED_IDENTITIES: usize = 16_384;
+
+/// Accounts by identity, each with the number of changes to users and roles that preceded its lookup. Every push to
+/// a subscriber needs one.
+pub(crate) struct IdentityCache(Cache<Arc<Identity>, (u64, Option<Arc<Account>>)>);
+
+impl IdentityCache {
+    pub(crate) fn new() -> Self {
+        Self(Cache::new(MAX_CACHED_IDENTITIES))
+    }
+}
+
+impl AccessControl {
+    /// Logs in a person for whom the provider was asked at the date `verified`.
+    ///
+    /// # Errors
+    /// Fails if none of the person's groups has a role, or too many have.
+    pub(crate) fn admit(&self, person: &Person, verified: Millis) -> Result<Subject, LoginError> {
+        let Person { provider, account, groups } = person;
+        let mut rows: Vec<_> = groups.iter().filter_map(|group| provider.group(group)).collect();
+        if let Some((Provider::Ldap, name)) = Provider::of_account(account) {
+            // Nacos creates a user for each spelling that was typed.
+            let is_imported =
+                |row: &str| row.strip_prefix(NACOS_LDAP_PREFIX).is_some_and(|old| old.to_lowercase() == name);
+            rows.extend(self.0.accounts.user_names(is_imported));
+        }
+        rows.retain(|row| !self.lent_roles(row).is_empty());
+        if rows.is_empty() {
+            return Err(LoginError::NoRole {
+                provider: *provider,
+                account: account.clone(),
+                groups: groups.clone(),
+            });
+        }
+        rows.sort();
+        rows.dedup();
+        let identity = Arc::new(Identity { account: account.clone(), groups: rows, verified });
+        if !serde_json::to_vec(&identity).is_ok_and(|json| json.len() <= MAX_IDENTITY_BYTES) {
+            return Err(LoginError::TooManyGroups(account.clone()));
+        }
+        let account = self.account_of(&identity).ok_or(AccessDenied::Expired)?;
+        Ok(Subject::External(identity, account))
+    }
+
+    /// Returns the current account of an earlier login, or `None` if that has ended or has no role any more.
+    pub(crate) fn account_of(&self, identity: &Arc<Identity>) -> Option<Arc<Account>> {
+        // Read before the lookup, so that a concurrent change invalidates the cached result.
+        let (cache, changes) = (&self.0.identities.0, self.0.accounts.change_count());
+        if let Some((_, account)) = cache.get(identity).filter(|(cached_at, _)| *cached_at == changes) {
+            return account;
+        }
+        let account = self.look_up_identity(identity);
+        cache.insert(identity.clone(), (changes, account.clone()));
+        account
+    }
+
+    fn look_up_identity(&self, identity: &Identity) -> Option<Arc<Account>> {
+        let (provider, _) = Provider::of_account(&identity.account)?;
+        if !self.0.options.providers.has(provider) || self.0.accounts.is_logged_out(identity) {
+            return None;
+        }
+        let roles: BTreeSet<_> = identity.groups.iter().flat_map(|row| self.lent_roles(row)).collect();
+        (!roles.is_empty()).then(|| Arc::new(self.0.accounts.account_with(&identity.account, roles)))
+    }
+
+    /// Returns the roles of a group, or of an imported user. One that has a password is a local user, and lends none.
+    fn lent_roles(&self, row: &str) -> BTreeSet<String> {
+        let entry =
+            self.0.accounts.user_or_group(row).filter(|entry| is_group(row) || is_locked(&entry.user));
+        entry.map(|entry| entry.user.roles.clone()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,109 @@
+//! Clients of the identity providers. They find out who a person is; the rest of the crate decides what that allows.
+
+mod gate;
+pub mod id_token;
+mod ldap;
+mod oidc;
+mod outcome;
+
+pub use oidc::s256;
+pub(crate) use oidc::{AuthorizationSecrets, OidcClient};
+pub(crate) use outcome::{Person, ProviderError, Steps};
+
+use ldap::LdapClient;
+use muster_api::access::ProviderStatus;
+use muster_base::tasks::TaskResult;
+use muster_client::Tls;
+use muster_core::access::Provider;
+use muster_settings::AccessSettings;
+use muster_settings::plugin_secrets::SecretStore;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+/// Interval at which the providers are contacted, so that the status is current without logins.
+const PROBE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A provider's setting cannot be used.
+#[derive(Debug, thiserror::Error)]
+#[error("access.{key}: {reason}")]
+pub struct InvalidProvider {
+    key: &'static str,
+    reason: String,
+}
+
+fn invalid<E: ToString>(key: &'static str) -> impl Fn(E) -> InvalidProvider {
+    move |error| InvalidProvider { key, reason: error.to_string() }
+}
+
+/// The configured identity providers.
+#[derive(Clone, Default)]
+pub struct Providers {
+    pub(crate) oidc: Option<Arc<OidcClient>>,
+    pub(crate) ldap: Option<Arc<LdapClient>>,
+}
+
+impl std::fmt::Debug for Providers {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Providers").finish_non_exhaustive()
+    }
+}
+
+impl Providers {
+    /// Prepares the clients without contacting a provider. Secrets are read again for each login.
+    ///
+    /// # Errors
+    /// Fails if a secret is missing, or a CA file or a filter is invalid.
+    pub fn load(settings: &AccessSettings, secrets: &SecretStore) -> Result<Self, InvalidProvider> {
+        let mut providers = Self::default();
+        if let Some(oidc) = &settings.oidc {
+            if let Some(secret) = &oidc.client_secret {
+                secrets.resolve_reference(secret).map_err(invalid("oidc.client-secret"))?;
+            }
+            let tls = Tls::load(oidc.ca.as_deref(), None).map_err(invalid("oidc.ca"))?;
+            providers.oidc = Some(Arc::new(OidcClient::new(oidc.clone(), tls, secrets.clone())));
+        }
+        if let Some(ldap) = &settings.ldap {
+            if let Some((_, password)) = &ldap.bind {
+                secrets.resolve_reference(password).map_err(invalid("ldap.bind-password"))?;
+            }
+            for (key, filter) in
+                [("ldap.user-filter", &ldap.user_filter), ("ldap.group-filter", &ldap.group_filter)]
+            {
+                ldap3::parse_filter(filter).map_err(|()| invalid(key)("is not a valid LDAP filter"))?;
+            }
+            let tls = Tls::load(ldap.ca.as_deref(), None).map_err(invalid("ldap.ca"))?;
+            providers.ldap = Some(Arc::new(LdapClient::new(ldap.clone(), tls, secrets.clone())));
+        }
+        Ok(providers)
+    }
+
+    pub(crate) const fn has(&self, provider: Provider) -> bool {
+        match provider {
+            Provider::Oidc => self.oidc.is_some(),
+            Provider::Ldap => self.ldap.is_some(),
+        }
+    }
+
+    pub(crate) fn status(&self) -> Vec<ProviderStatus> {
+        let gates = self.ldap.iter().map(|ldap| &ldap.gate).chain(self.oidc.iter().map(|oidc| &oidc.gate));
+        gates.filter_map(gate::ProviderGate::status).collect()
+    }
+
+    /// Contacts the providers periodically. Their gates record the results.
+    pub(crate) async fn watch(self, stop: CancellationToken) -> TaskResult {
+        let probe = async {
+            loop {
+                if let Some(oidc) = &self.oidc {
+                    let _ = oidc.gate.call(oidc.discover()).await;
+                }
+                if let Some(ldap) = &self.ldap {
+                    let _ = ldap.gate.call(ldap.probe(&mut Steps::default())).await;
+                }
+                tokio::time::sleep(PROBE_INTERVAL).await;
+            }
+        };
+        stop.run_until_cancelled(probe).await;
+        Ok(())
+    }
+}

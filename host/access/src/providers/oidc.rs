@@ -1,0 +1,341 @@
+//! The client of an OpenID Connect provider: the authorization code flow with PKCE (RFC 7636).
+//!
+//! Nothing is cached. Logins are rare, and each reads the provider's metadata and keys, so a rotation applies at once.
+
+use super::gate::ProviderGate;
+use super::id_token::{ExpectedClaims, KeySet};
+use super::outcome::ProviderError::{self, Refused, Unavailable};
+use super::outcome::{Person, Steps, quote};
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use bytes::Bytes;
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use http::request::Builder;
+use http::{Request, Response, StatusCode};
+use muster_api::Route;
+use muster_api::access::FinishOidcLogin;
+use muster_client::{Client, Tls};
+use muster_core::Millis;
+use muster_core::access::Provider;
+use muster_settings::OidcSettings;
+use muster_settings::plugin_secrets::SecretStore;
+use ring::digest::{SHA256, digest};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::time::Duration;
+
+/// Time for all requests of one step of a login. A browser waits, not an SDK.
+const TIMEOUT: Duration = Duration::from_secs(15);
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
+type Claims = Map<String, Value>;
+
+/// The discovery document (OpenID Connect Discovery 1.0).
+#[derive(Deserialize)]
+pub(crate) struct ProviderMetadata {
+    issuer: String,
+    authorization_endpoint: String,
+    token_endpoint: String,
+    jwks_uri: String,
+    userinfo_endpoint: Option<String>,
+    token_endpoint_auth_methods_supported: Option<Vec<String>>,
+}
+
+/// A response of the token endpoint.
+#[derive(Default, Deserialize)]
+struct TokenResponse {
+    id_token: Option<String>,
+    access_token: Option<String>,
+    error: Option<String>,
+}
+
+/// The random values that tie the provider's answers to one login.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct AuthorizationSecrets {
+    pub(crate) state: String,
+    nonce: String,
+    verifier: String,
+}
+
+impl AuthorizationSecrets {
+    pub(crate) fn random() -> Self {
+        let random = || URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>());
+        Self { state: random(), nonce: random(), verifier: random() }
+    }
+}
+
+/// Returns the challenge for a verifier, by PKCE's method `S256`.
+pub fn s256(verifier: &str) -> String {
+    URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes()))
+}
+
+pub(crate) struct OidcClient {
+    pub(crate) gate: ProviderGate,
+    pub(crate) settings: OidcSettings,
+    http: Client,
+    secrets: SecretStore,
+}
+
+impl OidcClient {
+    pub(super) fn new(settings: OidcSettings, tls: Tls, secrets: SecretStore) -> Self {
+        Self {
+            gate: ProviderGate::new(Provider::Oidc, TIMEOUT),
+            settings,
+            http: Client::new(Some(tls)),
+            secrets,
+        }
+    }
+
+    /// Returns the address of a route in browsers.
+    pub(crate) fn url_of<R: Route>(&self) -> String {
+        format!("{}{}", self.settings.console_url, R::PATH)
+    }
+
+    /// Returns the address at which a person logs in.
+    pub(crate) async fn authorization_url(
+        &self,
+        secrets: &AuthorizationSecrets,
+    ) -> Result<String, ProviderError> {
+        let endpoint = self.discover().await?.authorization_endpoint;
+        let query = form(&[
+            ("response_type", "code"),
+            ("client_id", &self.settings.client_id),
+            ("redirect_uri", &self.url_of::<FinishOidcLogin>()),
+            ("scope", &self.settings.scopes.join(" ")),
+            ("state", &secrets.state),
+            ("nonce", &secrets.nonce),
+            ("code_challenge", &s256(&secrets.verifier)),
+            ("code_challenge_method", "S256"),
+        ]);
+        Ok(format!("{endpoint}{}{query}", if endpoint.contains('?') { '&' } else { '?' }))
+    }
+
+    /// Exchanges an authorization code for the person who logged in.
+    pub(crate) async fn redeem(
+        &self,
+        code: &str,
+        secrets: &AuthorizationSecrets,
+        date: Millis,
+    ) -> Result<Person, ProviderError> {
+        let OidcSettings { issuer, client_id, name_claim, groups_claim, .. } = &self.settings;
+        let metadata = self.discover().await?;
+        let tokens = self.request_tokens(&metadata, code, &secrets.verifier).await?;
+        let id_token =
+            tokens.id_token.ok_or_else(|| Unavailable("the token endpoint returned no ID token".into()))?;
+        let expected = ExpectedClaims { issuer, client_id, nonce: &secrets.nonce, now: date.0 / 1_000 };
+        let claims = self.keys(&metadata).await?.verify(&id_token, &expected);
+        let mut sources = vec![claims.map_err(|error| Refused(format!("the ID token is invalid: {error}")))?];
+        // Entra ID replaces more than 200 groups with a reference.
+        if sources[0].get("_claim_names").is_some_and(|names| names.get(groups_claim).is_some()) {
+            let text = "the provider left out your groups, because you are in too many groups. An administrator can limit \
+                        its groups claim to the groups of this application";
+            return Err(Refused(text.into()));
+        }
+        if [name_claim, groups_claim].iter().any(|name| claim(&sources[0], name).is_none())
+            && let (Some(url), Some(token)) = (&metadata.userinfo_endpoint, tokens.access_token)
+        {
+            let request = Request::get(url).header(AUTHORIZATION, format!("Bearer {token}"));
+            let info: Claims = self.get("UserInfo", request).await?;
+            if info.get("sub") != sources[0].get("sub") {
+                return Err(Refused("UserInfo describes another user than the ID token".into()));
+            }
+            sources.push(info);
+        }
+        person(&sources, name_claim, groups_claim)
+    }
+
+    /// Tries what can be tried without a person.
+    pub(crate) async fn test(&self, steps: &mut Steps) -> Result<(), ProviderError> {
+        steps.begin("discovery");
+        let metadata = self.discover().await?;
+        steps.pass(&self.settings.issuer);
+        steps.begin("keys");
+        steps.pass(format!("{} for RS256, PS256 or ES256", self.keys(&metadata).await?.usable()));
+        steps.begin("client");
+        // A provider authenticates the client before it refuses the made-up code.
+        let AuthorizationSecrets { state: code, verifier, .. } = AuthorizationSecrets::random();
+        if let Err(error @ Unavailable(_)) = self.request_tokens(&metadata, &code, &verifier).await {
+            return Err(error);
+        }
+        steps.pass(format!("the token endpoint does not refuse the client {}", self.settings.client_id));
+        steps.begin("redirect");
+        steps.pass(self.url_of::<FinishOidcLogin>());
+        Ok(())
+    }
+
+    pub(crate) async fn discover(&self) -> Result<ProviderMetadata, ProviderError> {
+        let OidcSettings { issuer, insecure, .. } = &self.settings;
+        let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+        let metadata: ProviderMetadata = self.get(&url, Request::get(&url)).await?;
+        if metadata.issuer != *issuer {
+            return Err(Unavailable(format!(
+                "the provider's issuer is {}; check issuer",
+                quote(&metadata.issuer)
+            )));
+        }
+        let allows_plain = *insecure || issuer.starts_with("http://");
+        let is_allowed = |url: &str| {
+            let has_scheme = url.starts_with("https://") || (allows_plain && url.starts_with("http://"));
+            has_scheme && url.bytes().all(|byte| byte.is_ascii_graphic())
+        };
+        let endpoints = [&metadata.authorization_endpoint, &metadata.token_endpoint, &metadata.jwks_uri];
+        let refused = endpoints.into_iter().chain(&metadata.userinfo_endpoint).find(|url| !is_allowed(url));
+        match refused {
+            Some(url) => {
+                Err(Unavailable(format!("the provider's endpoint {} is not an https:// URL", quote(url))))
+            }
+            None => Ok(metadata),
+        }
+    }
+
+    async fn keys(&self, metadata: &ProviderMetadata) -> Result<KeySet, ProviderError> {
+        let keys: KeySet = self.get("the provider's keys", Request::get(&metadata.jwks_uri)).await?;
+        if keys.usable() == 0 {
+            return Err(Unavailable("the provider has no key for RS256, PS256 or ES256".into()));
+        }
+        Ok(keys)
+    }
+
+    async fn request_tokens(
+        &self,
+        metadata: &ProviderMetadata,
+        code: &str,
+        verifier: &str,
+    ) -> Result<TokenResponse, ProviderError> {
+        let (id, redirect_uri) = (self.settings.client_id.as_str(), self.url_of::<FinishOidcLogin>());
+        let secret =
+            self.settings.client_secret.as_ref().map(|secret| self.secrets.resolve_reference(secret));
+        let secret = secret.transpose().map_err(|error| Unavailable(error.to_string()))?;
+        let mut fields = vec![
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", &redirect_uri),
+            ("code_verifier", verifier),
+        ];
+        let mut request =
+            Request::post(&metadata.token_endpoint).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        let offers = |method| {
+            metadata.token_endpoint_auth_methods_supported.iter().flatten().any(|offered| offered == method)
+        };
+        match &secret {
+            None => fields.push(("client_id", id)),
+            Some(secret) if offers("client_secret_post") && !offers("client_secret_basic") => {
+                fields.extend([("client_id", id), ("client_secret", secret.reveal())]);
+            }
+            Some(secret) => {
+                // RFC 6749, section 2.3.1.
+                let pair = [id, secret.reveal()]
+                    .map(|part| form_urlencoded::byte_serialize(part.as_bytes()).collect::<String>());
+                request = request.header(AUTHORIZATION, format!("Basic {}", STANDARD.encode(pair.join(":"))));
+            }
+        }
+        let response = self.send("the token endpoint", request, form(&fields).into()).await?;
+        let tokens: TokenResponse = serde_json::from_slice(response.body()).unwrap_or_default();
+        // The error's description is left out, because it may repeat the code.
+        match (response.status(), tokens.error.as_deref()) {
+            (StatusCode::OK, None) => Ok(tokens),
+            (StatusCode::UNAUTHORIZED, _) | (_, Some("invalid_client" | "unauthorized_client")) => {
+                Err(Unavailable(
+                    "the token endpoint refuses the client; check client-id and client-secret".into(),
+                ))
+            }
+            (status, Some(error)) if !status.is_server_error() => {
+                Err(Refused(format!("the provider refused the login: {}", quote(&error))))
+            }
+            (status, _) => Err(Unavailable(format!("the token endpoint answered {status}"))),
+        }
+    }
+
+    async fn get<T: DeserializeOwned>(&self, what: &str, request: Builder) -> Result<T, ProviderError> {
+        let response = self.send(what, request, Bytes::new()).await?;
+        if response.status() != StatusCode::OK {
+            return Err(Unavailable(format!("cannot read {what}: status {}", response.status())));
+        }
+        serde_json::from_slice(response.body())
+            .map_err(|error| Unavailable(format!("cannot read {what}: {}", quote(&error))))
+    }
+
+    async fn send(
+        &self,
+        what: &str,
+        request: Builder,
+        body: Bytes,
+    ) -> Result<Response<Bytes>, ProviderError> {
+        let failed = |error: String| Unavailable(format!("cannot reach {what}: {error}"));
+        let request =
+            request.header(ACCEPT, "application/json").body(body).map_err(|error| failed(quote(&error)))?;
+        self.http.fetch(request, TIMEOUT, MAX_RESPONSE_BYTES).await.map_err(|error| failed(quote(&error)))
+    }
+}
+
+fn form(fields: &[(&str, &str)]) -> String {
+    form_urlencoded::Serializer::new(String::new()).extend_pairs(fields).finish()
+}
+
+/// Returns the claim `name`. If there is none, the dots in the name descend into objects.
+fn claim<'c>(claims: &'c Claims, name: &str) -> Option<&'c Value> {
+    let nested = || {
+        let mut path = name.split('.');
+        let first = claims.get(path.next()?)?;
+        path.try_fold(first, |value, key| value.get(key))
+    };
+    claims.get(name).or_else(nested).filter(|value| !value.is_null())
+}
+
+/// Reads a person from verified claims. Each claim is taken from the first source that has it.
+fn person(sources: &[Claims], name_claim: &str, groups_claim: &str) -> Result<Person, ProviderError> {
+    let groups = match sources.iter().find_map(|claims| claim(claims, groups_claim)) {
+        Some(Value::Array(groups)) => groups.iter().filter_map(Value::as_str).map(Into::into).collect(),
+        Some(Value::String(group)) => vec![group.clone()],
+        _ => Vec::new(),
+    };
+    // People can often enter any address.
+    let is_verified = |claims: &&Claims| {
+        name_claim != "email"
+            || claims.get("email_verified").is_some_and(|flag| flag == true || flag == "true")
+    };
+    let name = sources.iter().filter(is_verified).find_map(|claims| claim(claims, name_claim)?.as_str());
+    name.and_then(|name| Person::new(Provider::Oidc, name, groups)).ok_or_else(|| {
+        let condition = if name_claim == "email" { " with email_verified" } else { "" };
+        Refused(format!("the provider sent no usable claim {name_claim}{condition}; check name-claim and scopes in access.oidc"))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn read(sources: Value, name_claim: &str, groups_claim: &str) -> Option<(String, Vec<String>)> {
+        let sources: Vec<Claims> = serde_json::from_value(sources).unwrap();
+        person(&sources, name_claim, groups_claim).ok().map(|person| (person.account, person.groups))
+    }
+
+    #[test]
+    fn groups_are_found_by_name_or_path() {
+        let sources =
+            json!([{"n": "dana", "a": {"b": ["dev", 1, "x\ny"]}}, {"n": "lee", "https://a.b/c": "ops"}]);
+        for (claim, expected) in
+            [("a.b", &["dev"][..]), ("https://a.b/c", &["ops"]), ("a", &[]), ("a.c", &[])]
+        {
+            let (account, groups) = read(sources.clone(), "n", claim).unwrap();
+            assert!(account == "oidc:dana" && groups == expected, "{claim}: {account} {groups:?}");
+        }
+    }
+
+    #[test]
+    fn an_address_names_a_person_only_if_it_is_verified() {
+        assert!(read(json!([{"email": "a@b", "email_verified": true}]), "email", "g").is_some());
+        assert_eq!(read(json!([{"email": "a@b", "email_verified": false}]), "email", "g"), None);
+        assert_eq!(read(json!([{"email": "a@b"}, {"email_verified": true}]), "email", "g"), None);
+    }
+
+    #[test]
+    fn the_challenge_is_that_of_rfc_7636() {
+        assert_eq!(
+            s256("dBjftJeZ4CVP-mB92K27uhbUJU1p1r_wW1gFWFOEjXk"),
+            "E9Melhoa2OwvFrEMTJguCHaoeK1t8URWbuGJSstw-cM"
+        );
+    }
+}

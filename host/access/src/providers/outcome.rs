@@ -1,0 +1,70 @@
+//! What a call to a provider yields.
+
+use muster_api::access::ProviderTestStep;
+use muster_base::escape;
+use muster_core::access::Provider;
+
+/// Maximum length of a text from a provider that a message quotes.
+const MAX_QUOTED_CHARS: usize = 300;
+
+/// A person whom a provider has authenticated.
+#[derive(Debug)]
+pub(crate) struct Person {
+    pub(crate) provider: Provider,
+    /// The result of [`Provider::account`].
+    pub(crate) account: String,
+    /// Without a prefix.
+    pub(crate) groups: Vec<String>,
+}
+
+impl Person {
+    /// Returns `None` if the name is invalid. Leaves out the groups that can have no role because of their names.
+    pub(super) fn new(provider: Provider, name: &str, mut groups: Vec<String>) -> Option<Self> {
+        groups.retain(|group| provider.group(group).is_some());
+        groups.sort();
+        Some(Self { provider, account: provider.account(name)?, groups })
+    }
+}
+
+/// Why a provider authenticated nobody. The texts contain no secret.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ProviderError {
+    /// The provider works, but this login is not valid.
+    #[error("{0}")]
+    Refused(String),
+    /// The provider is down, or the settings do not fit it.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// Makes a provider's text fit for a message.
+pub(super) fn quote(text: &impl ToString) -> String {
+    escape::line(&text.to_string().chars().take(MAX_QUOTED_CHARS).collect::<String>()).into_owned()
+}
+
+/// The progress of a call, for `muster access test`.
+#[derive(Default)]
+pub(crate) struct Steps {
+    passed: Vec<ProviderTestStep>,
+    current: &'static str,
+}
+
+impl Steps {
+    pub(crate) const fn begin(&mut self, name: &'static str) {
+        self.current = name;
+    }
+
+    pub(crate) fn pass(&mut self, detail: impl Into<String>) {
+        self.passed.push(ProviderTestStep { name: self.current.into(), ok: true, detail: detail.into() });
+    }
+
+    /// Returns the steps, with `failure` as the result of the current one.
+    pub(crate) fn finish(mut self, failure: Option<String>) -> Vec<ProviderTestStep> {
+        self.passed.extend(failure.map(|detail| ProviderTestStep {
+            name: self.current.into(),
+            ok: false,
+            detail,
+        }));
+        self.passed
+    }
+}

@@ -1,0 +1,48 @@
+//! Single sign-on with OIDC and LDAP.
+
+use crate::common::Verbatim;
+
+types! {
+    /// Start a login at the OIDC provider.
+    ///
+    /// For browsers: redirects to the provider, with status 302. Errors are pages.
+    pub struct StartOidcLogin {
+        /// The page of the console to return to, such as `#/configs`.
+        pub next: Option<String>,
+        /// Ends the login with a code for `/v3/auth/oidc/token` instead of a session. The SHA-256 of a random
+        /// verifier, in Base64url without padding.
+        pub challenge: Option<String>,
+    }
+
+    /// Finish a login at the OIDC provider.
+    ///
+    /// The provider sends the browser here. Starts a session and redirects to the console, or shows a code.
+    pub struct FinishOidcLogin { pub state: Option<String>, pub code: Option<Verbatim>, pub error: Option<String> }
+
+    /// Exchange the code of an OIDC login for a token.
+    pub struct RedeemLoginCode { pub code: Verbatim, pub verifier: Verbatim }
+
+    /// End all logins of a person from OIDC or LDAP.
+    pub struct EndLogins {
+        /// `oidc:NAME` or `ldap:NAME`.
+        pub username: String,
+    }
+
+    /// Try each step of a login at an identity provider.
+    ///
+    /// Only an administrator may do so.
+    pub struct TestProvider {
+        #[schemars(extend("enum" = ["ldap", "oidc"]))]
+        pub provider: String,
+        /// A name to look up in the directory.
+        pub username: Option<String>,
+        pub password: Option<Verbatim>,
+    }
+
+    pub struct ProviderTest {
+        /// Ends with the first step that failed.
+        pub steps: Vec<ProviderTestStep>,
+    }
+
+    pub struct ProviderTestStep { pub name: String, pub ok: bool, pub detail: String }
+}
