@@ -161,10 +161,10 @@ EXTENDED = [
     ),
     Suite(
         "servers",
-        "bundled plugins against real third-party servers",
+        "the node and its bundled plugins against real third-party servers",
         Lane.COMPUTING,
         tools=(
-            *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy"),
+            *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap"),
             *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "kubernetes", "prometheus"),
         ),
         tests=("servers::*",),
@@ -180,7 +180,7 @@ EXTENDED = [
         "spring",
         "Spring Cloud Alibaba applications, and the syntax check against Java's parsers",
         Lane.COMPUTING,
-        tools=("spring-cloud",),
+        tools=("spring-cloud", "ldap"),
         tests=("spring_cloud::*", "java_parsers::*"),
     ),
     Suite("dubbo", "Dubbo 3 providers and consumers", Lane.COMPUTING, tools=("dubbo",), tests=("dubbo::*",)),

@@ -1,11 +1,15 @@
 //! Nodes that require authentication.
 
+use crate::node::binary;
+use crate::process::run;
 use crate::secrets::MARKER;
 use crate::{Config, Node, Reply, Request, encode};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use ring::hmac;
 use serde_json::Value;
+use std::process::Command;
+use std::time::Duration;
 
 /// The password of the first administrator.
 pub fn admin_password() -> String {
@@ -33,7 +37,7 @@ pub fn bootstrap_admin(node: &Node) {
     // A member writes the file only once it has loaded the users.
     let read =
         || std::fs::read_to_string(&file).map_err(|error| format!("the bootstrap token file: {error}"));
-    let token = crate::eventually(std::time::Duration::from_secs(30), read);
+    let token = crate::eventually(Duration::from_secs(30), read);
     let form = format!("password={}&bootstrapToken={}", encode(&admin_password()), token.trim());
     let reply = node.send(&Request::new("POST", "/nacos/v1/auth/users/admin").form(form));
     assert_eq!(reply.json()["username"], "nacos", "{}", reply.body);
@@ -50,6 +54,21 @@ pub fn log_in(node: &Node, name: &str, password: &str) -> Reply {
 #[track_caller]
 pub fn token_of(reply: &Reply) -> String {
     reply.json()["accessToken"].as_str().expect("a token").to_owned()
+}
+
+/// Returns a command of the CLI for `node`. It stores its logins in the node's directory, and without one acts as the
+/// node's user.
+pub fn cli(node: &Node, arguments: &[&str]) -> Command {
+    let mut command = Command::new(binary());
+    command.args(arguments).args(["--server", &format!("http://{}", node.addr)]);
+    command.env("XDG_CONFIG_HOME", node.directory());
+    command
+}
+
+/// Runs a command of [`cli`] that must succeed, and returns its output.
+#[track_caller]
+pub fn run_cli(node: &Node, arguments: &[&str]) -> String {
+    run(&mut cli(node, arguments), Duration::from_secs(60))
 }
 
 /// The key with which the Nacos of the tests signs its tokens.
@@ -87,14 +106,19 @@ impl<'n> UserSession<'n> {
     #[track_caller]
     pub fn create_user(&self, name: &str, permissions: &[(&str, &str)]) -> Self {
         let (node, password) = (self.node, format!("{MARKER}-{name}"));
-        let role = format!("role-of-{name}");
         self.send("POST", &format!("/nacos/v1/auth/users?username={name}&password={password}")).json();
+        self.grant(&format!("role-of-{name}"), name, permissions);
+        Self { node, token: token_of(&log_in(node, name, &password)) }
+    }
+
+    /// Assigns a role to a user or group, and adds `permissions` to the role.
+    #[track_caller]
+    pub fn grant(&self, role: &str, name: &str, permissions: &[(&str, &str)]) {
         self.send("POST", &format!("/nacos/v1/auth/roles?username={name}&role={role}")).json();
         for (resource, action) in permissions {
             let query = format!("role={role}&resource={}&action={action}", encode(resource));
             self.send("POST", &format!("/nacos/v1/auth/permissions?{query}")).json();
         }
-        Self { node, token: token_of(&log_in(node, name, &password)) }
     }
 
     /// Sends a request as this user.

@@ -2,7 +2,8 @@
 //! `clients/spring-cloud` contain nothing specific to Muster.
 
 use muster_tests::approval::{approve, author_and_approver, propose, with_rule};
-use muster_tests::login::{UserSession, bootstrap_admin};
+use muster_tests::ldap::{Slapd, password};
+use muster_tests::login::{UserSession, bootstrap_admin, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, build_dir, run};
@@ -25,6 +26,11 @@ const REREGISTER_TIMEOUT: Duration = Duration::from_secs(60);
 /// Starts an application as a client of `node`, on an OS-assigned port.
 #[track_caller]
 fn start(node: &Node, class: &str, name: &str, configurations: &str) -> Process {
+    Process::start(&mut command(node, class, name, configurations), None)
+}
+
+#[track_caller]
+fn command(node: &Node, class: &str, name: &str, configurations: &str) -> Command {
     let built = build_dir().parent().expect("target/<profile>").join("clients/spring-cloud");
     let (classes, jars) = (built.join("classes"), built.join("dependency"));
     assert!(jars.exists(), "no {}: tests/run installs the clients", jars.display());
@@ -48,7 +54,7 @@ fn start(node: &Node, class: &str, name: &str, configurations: &str) -> Process 
         .arg("--spring.cloud.nacos.config.import-check.enabled=false")
         // The load balancer would cache lists for 35 s, which is meant for registries that do not push.
         .arg("--spring.cloud.loadbalancer.cache.enabled=false");
-    Process::start(&mut command, None)
+    command
 }
 
 /// `ip:port` of the instances of a service that the node lists.
@@ -173,5 +179,35 @@ fn an_application_gets_a_proposed_value_only_after_its_approval() {
     let application = Http { addr: wait_registered(&node, &mut application, "approved") };
     wait_response(&application, "/configured", "first, none");
     approve(&bob, "greeting.yaml", &id).data();
+    wait_response(&application, "/configured", "second, none");
+}
+
+#[test]
+fn an_application_logs_in_with_an_ldap_account() {
+    let directory = Slapd::start(&["shop"], &[("applications", &["shop"])]);
+    let node = start_with_auth(directory.configure(Config::new()));
+    let admin = UserSession::admin(&node);
+    admin.grant("applications", "ldap-group:applications", &[("public:*:*", "rw")]);
+    let publish = |text: &str| {
+        let content = encode(&format!("greeting:\n  text: {text}\n"));
+        admin
+            .send("POST", &format!("/nacos/v1/cs/configs?dataId=ldap.yaml&group=G&content={content}"))
+            .is(200, "true");
+    };
+    publish("first");
+    let mut command =
+        command(&node, "muster.provider.Provider", "shop", "nacos:ldap.yaml?group=G&refreshEnabled=true");
+    command.arg("--spring.cloud.nacos.username=shop");
+    command.arg(format!("--spring.cloud.nacos.password={}", password("shop")));
+    let mut application = Process::start(&mut command, None);
+    let address = eventually(START_TIMEOUT, || {
+        assert!(application.exit_status().is_none(), "{}", application.log.text());
+        let listed = hosts(&admin.send("GET", "/nacos/v1/ns/instance/list?serviceName=shop").json());
+        let address = listed.first().and_then(|host| host.trim_end_matches("=true").parse().ok());
+        address.ok_or_else(|| application.log.text())
+    });
+    let application = Http { addr: address };
+    wait_response(&application, "/configured", "first, none");
+    publish("second");
     wait_response(&application, "/configured", "second, none");
 }

@@ -54,6 +54,7 @@ mod nacos_tokens;
 mod namespaces;
 mod naming_catalog;
 mod naming_limits;
+mod oidc;
 mod openapi;
 mod operator;
 mod overridden_plugins;

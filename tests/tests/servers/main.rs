@@ -7,6 +7,7 @@ mod dnsmasq;
 mod failover;
 mod fixture;
 mod kubernetes;
+mod ldap;
 mod nginx;
 mod pgbouncer;
 mod postgres;

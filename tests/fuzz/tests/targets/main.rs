@@ -3,6 +3,7 @@
 mod configs;
 mod dns;
 mod dumps;
+mod id_tokens;
 mod payload;
 mod requests;
 mod stream;

@@ -1,0 +1,256 @@
+//! Logins through an OpenID Connect provider.
+
+use muster_tests::login::{UserSession, admin_password, cli, log_in, run_cli, start_with_auth};
+use muster_tests::oidc::{Identity, Provider, Signature, parameters};
+use muster_tests::process::{Process, wait_for_line};
+use muster_tests::secrets::MARKER;
+use muster_tests::wait::{ensure, now_ms};
+use muster_tests::{Config, Node, Reply, Request, encode, eventually};
+use serde_json::{Value, json};
+use std::io::Write;
+use std::time::Duration;
+
+const DEADLINE: Duration = Duration::from_secs(60);
+/// The address of a proxy in front of the node. Nothing connects to it.
+const CONSOLE: &str = "https://muster.example/tools";
+const SESSION: &str = "/nacos/v3/auth/session";
+
+/// A node whose group `dev` may change the namespace `dev`, and its provider.
+struct Site {
+    node: Node,
+    provider: Provider,
+}
+
+/// A browser that is on its way back from the provider.
+struct Callback {
+    url: String,
+    cookie: String,
+}
+
+/// Returns the `Set-Cookie` header that sets a cookie whose name starts with `prefix`.
+fn set_cookie<'r>(reply: &'r Reply, prefix: &str) -> Option<&'r str> {
+    let headers = reply.headers.iter().filter(|(name, _)| name == "set-cookie");
+    headers.map(|(_, value)| value.as_str()).find(|value| value.starts_with(prefix))
+}
+
+#[track_caller]
+fn cookie(reply: &Reply, prefix: &str) -> String {
+    let cookie = set_cookie(reply, prefix).and_then(|value| value.split(';').next());
+    cookie.unwrap_or_else(|| panic!("no cookie {prefix} in {reply:?}")).to_owned()
+}
+
+#[track_caller]
+fn assert_refused(reply: &Reply, status: u16, message: &str) {
+    reply.has(status, message);
+    assert_eq!(set_cookie(reply, "muster_session"), None, "{message}");
+}
+
+fn dana() -> Identity {
+    Identity::new("dana", &["dev", "sales"])
+}
+
+impl Site {
+    fn start() -> Self {
+        let provider = Provider::start();
+        // The harness fails the run if a line has a code, an access token or the client's secret.
+        let config = Config::new().env("MUSTER_LOG", "debug").set("log", "access", "true");
+        let node = start_with_auth(provider.configure(config, CONSOLE));
+        UserSession::admin(&node).grant("developers", "oidc-group:dev", &[("dev:*:*", "rw")]);
+        Self { node, provider }
+    }
+
+    fn get(&self, url: &str, cookie: &str) -> Reply {
+        let path = url.strip_prefix(CONSOLE).unwrap_or_else(|| panic!("{url} is not in the console"));
+        self.node.send(&Request::new("GET", format!("/nacos{path}")).header("Cookie", cookie))
+    }
+
+    fn begin(&self, query: &str) -> Reply {
+        self.get(&format!("{CONSOLE}/v3/auth/oidc/login{query}"), "")
+    }
+
+    #[track_caller]
+    fn authorize(&self, redirect: &Reply, identity: Identity) -> Callback {
+        let url = self.provider.authorize(redirect.has(302, "").header("location").unwrap(), identity);
+        Callback { url, cookie: cookie(redirect, "muster_oidc") }
+    }
+
+    fn finish(&self, callback: &Callback) -> Reply {
+        self.get(&callback.url, &callback.cookie)
+    }
+
+    #[track_caller]
+    fn log_in(&self, identity: Identity) -> Reply {
+        self.finish(&self.authorize(&self.begin(""), identity))
+    }
+
+    /// Sends a request as the console does after `login`.
+    #[track_caller]
+    fn send(&self, login: &Reply, method: &str, target: &str) -> Reply {
+        let request = Request::new(method, target).header("X-Muster-Console", "1");
+        self.node.send(&request.header("Cookie", &cookie(login, "muster_session")))
+    }
+
+    #[track_caller]
+    fn user(&self, login: &Reply) -> Value {
+        self.send(login, "GET", SESSION).data()["user"].clone()
+    }
+}
+
+#[test]
+fn a_person_has_the_roles_of_their_groups_until_logged_out() {
+    let site = Site::start();
+    assert_eq!(site.node.get(SESSION).data()["oidcLoginUrl"], format!("{CONSOLE}/v3/auth/oidc/login"));
+    let redirect = site.begin("?next=%23%2Fconfigs%3Fns%3Ddev");
+    let login = site.finish(&site.authorize(&redirect, dana()));
+    assert_eq!(login.has(302, "").header("location"), Some(&*format!("{CONSOLE}/#/configs?ns=dev")));
+    for (reply, name, same_site) in [(&redirect, "muster_oidc", "Lax"), (&login, "muster_session", "Strict")]
+    {
+        let header = set_cookie(reply, name).unwrap();
+        for attribute in ["Path=/tools", "HttpOnly", "Secure", &format!("SameSite={same_site}")] {
+            assert!(header.contains(attribute), "{header}");
+        }
+    }
+    let session = site.send(&login, "GET", SESSION).data();
+    assert_eq!(
+        json!([session["user"], session["groups"], session["roles"]]),
+        json!(["oidc:dana", ["oidc-group:dev"], ["developers"]])
+    );
+
+    let config = |namespace| format!("dataId=a&groupName=G&namespaceId={namespace}");
+    let publish = |namespace| {
+        site.send(&login, "POST", &format!("/nacos/v3/admin/cs/config?content=x&{}", config(namespace)))
+    };
+    assert_eq!([publish("dev").status, publish("prod").status], [200, 403]);
+    let admin = UserSession::admin(&site.node);
+    let history =
+        admin.data(&format!("/nacos/v3/admin/cs/history/list?pageNo=1&pageSize=9&{}", config("dev")));
+    assert_eq!(history["pageItems"][0]["srcUser"], "oidc:dana", "{history}");
+    admin.grant("operators", "oidc-group:dev", &[("prod:*:*", "rw")]);
+    publish("prod").data();
+    for name in ["oidc:dana", "oidc-group:dev"] {
+        let reply = admin.send("PUT", &format!("/nacos/v3/auth/user?username={name}&newPassword={MARKER}"));
+        reply.has(400, "has no password in Muster");
+    }
+
+    let other = site.log_in(Identity::new("lee", &["dev"]));
+    run_cli(&site.node, &["access", "logout", "oidc:dana"]);
+    assert_eq!(publish("dev").status, 403);
+    assert_eq!(site.user(&other), "oidc:lee");
+    assert_eq!(site.user(&site.log_in(dana())), "oidc:dana");
+    let token = cookie(&login, "muster_session");
+    assert!(!site.node.log().contains(token.split_once('=').unwrap().1));
+}
+
+#[test]
+fn invalid_id_tokens_are_refused() {
+    let site = Site::start();
+    for (identity, cause) in [
+        (dana().claim("iss", "http://127.0.0.1/other"), "wrong issuer"),
+        (dana().claim("aud", "grafana"), "wrong audience"),
+        (dana().claim("nonce", "of another login"), "wrong nonce"),
+        (dana().claim("exp", now_ms() / 1000 - 120), "expired"),
+        (Identity { signature: Signature::ForeignKey, ..dana() }, "wrong signature"),
+        (Identity { signature: Signature::None, ..dana() }, "unsupported algorithm"),
+    ] {
+        assert_refused(&site.log_in(identity), 403, &format!("the ID token is invalid: {cause}"));
+    }
+    for missing in ["iss", "aud", "nonce", "exp"] {
+        assert_refused(&site.log_in(dana().claim(missing, Value::Null)), 403, "the ID token is invalid");
+    }
+    assert_eq!(site.user(&site.log_in(dana().claim("aud", ["muster"]))), "oidc:dana");
+    site.provider.rotate_key();
+    assert_eq!(site.user(&site.log_in(dana())), "oidc:dana");
+}
+
+#[test]
+fn a_callback_works_once_and_only_in_the_browser_that_began_the_login() {
+    let site = Site::start();
+    let [mine, other] = [(); 2].map(|()| site.authorize(&site.begin(""), dana()));
+    for cookie in ["", &other.cookie, &format!("{}x", mine.cookie)] {
+        assert_refused(&site.get(&mine.url, cookie), 400, "was started in another browser");
+    }
+    assert_eq!(site.user(&site.finish(&mine)), "oidc:dana");
+    assert_refused(&site.finish(&mine), 403, "the provider refused the login");
+
+    let state = encode(&parameters(&other.url)["state"]);
+    let denied = format!("{CONSOLE}/v3/auth/oidc/callback?state={state}&error=%3Cb%3Edenied");
+    let page = site.get(&denied, &other.cookie);
+    assert_refused(&page, 403, "the provider refused the login");
+    assert!(!page.body.contains("<b>"), "{}", page.body);
+
+    for next in ["https://other.example/", "//other.example", "../other", "#/\r\nSet-Cookie: a=b"] {
+        site.begin(&format!("?next={}", encode(next))).has(400, "next must be a page of the console");
+    }
+}
+
+#[test]
+fn groups_come_from_the_id_token_or_from_user_info() {
+    let site = Site::start();
+    let without_groups = || dana().claim("groups", Value::Null);
+    assert_eq!(site.user(&site.log_in(without_groups())), "oidc:dana");
+    let mixed_up = Identity { user_info: Identity::new("lee", &["dev"]).user_info, ..without_groups() };
+    assert_refused(&site.log_in(mixed_up), 403, "UserInfo describes another user");
+    let overage = without_groups().claim("_claim_names", json!({"groups": "src1"}));
+    assert_refused(&site.log_in(overage), 403, "too many groups");
+
+    let page = site.log_in(Identity::new("sam", &["sales", "<b>Dev"]));
+    for text in ["has no role in Muster", "sales", "&lt;b&gt;Dev", "muster access role assign ROLE"] {
+        assert_refused(&page, 403, text);
+    }
+}
+
+#[test]
+fn only_new_logins_need_the_provider() {
+    let mut site = Site::start();
+    let login = site.log_in(dana());
+    let report = run_cli(&site.node, &["access", "test", "oidc"]);
+    assert!(report.contains(&format!("{CONSOLE}/v3/auth/oidc/callback")), "{report}");
+    let interrupted = site.authorize(&site.begin(""), dana());
+
+    site.provider.set_down(true);
+    site.node.stop();
+    site.node.start_again();
+    assert_eq!(site.user(&login), "oidc:dana");
+    assert_eq!(log_in(&site.node, "nacos", &admin_password()).json()["globalAdmin"], true);
+    assert_refused(&site.begin(""), 503, "identity provider is unavailable");
+    assert_refused(&site.finish(&interrupted), 503, "identity provider is unavailable");
+    let output = |arguments: &[&str]| Process::start(&mut cli(&site.node, arguments), None).finish(DEADLINE);
+    let (status, report) = output(&["access", "test", "oidc"]);
+    assert!(status.code() == Some(1) && report.contains("FAILED  discovery"), "{report}");
+    eventually(DEADLINE, || {
+        let (_, status) = output(&["status"]);
+        ensure(status.contains("the OIDC provider is unavailable"), || status)
+    });
+
+    site.provider.set_down(false);
+    assert_eq!(site.user(&site.finish(&interrupted)), "oidc:dana");
+}
+
+#[test]
+fn the_cli_logs_in_with_a_code_that_only_it_can_redeem() {
+    let site = Site::start();
+    let mut login =
+        Process::start_with_input(&mut cli(&site.node, &["login", "--sso"]), site.node.directory());
+    let url = wait_for_line(&login.log, CONSOLE, DEADLINE);
+    let page = site.finish(&site.authorize(&site.get(&url, ""), dana()));
+    assert_eq!(set_cookie(&page, "muster_session"), None);
+    let (_, rest) = page.has(200, "").body.split_once(r#"<code id="code">"#).unwrap();
+    let (code, _) = rest.split_once('<').unwrap();
+
+    let stolen = format!("code={}&verifier={}", encode(code), "v".repeat(43));
+    site.node
+        .send(&Request::new("POST", "/nacos/v3/auth/oidc/token").form(stolen))
+        .has(403, "the code is wrong");
+    let as_token = UserSession { node: &site.node, token: code.to_owned() };
+    assert_eq!(as_token.send("GET", "/nacos/v3/admin/muster/access/me").status, 403);
+
+    writeln!(login.input().unwrap(), "{code}").unwrap();
+    let (status, output) = login.finish(DEADLINE);
+    assert!(status.success() && output.contains("logged in as oidc:dana"), "{output}");
+    let me = run_cli(&site.node, &["access", "whoami"]);
+    assert!(
+        ["oidc:dana", "groups: oidc-group:dev", "roles: developers"].iter().all(|text| me.contains(text)),
+        "{me}"
+    );
+    assert!(!site.node.log().contains(code));
+}
