@@ -5,10 +5,14 @@ use base64::Engine;
 use std::path::Path;
 use std::time::Duration;
 
-/// Returns settings with these keys in this order. Each key repeats its number.
+/// Returns settings with these keys in this order, each of which repeats its number, and a log that shows reloads.
 pub fn with_keys(config: Config, keys: &[u8]) -> Config {
     let keys: Vec<_> = keys.iter().map(|key| base64::prelude::BASE64_STANDARD.encode([*key; 32])).collect();
-    config.set("config.encryption", "keys", &serde_json::Value::from(keys).to_string())
+    config.env("MUSTER_LOG", "info").set(
+        "config.encryption",
+        "keys",
+        &serde_json::Value::from(keys).to_string(),
+    )
 }
 
 /// Gives a running node these keys, and waits until it uses them.

@@ -61,9 +61,8 @@ fn no_write_leaves_the_plain_text_or_its_md5_in_data_backups_events_or_logs() {
         receiver.url()
     );
     let validator = "[[validator]]\nplugin = 'json-schema'\nrules = 'DEFAULT_GROUP/schema'\nmode = 'warn'\n";
-    let settings =
-        Config::new().env("MUSTER_LOG", "debug").set("log", "access", "true").append(&hook).append(validator);
-    let mut node = Node::with(with_keys(settings, &[1]));
+    let settings = Config::new().set("log", "access", "true").append(&hook).append(validator);
+    let mut node = Node::with(with_keys(settings, &[1]).env("MUSTER_LOG", "debug"));
     let (name, text) = ("cipher-db.yaml", |number: u8| format!("password: {PLAIN}-{number}"));
     let mut hidden = vec![PLAIN.to_owned()];
     let mut assert_serves = |name: &str, number: u8| {
@@ -190,7 +189,7 @@ fn a_backup_restores_without_the_key_and_is_readable_once_it_is_added() {
     let backup = path(&source, "backup");
     assert!(muster(&source, &["backup", "--out", &backup]).contains(fingerprint));
 
-    let mut node = Node::with_data(Config::new(), |data| {
+    let mut node = Node::with_data(with_keys(Config::new(), &[]), |data| {
         let output = run(Command::new(binary()).args(["restore", &backup, "--data-dir"]).arg(data), DEADLINE);
         assert!(output.contains(fingerprint), "{output}");
     });
@@ -205,7 +204,7 @@ fn a_backup_restores_without_the_key_and_is_readable_once_it_is_added() {
 
 #[test]
 fn cipher_names_are_warned_of_without_keys_and_encrypted_by_a_command() {
-    let mut node = Node::start();
+    let mut node = Node::with(with_keys(Config::new(), &[]));
     let warning = "stored in plain text although its name begins with cipher-";
     assert!(
         publish(&node, "cipher-db", "a", "")

@@ -2,7 +2,7 @@
 
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::{Finding, Problem};
-use muster_api::access::ClientAccess;
+use muster_api::access::{ClientAccess, ProviderStatus};
 use muster_api::members::{MemberCondition, RaftCorruption, ServerCertificate, StatusReport};
 use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
@@ -35,7 +35,15 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
     };
     let local = [quarantine(name, status), disk(name, status), lookup(member), reload(name, status)];
     let certificates = status.certificates.iter().flatten().map(|one| certificate(name, one));
-    replication.into_iter().chain(local).chain(certificates).chain(secrets(name, status)).flatten().collect()
+    let providers = status.access.iter().flat_map(|access| &access.providers).map(|one| provider(name, one));
+    replication
+        .into_iter()
+        .chain(local)
+        .chain(certificates)
+        .chain(providers)
+        .chain(secrets(name, status))
+        .flatten()
+        .collect()
 }
 
 fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
@@ -197,6 +205,17 @@ fn secrets(name: &str, status: &StatusReport) -> [Option<Problem>; 2] {
         Problem::of_member(Code::SecretsExposed, name, what, advice)
     });
     [missing, exposed]
+}
+
+fn provider(member: &str, ProviderStatus { name, error }: &ProviderStatus) -> Option<Problem> {
+    let title = if name == "ldap" { "LDAP directory" } else { "OIDC provider" };
+    let detail = format!("the {title} is unavailable: {}", error.as_ref()?);
+    let advice =
+        format!("new logins fail, while tokens, keys and local users work; run `muster access test {name}`");
+    Some(
+        Problem::of_member(Code::ProviderUnavailable, member, format!("on {member}, {detail}"), advice)
+            .with_detail(Some(&detail)),
+    )
 }
 
 fn certificate(
