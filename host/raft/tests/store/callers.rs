@@ -173,7 +173,7 @@ async fn a_node_keeps_its_id_when_its_address_changes() {
 async fn joining_node_does_not_bootstrap() {
     let directory = tempfile::tempdir().unwrap();
     let options = options(&directory.path().join("muster.redb"));
-    let waiting = RaftOptions { bootstrap: false, propose_timeout: Duration::from_millis(200), ..options };
+    let waiting = RaftOptions { bootstrap: false, ..options };
     let node = Node::open(waiting).await;
     assert_eq!(node.store.status().role, RaftRole::Learner);
     assert_eq!(node.store.propose(register("a", "10.0.0.1", 1)).await, Err(ProposeError::NoLeader));
