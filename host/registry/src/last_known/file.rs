@@ -16,7 +16,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 const HEADER: &str = r#"{"muster":"instances last seen","version":1}"#;
 /// Maximum size of the current lists. Further lists are not stored.
-const MAX_LIVE_BYTES: u64 = 128 << 20;
+const MAX_LIVE_BYTES: u64 = 2 << 30;
 /// A larger file was not written by this program, and is not read.
 const MAX_FILE_BYTES: u64 = 3 * MAX_LIVE_BYTES;
 /// A smaller file is never compacted.
