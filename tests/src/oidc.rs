@@ -3,7 +3,6 @@
 //! It checks the client's secret, redirect URI and PKCE verifier, and accepts a code once. Its codes and access tokens
 //! contain [`MARKER`], so a node that logs one fails the run.
 
-use crate::config::Config;
 use crate::secrets::MARKER;
 use crate::wait::now_ms;
 use crate::{encode, name};
@@ -183,13 +182,13 @@ impl Provider {
         Self { address, state: Some(state) }
     }
 
-    /// Adds the settings with which a node uses this provider.
-    pub fn configure(&self, config: Config, console_url: &str) -> Config {
-        config
-            .text("access.oidc", "issuer", &self.state().issuer)
-            .text("access.oidc", "client-id", CLIENT_ID)
-            .text("access.oidc", "client-secret", CLIENT_SECRET)
-            .text("access.oidc", "console-url", console_url)
+    /// Returns the settings with which a node uses this provider.
+    pub fn settings(&self, console_url: &str) -> String {
+        format!(
+            "[access.oidc]\nissuer = '{}'\nclient-id = '{CLIENT_ID}'\nclient-secret = '{CLIENT_SECRET}'\n\
+             console-url = '{console_url}'\n",
+            self.state().issuer
+        )
     }
 
     /// Signs a person in at the authorization URL `url`, and returns the URL to which the browser is sent back.

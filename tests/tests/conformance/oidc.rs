@@ -54,7 +54,7 @@ impl Site {
         let provider = Provider::start();
         // The harness fails the run if a line has a code, an access token or the client's secret.
         let config = Config::new().env("MUSTER_LOG", "debug").set("log", "access", "true");
-        let node = start_with_auth(provider.configure(config, CONSOLE));
+        let node = start_with_auth(config.append(&provider.settings(CONSOLE)));
         UserSession::admin(&node).grant("developers", "oidc-group:dev", &[("dev:*:*", "rw")]);
         Self { node, provider }
     }
