@@ -110,7 +110,8 @@ pub async fn silent_pooled_connection_is_inconclusive(fixture: &HostFixture) {
         let call = call(address, "keeps");
         for _ in 0..3 {
             assert_eq!(check.check(call.clone()).await.result.unwrap().outcome, Outcome::Passed);
-            let verdict = check.check(call.clone()).await.result.unwrap();
+            let verdict =
+                check.check(CheckCall { deadline: SHORT_DEADLINE, ..call.clone() }).await.result.unwrap();
             assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Inconclusive, "old-connection"));
         }
     }

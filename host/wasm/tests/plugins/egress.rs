@@ -42,12 +42,7 @@ fn request_hosts(hosts: &[&str]) -> impl FnOnce(&mut PluginManifest) {
 fn check_call(fixture: &HostFixture, settings: &[(&str, &str)]) -> CheckCall {
     let settings: Settings =
         settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-    CheckCall {
-        settings: Arc::new(settings),
-        trace: true,
-        deadline: Duration::from_secs(5),
-        ..call(fixture.silent, "")
-    }
+    CheckCall { settings: Arc::new(settings), trace: true, ..call(fixture.silent, "") }
 }
 
 async fn fetch_url(fixture: &HostFixture, check: &HealthCheck, url: &str) -> CheckRun {

@@ -6,7 +6,7 @@ use muster_wasm::{
     Candidate, CandidateColumn, Candidates, FilterCall, FilterSubscriber, PluginError, PluginKind,
     PushFilter, Selection, SubscriberReads,
 };
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 /// Instances that cycle through three zones; every fourth has none.
 struct ZonedCandidates {
@@ -59,7 +59,7 @@ fn filter_call(zone: Option<&str>, count: u32, mode: &str) -> FilterCall {
         },
         candidates: zones(count),
         settings: settings(mode),
-        deadline: Duration::from_millis(200),
+        deadline: DEADLINE,
     }
 }
 

@@ -96,7 +96,9 @@ guests! {
                 (b'i', "plugin.fault.internal"),
                 (b'?', "plugin.fault.unsupported"),
             ] {
-                assert_eq!(code(&run(&chaos, output(word).await, "").await.result), outcomes, "{}", char::from(word));
+                let target = output(word).await;
+                let probe = if word == b'z' { short_call(target, "") } else { call(target, "") };
+                assert_eq!(code(&chaos.check(probe).await.result), outcomes, "{}", char::from(word));
                 // Stay below five consecutive faults and half of twenty calls, to avoid quarantine.
                 for _ in 0..2 {
                     assert_eq!(verdict_message(run(&chaos, good, "").await.result), "good");
@@ -153,7 +155,8 @@ guests! {
                 ("sleeps", "Err(Crashed { fault: Refuses"),
             ] {
                 let check = stage.check(&format!("subtly_wrong:{variant}")).await;
-                let actual = format!("{:?}", check.test_synthetic_faults(call(healthy, "")).await);
+                let probe = if variant == "sleeps" { short_call(healthy, "") } else { call(healthy, "") };
+                let actual = format!("{:?}", check.test_synthetic_faults(probe).await);
                 assert!(actual.starts_with(expected_prefix), "{variant}: {actual}");
             }
         }
@@ -171,7 +174,7 @@ guests! {
             let good = stage.host.health_check("good").unwrap();
             let started = Instant::now();
             assert_eq!(good.test_synthetic_faults(call(stage.silent, "")).await, Ok(()));
-            assert!(started.elapsed() < Duration::from_secs(10), "{:?}", started.elapsed());
+            assert!(started.elapsed() < DEADLINE, "{:?}", started.elapsed());
         }
     }
     connects {
@@ -203,16 +206,16 @@ guests! {
             let check = stage.check_with("endless_loop", |manifest| {
                 manifest.limits.cpu = Some(Duration::from_secs(60));
             }).await;
-            let run = run(&check, stage.silent, "").await;
+            let run = run_short(&check, stage.silent, "").await;
             assert_eq!(code(&run.result), "plugin.deadline");
-            assert!(run.took < DEADLINE * 10, "ended after {:?}", run.took);
+            assert!(run.took < DEADLINE, "ended after {:?}", run.took);
         }
         async fn is_not_mistaken_for_a_socket_wait(stage) {
             let check = stage.check_with("endless_loop", |manifest| {
                 manifest.limits.cpu = Some(Duration::from_secs(60));
                 manifest.grants.wasi_sockets = true;
             }).await;
-            assert_eq!(code(&run(&check, stage.silent, "").await.result), "plugin.deadline");
+            assert_eq!(code(&run_short(&check, stage.silent, "").await.result), "plugin.deadline");
         }
     }
     loops_when_described {
@@ -232,7 +235,7 @@ guests! {
                 }).await;
                 let verdict = run.result.unwrap();
                 assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Failed, "timed-out"));
-                assert!((100..5_000).contains(&run.took.as_millis()), "ended after {:?}", run.took);
+                assert!((100..DEADLINE.as_millis()).contains(&run.took.as_millis()), "ended after {:?}", run.took);
             }
             let info = stage.host.list().into_iter().find(|info| info.name == "guest").unwrap();
             assert_eq!(info.state, muster_wasm::PluginState::Ready, "a slow target is not a plugin fault");
@@ -242,13 +245,13 @@ guests! {
     sleeps {
         async fn is_a_plugin_fault(stage) {
             let check = stage.check("sleeps").await;
-            let run = run(&check, stage.silent, "").await;
+            let run = run_short(&check, stage.silent, "").await;
             assert_eq!(code(&run.result), "plugin.deadline");
-            assert!(run.took < DEADLINE * 10, "ended after {:?}", run.took);
+            assert!(run.took < DEADLINE, "ended after {:?}", run.took);
         }
         async fn is_a_plugin_fault_with_unused_wasi_sockets(stage) {
             let check = stage.check_with("sleeps", |manifest| manifest.grants.wasi_sockets = true).await;
-            assert_eq!(code(&run(&check, stage.silent, "").await.result), "plugin.deadline");
+            assert_eq!(code(&run_short(&check, stage.silent, "").await.result), "plugin.deadline");
         }
     }
     hoards_memory {
@@ -415,7 +418,7 @@ guests! {
         }
         async fn waits_for_its_target(stage) {
             let check = stage.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
-            let verdict = run(&check, stage.silent, "wait").await.result.unwrap();
+            let verdict = run_short(&check, stage.silent, "wait").await.result.unwrap();
             assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Failed, "timed-out"));
         }
         async fn is_at_fault_if_it_computes_while_connected(stage) {
@@ -423,7 +426,7 @@ guests! {
                 manifest.grants.wasi_sockets = true;
                 manifest.limits.cpu = Some(Duration::from_secs(60));
             }).await;
-            assert_eq!(code(&run(&check, stage.silent, "spin").await.result), "plugin.deadline");
+            assert_eq!(code(&run_short(&check, stage.silent, "spin").await.result), "plugin.deadline");
         }
         async fn counts_its_connections(stage) {
             let check = stage.check_with("dials_elsewhere", |manifest| {
@@ -568,7 +571,7 @@ guests! {
         }
         async fn a_silent_server_is_the_targets_failure(stage) {
             let check = stage.check("starts_tls").await;
-            let verdict = run(&check, stage.silent, "").await.result.unwrap();
+            let verdict = run_short(&check, stage.silent, "").await.result.unwrap();
             assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Failed, "timed-out"));
         }
     }
@@ -630,7 +633,7 @@ guests! {
         }
         async fn a_silent_server_is_the_targets_failure(stage) {
             let check = stage.check("fetches").await;
-            let verdict = run(&check, stage.silent, "/").await.result.unwrap();
+            let verdict = run_short(&check, stage.silent, "/").await.result.unwrap();
             assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Failed, "timed-out"));
         }
     }

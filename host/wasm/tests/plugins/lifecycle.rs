@@ -5,6 +5,7 @@ use muster_wasm::{
     CheckCall, InstanceMode, LoadError, PluginError, PluginHost, PluginHostOptions, PluginKind, PluginState,
     inspect,
 };
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 #[tokio::test]
@@ -40,22 +41,14 @@ async fn digest_kind_and_version_must_match_the_manifest() {
 async fn a_new_version_takes_over_and_calls_in_flight_finish_on_the_old_one() {
     let fixture = HostFixture::new().await;
     let check = fixture.check("hangs_in_host_call").await;
-    let (slow, target) = (check.clone(), fixture.silent);
-    let in_flight = tokio::spawn(async move { run(&slow, target, "").await });
-    let started = Instant::now();
-    while fixture.host.list().iter().all(|info| info.name != "guest")
-        && started.elapsed() < Duration::from_secs(5)
-    {
-        tokio::task::yield_now().await;
-    }
-    tokio::time::sleep(Duration::from_millis(50)).await;
+    let in_flight = HeldTarget::new().await.hold(&check, 1).await;
     fixture.check("counts_calls").await;
     assert_eq!(
         verdict_message(run(&check, fixture.silent, "").await.result),
         "1 from public",
         "the same handle, the new version"
     );
-    assert_eq!(in_flight.await.unwrap().result.unwrap().code, "timed-out");
+    in_flight.release().await;
     fixture.assert_still_serves().await;
 }
 
@@ -140,22 +133,19 @@ async fn bad_settings_do_not_cause_quarantine() {
 async fn exceeding_the_in_flight_limit_is_overload_and_not_a_fault() {
     let fixture = HostFixture::new().await;
     let check = fixture.check_with("hangs_in_host_call", |manifest| manifest.limits.in_flight = 2).await;
-    let calls: Vec<_> = (0..6)
+    let in_flight = HeldTarget::new().await.hold(&check, 2).await;
+    let calls: Vec<_> = (0..4)
         .map(|_| {
             let (check, target) = (check.clone(), fixture.silent);
             let deadline = Duration::from_millis(200);
             tokio::spawn(async move { check.check(CheckCall { deadline, ..call(target, "") }).await.result })
         })
         .collect();
-    let mut overloaded = 0;
     for call in calls {
-        match call.await.unwrap() {
-            Ok(verdict) => assert_eq!(verdict.code, "timed-out"),
-            Err(PluginError::Overloaded { .. }) => overloaded += 1,
-            Err(error) => panic!("{error}"),
-        }
+        let result = call.await.unwrap();
+        assert!(matches!(result, Err(PluginError::Overloaded { .. })), "{result:?}");
     }
-    assert!((2..=4).contains(&overloaded), "{overloaded} of 6 calls were rejected as overload");
+    in_flight.release().await;
     let info = fixture.host.list().into_iter().find(|info| info.name == "guest").unwrap();
     assert_eq!(info.state, PluginState::Ready);
     fixture.assert_still_serves().await;
@@ -168,7 +158,7 @@ async fn exhausted_pool_is_reported_as_overload() {
     let calls: Vec<_> = (0..40)
         .map(|_| {
             let (check, target) = (check.clone(), fixture.silent);
-            tokio::spawn(async move { run(&check, target, "").await.result })
+            tokio::spawn(async move { run_short(&check, target, "").await.result })
         })
         .collect();
     let mut outcomes = std::collections::BTreeMap::new();
@@ -187,18 +177,10 @@ async fn exhausted_pool_is_reported_as_overload() {
 async fn idle_instances_do_not_block_other_plugins() {
     let fixture = HostFixture::with(PluginHostOptions { pool: 16, max_in_flight: 12, ..options() }).await;
     let check = fixture.check("hangs_in_host_call").await;
-    let flood = flood().await;
-    for target in [flood, fixture.silent] {
+    let target = HeldTarget::new().await;
+    for _ in 0..2 {
         // The first round leaves the maximum of idle instances; the second holds all permits.
-        let calls: Vec<_> = (0..12)
-            .map(|_| {
-                let check = check.clone();
-                tokio::spawn(async move { run(&check, target, "").await.result })
-            })
-            .collect();
-        for call in calls {
-            assert!(call.await.unwrap().is_ok());
-        }
+        target.hold(&check, 12).await.release().await;
         let good = fixture.host.health_check("good").unwrap();
         assert_eq!(verdict_message(run(&good, fixture.silent, "").await.result), "connected");
         let other = PluginHost::clone(&fixture.host);
@@ -214,12 +196,14 @@ async fn idle_instances_do_not_block_other_plugins() {
 async fn cancelled_call_releases_its_permit() {
     let fixture = HostFixture::new().await;
     let check = fixture.check_with("hangs_in_host_call", |manifest| manifest.limits.in_flight = 1).await;
+    let target = HeldTarget::new().await;
     for _ in 0..3 {
-        let cancelled =
-            tokio::time::timeout(Duration::from_millis(20), run(&check, fixture.silent, "")).await;
-        assert!(cancelled.is_err());
+        // A call connects only once the previous one has released the permit.
+        tokio::select! {
+            ended = run(&check, target.address, "") => panic!("the call was not cancelled: {ended:?}"),
+            stream = target.accept() => drop(stream),
+        }
     }
-    tokio::time::sleep(DEADLINE + Duration::from_millis(200)).await;
     fixture.check_with("counts_calls", |manifest| manifest.limits.in_flight = 1).await;
     assert_eq!(verdict_message(run(&check, fixture.silent, "").await.result), "1 from public");
     fixture.assert_still_serves().await;
@@ -227,11 +211,15 @@ async fn cancelled_call_releases_its_permit() {
 
 #[tokio::test]
 async fn dropping_the_host_in_async_code_stops_its_threads() {
-    let threads = || std::fs::read_dir("/proc/self/task").unwrap().count();
+    let threads = || {
+        let tasks = std::fs::read_dir("/proc/self/task").unwrap().flatten();
+        tasks.map(|task| task.file_name()).collect::<BTreeSet<_>>()
+    };
     let names = || {
         let tasks = std::fs::read_dir("/proc/self/task").unwrap().flatten();
         tasks.filter_map(|task| std::fs::read_to_string(task.path().join("comm")).ok()).collect::<Vec<_>>()
     };
+    let earlier = threads();
     let fixture = HostFixture::new().await;
     let handle = fixture.host.health_check("good").unwrap();
     let HostFixture { host, silent } = fixture;
@@ -241,14 +229,14 @@ async fn dropping_the_host_in_async_code_stops_its_threads() {
         "connected",
         "a handle keeps the host alive"
     );
-    let before = threads();
+    let new_threads = &threads() - &earlier;
     drop(handle);
     let started = Instant::now();
-    // Other tests in this process start and stop threads, so only expect one host's threads to exit.
-    while threads() + 3 > before && started.elapsed() < Duration::from_secs(5) {
+    // Other tests in this process start threads too, so only expect as many exits as there are guest threads.
+    while new_threads.difference(&threads()).count() < 2 {
+        assert!(started.elapsed() < DEADLINE, "threads still running: {:?}", names());
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    assert!(threads() < before, "threads still running: {:?}", names());
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ fn lookup_call(mode: &str) -> LookupCall {
         endpoints: Vec::new(),
         names: LookupNames::default(),
         denial_hint: None,
-        deadline: Duration::from_secs(5),
+        deadline: DEADLINE,
     }
 }
 

@@ -12,7 +12,6 @@ use std::{
     fs,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Duration,
 };
 
 fn root() -> PathBuf {
@@ -106,7 +105,7 @@ fn lookup_call(settings: Settings) -> LookupCall {
         endpoints: Vec::new(),
         names: LookupNames::default(),
         denial_hint: None,
-        deadline: Duration::from_secs(5),
+        deadline: DEADLINE,
     }
 }
 
@@ -195,7 +194,7 @@ async fn checks_and_filters_of_every_version_load_and_work() {
             },
             candidates: Arc::new(TwoClusters),
             settings: Arc::new(Settings::default()),
-            deadline: Duration::from_secs(5),
+            deadline: DEADLINE,
         };
         let filter = fixture.host.push_filter("same-cluster-first").unwrap();
         let (selection, _) = filter.select(call).await.unwrap();
@@ -225,7 +224,7 @@ async fn checks_with_more_imports_load_and_work() {
         if version == "0.1.4" {
             let settings = Arc::new(Settings::from([("tls".to_owned(), "true".to_owned())]));
             let server = crate::pitfalls::tls_echo().await;
-            let call = CheckCall { settings, deadline: Duration::from_secs(5), ..call(server, "") };
+            let call = CheckCall { settings, ..call(server, "") };
             let verdict = check.check(call).await.result.unwrap();
             let is_reported = verdict.code.ends_with(".tls") && verdict.message.contains("the certificate");
             assert!(is_reported, "{name}: {verdict:?}");

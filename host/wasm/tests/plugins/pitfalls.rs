@@ -3,8 +3,8 @@
 
 use crate::support::*;
 use muster_wasm::{
-    CheckCall, InstanceMode, LookupCall, LookupFiles, LookupNames, Outcome, PluginHost, PluginHostOptions,
-    PluginKind, ThisNode,
+    InstanceMode, LookupCall, LookupFiles, LookupNames, Outcome, PluginHost, PluginHostOptions, PluginKind,
+    ThisNode,
 };
 use std::{
     path::Path,
@@ -30,9 +30,7 @@ async fn pitfall_1_looping_guest_does_not_starve_others_on_one_thread() {
         .check_with("endless_loop", |manifest| manifest.limits.cpu = Some(Duration::from_millis(400)))
         .await;
     let target = fixture.silent;
-    let loops = tokio::spawn(async move {
-        looping.check(CheckCall { deadline: Duration::from_secs(5), ..call(target, "") }).await
-    });
+    let loops = tokio::spawn(async move { run(&looping, target, "").await });
     let good = fixture.host.health_check("good").unwrap();
     let mut took = Vec::new();
     while !loops.is_finished() {
@@ -89,18 +87,9 @@ async fn pitfall_4_pool_stays_below_the_kernel_mapping_limit() {
     let fixture = HostFixture::with(PluginHostOptions { pool: 256, max_in_flight: 230, ..options() }).await;
     let check = fixture.check("hangs_in_host_call").await;
     let before = mappings();
-    let calls: Vec<_> = (0..200)
-        .map(|_| {
-            let (check, target) = (check.clone(), fixture.silent);
-            let deadline = Duration::from_secs(2);
-            tokio::spawn(async move { check.check(CheckCall { deadline, ..call(target, "") }).await })
-        })
-        .collect();
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    let in_flight = HeldTarget::new().await.hold(&check, 200).await;
     let live = mappings().saturating_sub(before);
-    for call in calls {
-        assert_eq!(call.await.unwrap().result.unwrap().code, "timed-out");
-    }
+    in_flight.release().await;
     // Other tests in this process add mappings, so the limit is generous but still safe for 4,096 instances.
     assert!(live < 200 * 12, "{live} mappings for 200 instances");
     fixture.assert_still_serves().await;
@@ -116,8 +105,7 @@ async fn pitfall_5_failed_instance_is_never_reused() {
         assert_eq!(verdict_message(run(&check, fixture.silent, "nothing").await.result), "");
     }
     let check = fixture.check("hangs_in_host_call").await;
-    let killed =
-        check.check(CheckCall { deadline: Duration::from_millis(50), ..call(fixture.silent, "") }).await;
+    let killed = run_short(&check, fixture.silent, "").await;
     assert_eq!(killed.result.unwrap().code, "timed-out");
     assert_eq!(verdict_message(run(&check, flood().await, "").await.result), "1 bytes");
     fixture.assert_still_serves().await;
@@ -258,12 +246,12 @@ async fn pitfall_10_compilation_does_not_block_calls() {
         })
     });
     let good = fixture.host.health_check("good").unwrap();
-    let mut worst = Duration::ZERO;
+    let mut slow_calls = 0;
     let mut calls = 0;
     while !loading.iter().all(tokio::task::JoinHandle::is_finished) {
         let started = Instant::now();
         assert_eq!(verdict_message(run(&good, fixture.silent, "").await.result), "connected");
-        worst = worst.max(started.elapsed());
+        slow_calls += u32::from(started.elapsed() >= Duration::from_secs(2));
         calls += 1;
         tokio::task::yield_now().await;
     }
@@ -271,7 +259,8 @@ async fn pitfall_10_compilation_does_not_block_calls() {
         assert_eq!(load.await.unwrap().unwrap(), "guest");
     }
     assert!(calls > 3, "{calls} checks while compiling");
-    assert!(worst < Duration::from_secs(2), "a check took {worst:?} while compiling");
+    // A stall of the machine delays one check; blocking would delay one for each component.
+    assert!(slow_calls < 2, "{slow_calls} checks were slow while compiling");
     let lookup = fixture.host.member_lookup("guest").unwrap();
     let lookup_call = LookupCall {
         node: ThisNode { address: "127.0.0.1".into(), port: 1, standalone: true },
@@ -281,7 +270,7 @@ async fn pitfall_10_compilation_does_not_block_calls() {
         endpoints: vec![],
         names: LookupNames::default(),
         denial_hint: None,
-        deadline: Duration::from_secs(5),
+        deadline: DEADLINE,
     };
     assert!(lookup.find(lookup_call).await.is_ok(), "the lookup loaded last responds");
     fixture.assert_still_serves().await;

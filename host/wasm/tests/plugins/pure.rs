@@ -112,7 +112,7 @@ pub async fn slow_target_occupies_no_instance(fixture: &HostFixture) {
     }
     // A few instances evaluated all responses. Had each waited for its target, there would be one per call.
     assert!(*calls.iter().max().unwrap() >= 4, "{calls:?}");
-    let slow = CheckCall { address: fixture.silent, ..call };
+    let slow = CheckCall { address: fixture.silent, deadline: SHORT_DEADLINE, ..call };
     let run = check.check(slow).await;
     assert_eq!(run.result.unwrap().code, "timed-out", "a timeout is still the target's failure");
 }

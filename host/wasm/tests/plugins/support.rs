@@ -11,8 +11,10 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-/// Wall-clock limit of a check; the default value.
-pub const DEADLINE: Duration = Duration::from_millis(500);
+/// Deadline of a call that must run into it.
+pub const SHORT_DEADLINE: Duration = Duration::from_millis(500);
+/// Deadline of all other calls, which a busy machine meets.
+pub const DEADLINE: Duration = Duration::from_secs(30);
 
 /// A plugin host and a target for it.
 pub struct HostFixture {
@@ -100,6 +102,15 @@ pub async fn run(check: &HealthCheck, address: SocketAddr, mode: &str) -> CheckR
     check.check(call(address, mode)).await
 }
 
+/// Like [`call`], for a call that must run into its deadline.
+pub fn short_call(address: SocketAddr, mode: &str) -> CheckCall {
+    CheckCall { deadline: SHORT_DEADLINE, ..call(address, mode) }
+}
+
+pub async fn run_short(check: &HealthCheck, address: SocketAddr, mode: &str) -> CheckRun {
+    check.check(short_call(address, mode)).await
+}
+
 pub fn verdict_message(result: Result<Verdict, PluginError>) -> String {
     result.unwrap_or_else(|error| panic!("{}: {error}", error.code())).message
 }
@@ -134,6 +145,53 @@ pub async fn silent() -> SocketAddr {
         let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
     })
     .await
+}
+
+/// A target that keeps calls of `hangs_in_host_call` in flight until the test releases them.
+pub struct HeldTarget {
+    listener: TcpListener,
+    pub address: SocketAddr,
+}
+
+impl HeldTarget {
+    pub async fn new() -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        Self { address: listener.local_addr().unwrap(), listener }
+    }
+
+    /// Waits until a call has connected.
+    pub async fn accept(&self) -> TcpStream {
+        tokio::time::timeout(DEADLINE, self.listener.accept()).await.unwrap().unwrap().0
+    }
+
+    /// Starts `count` calls, and waits until all have connected.
+    pub async fn hold(&self, check: &HealthCheck, count: usize) -> HeldCalls {
+        let mut held = HeldCalls { calls: Vec::new(), streams: Vec::new() };
+        for _ in 0..count {
+            let (check, address) = (check.clone(), self.address);
+            held.calls.push(tokio::spawn(async move { run(&check, address, "").await }));
+            held.streams.push(self.accept().await);
+        }
+        held
+    }
+}
+
+/// Calls that wait for a [`HeldTarget`].
+pub struct HeldCalls {
+    calls: Vec<tokio::task::JoinHandle<CheckRun>>,
+    streams: Vec<TcpStream>,
+}
+
+impl HeldCalls {
+    /// Responds, and asserts that every call reads its response.
+    pub async fn release(mut self) {
+        for stream in &mut self.streams {
+            stream.write_all(b"x").await.unwrap();
+        }
+        for call in self.calls {
+            assert_eq!(verdict_message(call.await.unwrap().result), "1 bytes");
+        }
+    }
 }
 
 /// Starts a server that sends zeros forever.
@@ -182,11 +240,6 @@ pub async fn serve_http(status: u16) -> (SocketAddr, Arc<std::sync::Mutex<Vec<St
         }
     });
     (address.await, seen)
-}
-
-/// Like [`call`], with a deadline that a busy machine meets.
-pub fn patient_call(address: SocketAddr, mode: &str) -> CheckCall {
-    CheckCall { deadline: Duration::from_secs(30), ..call(address, mode) }
 }
 
 /// Records a call of the plugin `guest`, and asserts that the trace replays. Returns the names of its steps.

@@ -273,7 +273,8 @@ pub async fn host_performs_the_handshake_of_a_pure_check(fixture: &HostFixture) 
         assert!(refused.contains("Refused"), "{refused}");
     }
     // The host waits in the handshake, without an instance.
-    let hung = CheckCall { deadline: DEADLINE, ..check_call(plain, "echo ca protocols=h2", &[("ca", &ca)]) };
+    let hung =
+        CheckCall { deadline: SHORT_DEADLINE, ..check_call(plain, "echo ca protocols=h2", &[("ca", &ca)]) };
     assert_eq!(check.check(hung).await.result.unwrap().code, "timed-out");
 }
 

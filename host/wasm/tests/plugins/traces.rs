@@ -15,7 +15,8 @@ async fn record(fixture: &HostFixture, guest: &str, address: SocketAddr, mode: &
     if name == "guest" {
         fixture.check(guest).await;
     }
-    fixture.host.record(name, LiveCall::Check(call(address, mode)), false).await.unwrap()
+    let call = if guest == "hangs_in_host_call" { short_call(address, mode) } else { call(address, mode) };
+    fixture.host.record(name, LiveCall::Check(call), false).await.unwrap()
 }
 
 /// Replays after a round trip through the file format.
@@ -184,11 +185,7 @@ async fn plugin_with_wasi_sockets_runs_but_cannot_be_replayed() {
     let fixture = HostFixture::new().await;
     fixture.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;
     let run = async |mode: &str| {
-        fixture
-            .host
-            .record("guest", LiveCall::Check(patient_call(fixture.silent, mode)), false)
-            .await
-            .unwrap()
+        fixture.host.record("guest", LiveCall::Check(call(fixture.silent, mode)), false).await.unwrap()
     };
     let (reached, denied) = (run("").await, run(&format!("udp {}", fixture.silent)).await);
     assert!(matches!(&reached.outcome, TraceEnd::Answer(verdict) if verdict["outcome"] == "passed"));

@@ -25,7 +25,7 @@ pub async fn exchanges_and_replays_datagrams(fixture: &HostFixture, component: b
     manifest.instances.pure = true;
     fixture.host.load(component, manifest).await.unwrap();
     let check = fixture.host.health_check("guest").unwrap();
-    let probe = async |address, mode| check.check(patient_call(address, mode)).await.result.unwrap();
+    let probe = async |address, mode| check.check(call(address, mode)).await.result.unwrap();
     let server = echo().await;
     for _ in 0..3 {
         assert_eq!(probe(server, "").await.outcome, Outcome::Passed);
@@ -36,9 +36,9 @@ pub async fn exchanges_and_replays_datagrams(fixture: &HostFixture, component: b
     assert_eq!(probe(closed.local_addr().unwrap(), "").await.message, "connection refused");
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     assert_eq!(probe(silent.local_addr().unwrap(), "impatient").await.message, "timed out");
-    let steps = assert_replays(fixture, LiveCall::Check(patient_call(server, ""))).await;
+    let steps = assert_replays(fixture, LiveCall::Check(call(server, ""))).await;
     assert_eq!(steps, ["udp.open", "udp.send", "udp.receive"]);
-    check.test_synthetic_faults(patient_call(server, "")).await.unwrap();
+    check.test_synthetic_faults(call(server, "")).await.unwrap();
 }
 
 pub async fn limits_apply(fixture: &HostFixture) {
@@ -49,7 +49,7 @@ pub async fn limits_apply(fixture: &HostFixture) {
     let check = fixture.check_with("sends_datagrams", |manifest| manifest.limits.traffic = 1000).await;
     let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
     for (mode, line) in [("sockets", "connections = 16"), ("flood", "traffic = ")] {
-        let verdict = check.check(patient_call(silent.local_addr().unwrap(), mode)).await.result.unwrap();
+        let verdict = check.check(call(silent.local_addr().unwrap(), mode)).await.result.unwrap();
         assert_eq!((verdict.outcome, verdict.code.as_str()), (Outcome::Inconclusive, "denied"));
         assert!(verdict.message.contains(line), "{verdict:?}");
     }

@@ -6,15 +6,14 @@ use muster_wasm::{CheckCall, LiveCall, Outcome, Settings};
 pub async fn reaches_the_target_and_replays(fixture: &HostFixture) {
     let check = fixture.check("uses_wasi_http").await;
     let (server, _) = serve_http(200).await;
-    let probe =
-        async |address, mode: String| verdict_message(check.check(patient_call(address, &mode)).await.result);
+    let probe = async |address, mode: String| verdict_message(check.check(call(address, &mode)).await.result);
     for _ in 0..3 {
         assert_eq!(probe(server, format!("{server} 3")).await, "200 POST /health?deep HTTP/1.1 xxx");
     }
     assert_eq!(probe(server, format!("{server} 700000")).await, "the body is incomplete");
     let closed = closed().await;
     assert!(probe(closed, closed.to_string()).await.contains("ConnectionRefused"));
-    let steps = assert_replays(fixture, LiveCall::Check(patient_call(server, &server.to_string()))).await;
+    let steps = assert_replays(fixture, LiveCall::Check(call(server, &server.to_string()))).await;
     assert_eq!(steps, ["fetch.send"]);
 }
 
@@ -34,7 +33,7 @@ pub async fn has_the_grants_and_limits_of_fetch(fixture: &HostFixture) {
         .await;
     let probe = async |what: String, url: String| {
         let settings = Settings::from([("what".into(), what), ("url".into(), url)]).into();
-        check.check(CheckCall { settings, ..patient_call(target, "") }).await.result.unwrap()
+        check.check(CheckCall { settings, ..call(target, "") }).await.result.unwrap()
     };
     let url = format!("http://{other}/");
     for (what, url, denial) in [
