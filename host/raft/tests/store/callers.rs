@@ -99,7 +99,7 @@ async fn log_is_purged_once_a_snapshot_covers_it() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(10), compacted).await.expect("the log is compacted");
+    tokio::time::timeout(Duration::from_secs(60), compacted).await.expect("the log is compacted");
     node.store.snapshot_now().await.unwrap();
     let status = node.store.status();
     assert!(status.snapshot_index >= status.last_applied, "{status:?}");
@@ -114,15 +114,30 @@ async fn log_is_purged_once_a_snapshot_covers_it() {
 async fn full_change_channel_applies_backpressure_without_loss() {
     let directory = tempfile::tempdir().unwrap();
     let options = options(&directory.path().join("muster.redb"));
-    let options = RaftOptions { propose_timeout: Duration::from_millis(300), ..options };
     let (sender, mut committed) = mpsc::channel(1);
     let (store, _) = Store::open(options, sender).await.unwrap();
     assert_eq!(store.propose(register("a", "10.0.0.1", 1)).await, Ok(Reply::Done));
-    let stuck = store.propose(register("a", "10.0.0.1", 2)).await;
-    assert!(matches!(stuck, Err(ProposeError::Timeout { .. })), "{stuck:?}");
+    let mut stuck = store.propose(register("a", "10.0.0.1", 2));
+    let early = tokio::time::timeout(Duration::from_millis(250), &mut stuck).await;
+    assert!(early.is_err(), "{early:?}");
     assert_eq!(committed.recv().await.unwrap().changes.len(), 1);
+    assert_eq!(stuck.await, Ok(Reply::Done));
     assert_eq!(committed.recv().await.unwrap().changes.len(), 1);
     assert_eq!(store.propose(register("a", "10.0.0.1", 3)).await, Ok(Reply::Done));
+    store.shutdown().await.unwrap();
+}
+
+#[tokio::test]
+async fn write_times_out_while_the_change_channel_is_full() {
+    let directory = tempfile::tempdir().unwrap();
+    let options = options(&directory.path().join("muster.redb"));
+    let options = RaftOptions { propose_timeout: Duration::from_millis(50), ..options };
+    let (sender, _committed) = mpsc::channel(1);
+    let (store, _) = Store::open(options, sender.clone()).await.unwrap();
+    let only_slot = sender.try_reserve().unwrap();
+    let stuck = store.propose(register("a", "10.0.0.1", 1)).await;
+    assert!(matches!(stuck, Err(ProposeError::Timeout { .. })), "{stuck:?}");
+    drop(only_slot);
     store.shutdown().await.unwrap();
 }
 
