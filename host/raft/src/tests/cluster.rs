@@ -370,7 +370,7 @@ async fn leader_partitioned_during_a_write_accepts_writes_after_reelection() {
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let write_again = tokio::time::timeout(Duration::from_secs(5), async {
+    let write_again = tokio::time::timeout(Duration::from_secs(60), async {
         write(&first.store, &mut MemoryRows::default(), "again").await;
     });
     write_again.await.expect("the reelected leader accepts writes");

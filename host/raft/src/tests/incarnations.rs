@@ -253,11 +253,17 @@ impl Simulation {
         }
     }
 
-    /// Copies the file of a member that may be running.
-    fn copy(&mut self, slot: Slot) -> PathBuf {
-        let path = self.new_path();
-        std::fs::copy(&self.paths[&slot], &path).unwrap();
-        path
+    /// Copies the file of a running member. Holds its write lock, since a copy that spans commits is torn.
+    async fn copy(&mut self, slot: Slot) -> PathBuf {
+        let (from, to) = (self.paths[&slot].clone(), self.new_path());
+        let db = self.running[&slot].store.0.context.db.clone();
+        let copied = tokio::task::spawn_blocking(move || {
+            db.write_file(redb::Durability::None, |_| {
+                std::fs::copy(&from, &to).unwrap();
+                Ok(to)
+            })
+        });
+        copied.await.unwrap().unwrap()
     }
 
     async fn inject_fault(&mut self, random: &mut StdRng) {
@@ -276,7 +282,7 @@ impl Simulation {
             }
             // A directory is rolled back, and another member restarts.
             1 => {
-                let copy = self.copy(slot);
+                let copy = self.copy(slot).await;
                 sleep(pause).await;
                 self.stop_node(slot).await;
                 if random.random() {
@@ -293,7 +299,7 @@ impl Simulation {
             }
             // A copy is started next to its original.
             2 => {
-                let copy = self.copy(slot);
+                let copy = self.copy(slot).await;
                 sleep(pause).await;
                 let copied = RunningNode::start(&self.net, COPY_SLOT, &copy).await;
                 sleep(pause * 2).await;
@@ -301,7 +307,7 @@ impl Simulation {
             }
             // A crash: restart from the current disk contents.
             3 => {
-                let copy = self.copy(slot);
+                let copy = self.copy(slot).await;
                 self.stop_node(slot).await;
                 self.paths.insert(slot, copy);
                 self.start_node(slot).await;
@@ -319,13 +325,13 @@ impl Simulation {
         }
     }
 
-    /// Returns the acknowledged writes that are missing on any member.
-    async fn lost_writes(&mut self) -> BTreeSet<RowKey> {
+    /// Returns the acknowledged writes that are still missing on any member after `patience`.
+    async fn lost_writes(&mut self, patience: Duration) -> BTreeSet<RowKey> {
         for task in self.tasks.drain(..) {
             task.abort();
         }
         let expected = self.acknowledged.lock().unwrap().clone();
-        let deadline = Instant::now() + Duration::from_secs(5);
+        let deadline = Instant::now() + patience;
         loop {
             let rows_of = |running: &RunningNode| running.rows.lock().unwrap().clone();
             let missing = self
@@ -354,7 +360,9 @@ async fn run(
         simulation.inject_fault(&mut random).await;
         simulation.wait_until_caught_up().await;
     }
-    let lost = simulation.lost_writes().await;
+    // A run that is expected to lose writes waits for the whole time.
+    let is_protected = identity_check == IdentityCheck::Enabled && replaces_member;
+    let lost = simulation.lost_writes(if is_protected { TIMEOUT } else { Duration::from_secs(5) }).await;
     let written = simulation.acknowledged.lock().unwrap().len();
     for slot in SLOTS {
         simulation.stop_node(slot).await;

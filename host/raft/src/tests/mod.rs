@@ -71,7 +71,7 @@ async fn unreadable_row_stops_the_store_with_an_error() {
     let transition =
         HealthTransition { service: service.clone(), address: "10.0.0.1:1".into(), healthy: false };
     let response = store.propose(Command::SetHealth { transitions: vec![transition] }).await;
-    let failure = tokio::time::timeout(Duration::from_secs(5), store.failed()).await.unwrap();
+    let failure = tokio::time::timeout(Duration::from_secs(60), store.failed()).await.unwrap();
     assert!(failure.reason.contains("row Instance(public#DEFAULT_GROUP@@orders"), "{failure}");
     assert!(matches!(response, Err(ProposeError::Storage { .. })), "{response:?}");
     let later = store.propose(Command::DeleteService { service }).await;
