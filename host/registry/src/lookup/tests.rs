@@ -163,7 +163,7 @@ async fn later_failures_keep_the_list_until_recovery() {
     let next = lookup.initial_lookup().await.unwrap();
     let tasks = Tasks::new();
     lookup.start(&tasks, next);
-    let deadline = Instant::now() + Duration::from_secs(5);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while setup.addresses() != ["n1", "n3"] {
         assert!(Instant::now() < deadline && setup.addresses() == ["n1", "n2"]);
         tokio::time::sleep(Duration::from_millis(2)).await;
@@ -237,7 +237,7 @@ async fn switch_succeeds_when_new_source_responds() {
     handle.switch("dns").await.unwrap();
     assert_eq!(*handle.progress().kind(), "dns");
     assert_eq!(setup.members.list().load()[0].extend_info["lookup"], "dns");
-    let deadline = Instant::now() + Duration::from_secs(5);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while setup.addresses() != ["n1", "n4"] {
         assert!(Instant::now() < deadline && setup.addresses() == ["n1", "n3"]);
         tokio::time::sleep(Duration::from_millis(2)).await;

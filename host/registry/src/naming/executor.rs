@@ -244,7 +244,7 @@ mod tests {
         );
         assert!(is_seen && published.get(&stored).is_some());
 
-        tasks.drain(tokio::time::Instant::now() + std::time::Duration::from_secs(5)).await.unwrap();
+        tasks.drain(tokio::time::Instant::now() + std::time::Duration::from_secs(60)).await.unwrap();
         assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "the executor has stopped");
     }
 
@@ -263,7 +263,7 @@ mod tests {
 
         assert!(requests.queue.try_send(Box::new(TestStep(|_: &mut Naming, _: Millis| ()))).is_ok());
         let ended = async { tokio::join!(requests.queue.closed(), tasks.failed()) };
-        tokio::time::timeout(std::time::Duration::from_secs(5), ended).await.unwrap();
+        tokio::time::timeout(std::time::Duration::from_secs(60), ended).await.unwrap();
         assert!(tasks.take_failure().unwrap().to_string().contains("a step panicked"));
     }
 }

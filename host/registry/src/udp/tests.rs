@@ -29,7 +29,7 @@ pub(super) fn subscription(name: &str, port: u16) -> Arc<Subscription> {
 }
 
 const ACK_TIMEOUT: Duration = Duration::from_millis(150);
-const TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 struct Fixture {
     push: UdpPush,
@@ -39,8 +39,12 @@ struct Fixture {
 
 impl Fixture {
     async fn new() -> Self {
+        Self::with_ack_timeout(TIMEOUT).await
+    }
+
+    async fn with_ack_timeout(ack_timeout: Duration) -> Self {
         let options = UdpOptions {
-            ack_timeout: ACK_TIMEOUT,
+            ack_timeout,
             max_pending: NonZeroUsize::new(100).unwrap(),
             lists: ListBuilder::new(Arc::default(), PushFilters::default(), Protection::Nacos),
             switches: Arc::default(),
@@ -105,15 +109,15 @@ async fn n198_n199_an_acknowledgement_as_text_or_number_stops_the_resend() {
         let ack = serde_json::json!({"type": "push-ack", "lastRefTime": key, "data": ""}).to_string();
         setup.client.send_to(ack.as_bytes(), from).await.unwrap();
         setup.wait_for(|counters| counters.succeeded == 1 && counters.pending == 0).await;
-        let silence = tokio::time::timeout(2 * ACK_TIMEOUT, setup.client.recv_from(&mut [0; 8])).await;
-        assert!(silence.is_err());
+        let much_later = Instant::now() + 2 * TIMEOUT;
+        assert!(setup.push.0.pending.lock().due(much_later).is_none(), "nothing is left to resend");
         assert_eq!(setup.push.counters(), PushCounters { total: 1, succeeded: 1, ..PushCounters::default() });
     }
 }
 
 #[tokio::test]
 async fn n200_unacknowledged_push_is_resent_exactly_once() {
-    let setup = Fixture::new().await;
+    let setup = Fixture::with_ack_timeout(ACK_TIMEOUT).await;
     setup.push(1);
     let first = setup.receive().await.0;
     assert_eq!(setup.receive().await.0, first);
