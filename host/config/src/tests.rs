@@ -142,7 +142,7 @@ async fn c063_c064_c066_long_poll_wakes_only_on_changes() {
     assert!(index.listeners_of(&key()).is_empty());
 
     let same = wait(md5_of("a").to_string(), Duration::from_millis(300));
-    while index.listeners_of(&key()).is_empty() {
+    while index.listeners_of(&key()).is_empty() && !same.is_finished() {
         tokio::task::yield_now().await;
     }
     configs.publish(publication("a"), Author::default()).await.unwrap();

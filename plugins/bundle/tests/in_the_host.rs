@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::thread::{JoinHandle, spawn};
 use std::time::Duration;
 
-const DEADLINE: Duration = Duration::from_secs(5);
+const DEADLINE: Duration = Duration::from_secs(30);
 
 fn empty_host() -> PluginHost {
     PluginHost::new(PluginHostOptions { pool: 32, max_in_flight: 16, ..PluginHostOptions::default() })

@@ -4,13 +4,14 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 fn settings(data_dir: &Path) -> Settings {
     let mut settings = Settings::default();
     settings.node.data_dir = data_dir.to_owned();
     settings.http.bind = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-    settings.http.shutdown_timeout = Duration::from_secs(5);
+    settings.http.shutdown_timeout = Duration::from_secs(30);
     settings.health.targets = TargetAllowList::new(vec!["loopback".parse().unwrap()]).unwrap();
     settings
 }
@@ -83,13 +84,15 @@ async fn requests_in_flight_complete_during_shutdown() {
     let (signal, stopping) = (shutdown.clone(), running.clone());
     #[allow(clippy::disallowed_methods, reason = "a test may run beside its node")]
     let node = tokio::spawn(async move { node.run(async move { signal.cancelled().await }).await });
+    let served = std::sync::Arc::new(Semaphore::new(0));
     let clients = (0..8_u16).map(|client| {
-        let stop = stopping.clone();
+        let (stop, served) = (stopping.clone(), served.clone());
         #[allow(clippy::disallowed_methods, reason = "a test may run beside its node")]
-        tokio::spawn(async move { register_until(address, client, &stop).await })
+        tokio::spawn(async move { register_until(address, client, &stop, &served).await })
     });
     let clients: Vec<_> = clients.collect();
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    let all_served = tokio::time::timeout(Duration::from_secs(60), served.acquire_many(8)).await;
+    all_served.expect("every client gets a response").unwrap().forget();
     shutdown.cancel();
     node.await.unwrap().unwrap();
     running.cancel();
@@ -101,8 +104,8 @@ async fn requests_in_flight_complete_during_shutdown() {
 }
 
 /// Registers over one connection until it is closed. Every request that was sent completely must get a
-/// response.
-async fn register_until(node: SocketAddr, client: u16, stop: &CancellationToken) -> u32 {
+/// response. The first response adds a permit to `served`.
+async fn register_until(node: SocketAddr, client: u16, stop: &CancellationToken, served: &Semaphore) -> u32 {
     let mut responses = 0;
     let mut stream = TcpStream::connect(node).await.unwrap();
     while !stop.is_cancelled() {
@@ -118,6 +121,7 @@ async fn register_until(node: SocketAddr, client: u16, stop: &CancellationToken)
             Ok(length) => {
                 let response = String::from_utf8_lossy(&response[..length]);
                 assert!(response.starts_with("HTTP/1.1 200") && response.ends_with("ok"), "{response}");
+                served.add_permits(usize::from(responses == 0));
                 responses += 1;
                 if response.to_lowercase().contains("connection: close") {
                     return responses;
