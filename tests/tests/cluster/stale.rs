@@ -77,18 +77,31 @@ fn follower_with_a_full_disk_accepts_no_credentials_until_it_has_caught_up() {
 #[test]
 fn member_cut_off_from_the_leader_sends_its_clients_away_unless_it_is_isolated() {
     let cluster = Cluster::start(3);
-    let leader = wait_for_leader(&cluster, 3);
-    let cut = (leader + 1) % 3;
-    let node = cluster.node(cut);
-    node.post(format!("{}&content=old", config("app"))).is(200, "true");
-    assert_eq!(node.get(config("app")).header("muster-stale"), None);
-    let naming = Grpc::connect(node.grpc()).set_up(SETUP);
-    let listener = Grpc::connect(node.grpc()).set_up(&SETUP.replace("naming", "config"));
+    // On a busy machine the third member may become the leader. Then the cut link no longer leads to the leader.
+    let (cut, naming, listener, poll) = eventually(WITHDRAWAL_TIMEOUT * 2, || {
+        cluster.wait_all_ready();
+        let leader = wait_for_leader(&cluster, 3);
+        let cut = (leader + 1) % 3;
+        let node = cluster.node(cut);
+        let term = raft_metadata(node)["term"].clone();
+        node.post(format!("{}&content=old", config("app"))).is(200, "true");
+        assert_eq!(node.get(config("app")).header("muster-stale"), None);
+        let naming = Grpc::connect(node.grpc()).set_up(SETUP);
+        let listener = Grpc::connect(node.grpc()).set_up(&SETUP.replace("naming", "config"));
 
-    cluster.cut_link(leader, cut);
-    cluster.node(leader).post(format!("{}&content=new", config("app"))).is(200, "true");
-    let poll = Request::new("POST", format!("{CONFIGS}/listener")).header("Long-Pulling-Timeout", "60000");
-    node.send(&poll.form("Listening-Configs=other%02G%02%01").long_poll()).has(503, OUT_OF_DATE);
+        cluster.cut_link(leader, cut);
+        cluster.node(leader).post(format!("{}&content=new", config("app"))).is(200, "true");
+        let poll =
+            Request::new("POST", format!("{CONFIGS}/listener")).header("Long-Pulling-Timeout", "60000");
+        let poll = node.send(&poll.form("Listening-Configs=other%02G%02%01").long_poll());
+        if raft_metadata(node)["term"] != term {
+            cluster.heal(cut);
+            return Err(format!("member {cut} took part in an election after term {term}"));
+        }
+        Ok((cut, naming, listener, poll))
+    });
+    let node = cluster.node(cut);
+    poll.has(503, OUT_OF_DATE);
     assert_eq!(node.get(READINESS).status, 503);
     // A pause of the process is no word from the leader.
     node.pause_while(|| pause(Duration::from_millis(400)));
