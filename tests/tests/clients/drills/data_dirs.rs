@@ -149,6 +149,11 @@ fn rolled_back_data_dir_is_rejected() {
         cluster.stop(old);
         let copy = cluster.copy_data(old);
         cluster.revive(old);
+        // The data can converge before the witness has seen this start. A link exists only once it has stored it.
+        eventually(SHORT_TIMEOUT, || {
+            let links = cluster.node(old).metric("muster_peers_connected");
+            ensure(links > 1.5, || format!("{links} links"))
+        });
         load.wait_converged(cluster);
         load.record_event();
         cluster.kill(witness);
