@@ -25,8 +25,13 @@ fn register(node: &Node, target: &HttpTarget) -> String {
     instance
 }
 
+/// Returns the instance's metadata, or the refusal of a restarted member that has not caught up yet.
 fn metadata(node: &Node) -> Value {
-    node.get("/nacos/v1/ns/instance/list?serviceName=web").value()["hosts"][0]["metadata"].clone()
+    let reply = node.get("/nacos/v1/ns/instance/list?serviceName=web");
+    if reply.status == 503 {
+        return Value::String(reply.body);
+    }
+    reply.value()["hosts"][0]["metadata"].clone()
 }
 
 #[track_caller]

@@ -32,6 +32,7 @@ fn hook_installed_on_one_member_is_active_on_all_and_survives_a_restart() {
     wait_all_active(&cluster);
     cluster.kill(2);
     cluster.revive(2);
+    cluster.wait_all_ready();
     wait_all_active(&cluster);
 }
 

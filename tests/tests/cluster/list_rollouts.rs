@@ -31,6 +31,14 @@ fn with_plugins(config: Config, dir: &TempDir, probation: &str) -> Config {
         .text("plugins.rollout", "probation", probation)
 }
 
+/// Waits until a member has joined its group.
+fn wait_writable(node: &Node) {
+    eventually(TIMEOUT, || {
+        let status = node.get("/nacos/v3/admin/muster/status").data();
+        ensure(status["writesPossible"]["ok"] == true && status["ready"]["ok"] == true, || status.to_string())
+    });
+}
+
 /// The members, and the manifest of the plugin under test.
 struct Rollouts<'a> {
     nodes: Vec<&'a Node>,
@@ -172,14 +180,7 @@ fn lookup_that_changes_the_members_goes_live_only_when_accepted() {
         let config = config.text("lookup", "type", "guest").text("lookup.settings", "url", &url);
         Node::with(with_plugins(config, &dir, "10m").text("lookup", "max-interval", "1s"))
     });
-    for node in &nodes {
-        eventually(TIMEOUT, || {
-            let status = node.get("/nacos/v3/admin/muster/status").data();
-            ensure(status["writesPossible"]["ok"] == true && status["ready"]["ok"] == true, || {
-                status.to_string()
-            })
-        });
-    }
+    nodes.iter().for_each(wait_writable);
     let rollouts = Rollouts { nodes: nodes.iter().collect(), manifest: LOOKUP };
     let first = rollouts.active();
     let grpc_ports = nodes.each_ref().map(|node| format!("127.0.0.1:{}", node.port() + 1_000));
@@ -234,6 +235,7 @@ fn installed_lookup_must_be_copied_for_a_start_with_an_empty_data_directory() {
         .text("lookup", "type", "address-server")
         .text("lookup.settings", "url", &format!("http://127.0.0.1:{}/", source.port));
     let mut node = Node::with(config.clone());
+    wait_writable(&node);
     let expect = |node: &Node, args: &[&str], warns: bool| {
         let (code, text) = lookup_command(node, args);
         let warning = format!("not in plugins.directory on {address}");

@@ -398,6 +398,7 @@ fn difference_on_probation_pauses_all_members_until_it_is_accepted() {
     let fixed = differ_on_probation(&plugin, &servers, || drop(plugin.install("fixed")));
     cluster.kill(1);
     cluster.revive(1);
+    cluster.wait_all_ready();
     let plugin = Plugin::new('a', cluster.all());
     assert_eq!(plugin.outcome(&fixed).0, "paused");
     plugin.command("accept?");
