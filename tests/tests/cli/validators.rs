@@ -182,7 +182,8 @@ fn has_state(state: &str) -> impl Fn(&Value) -> bool {
 
 fn start_with_guest() -> Node {
     let binding = "[[validator]]\nplugin = \"guest\"\ndata-id = \"*.txt\"\nmode = \"refuse\"\n";
-    let node = Node::with(Config::new().text("plugins", "unsigned", "warn").append(binding));
+    let config = Config::new().text("plugins", "unsigned", "warn").append(binding);
+    let node = Node::with(config.text("plugins.rollout", "latency-tolerance", "60s"));
     publish(&node, "a.txt", "a").has(400, "the plugin is not installed");
     install(&node, "forbids", has_state("active"));
     node

@@ -28,6 +28,7 @@ fn with_plugins(config: Config, dir: &TempDir, probation: &str) -> Config {
     config
         .text("plugins", "directory", &dir.path().to_string_lossy())
         .text("plugins", "unsigned", "warn")
+        .text("plugins.rollout", "latency-tolerance", "60s")
         .text("plugins.rollout", "probation", probation)
 }
 

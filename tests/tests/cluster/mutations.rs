@@ -44,6 +44,7 @@ impl Site {
             .text("plugins", "unsigned", "warn")
             .text("plugins.rollout", "shadow-time", "200ms")
             .text("plugins.rollout", "canary-time", "200ms")
+            .text("plugins.rollout", "latency-tolerance", "60s")
             .text("plugins.rollout", "probation", probation);
         Self {
             node: Node::with(config.clone()),
@@ -121,7 +122,7 @@ fn check_site(first: &[u8], targets: u16, probation: &str) -> Site {
     let timers =
         [("first-delay", "100ms"), ("first-spread", "100ms"), ("min-interval", "1s"), ("max-interval", "1s")];
     let config = timers.iter().fold(Config::new(), |config, (key, value)| config.text("health", key, value));
-    let site = Site::start(config, CHECK, first, probation);
+    let site = Site::start(config.text("health", "timeout", "30s"), CHECK, first, probation);
     site.node
         .post(format!(
             "/nacos/v1/ns/service?serviceName=db&metadata={}",

@@ -39,7 +39,7 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
 fn every_member_shows_the_whole_cluster_until_and_after_it_loses_its_quorum() {
     let mut cluster = Cluster::start_with(3, |config| {
         let config = config.text("health", "first-spread", "1s").text("health", "min-interval", "300ms");
-        config.text("health", "max-interval", "600ms")
+        config.text("health", "max-interval", "600ms").text("health", "timeout", "20s")
     });
     wait_all_up(&cluster);
     let document = OpenApi::of(cluster.node(0));

@@ -195,12 +195,15 @@ fn an_unsaved_check_runs_once_and_changes_nothing() {
     let instance = format!("serviceName={service}&ip=127.0.0.1&port={}", target.port);
     node.post(format!("/nacos/v1/ns/instance?{instance}{LONG_LIVED}")).ok();
     let route = format!("{BASE}/services/test-check");
-    let send = |instance: &str, checker: Value| {
-        node.send(
-            &Request::new("POST", &route)
-                .form(format!("{instance}&healthChecker={}", encode(&checker.to_string()))),
-        )
-    };
+    // A busy machine can miss the default of 500 ms.
+    let timeout = encode("muster.check.timeout-ms=10000");
+    let send =
+        |instance: &str, checker: Value| {
+            node.send(&Request::new("POST", &route).form(format!(
+                "{instance}&metadata={timeout}&healthChecker={}",
+                encode(&checker.to_string())
+            )))
+        };
     let test = |checker| document().data("POST", &route, &send(&instance, checker));
 
     let failed = test(json!({"type": "HTTP", "path": "/ready"}));

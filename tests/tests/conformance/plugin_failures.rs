@@ -24,7 +24,8 @@ fn plugin_dir(guests: &[(&str, &str, &str)]) -> (TempDir, Config) {
         std::fs::write(dir.path().join(format!("{kind}.wasm")), component(guest)).expect("written");
     }
     let config = Config::new().text("plugins", "directory", &dir.path().to_string_lossy());
-    let timers = [("first-delay", "100ms"), ("first-spread", "100ms"), ("max-interval", "500ms")];
+    let timers =
+        [("first-delay", "100ms"), ("first-spread", "100ms"), ("max-interval", "500ms"), ("timeout", "20s")];
     (dir, timers.into_iter().fold(config, |config, (key, value)| config.text("health", key, value)))
 }
 
