@@ -70,18 +70,24 @@ fn events_follow_the_current_permissions() {
             .send("POST", &format!("/nacos/v1/cs/configs?dataId={name}&group=G&tenant={namespace}&content=x"))
             .is(200, "true");
     }
-    let recent = reader.data(&format!("{API}/events/recent"));
-    assert_eq!(recent["items"][0]["dataId"], "mine");
+    // Events of instances are derived periodically, so they may come before or after that of the configuration.
+    let recent = eventually(secs(60.0), || {
+        let recent = reader.data(&format!("{API}/events/recent"));
+        let has_config = recent["items"].as_array().unwrap().iter().any(|item| item["dataId"] == "mine");
+        ensure(has_config, || recent.to_string()).map(|()| recent)
+    });
     // A change of the accounts may have reset the stream, so wait for a later event.
     eventually(secs(60.0), || {
         admin
             .send("POST", &format!("/nacos/v1/cs/configs?dataId={}&group=G&tenant=dev&content=x", name("c")));
         ensure(stream.read().unwrap().1["namespaceId"] == "dev", || format!("{:?}", stream.seen))
     });
-    let history = reader.data(&format!(
-        "{API}/history/services?service=prod@@DEFAULT_GROUP@@zebra&service=dev@@DEFAULT_GROUP@@mine"
-    ));
-    assert_eq!(history["items"][0]["serviceName"], "mine");
+    let history = eventually(secs(60.0), || {
+        let history = reader.data(&format!(
+            "{API}/history/services?service=prod@@DEFAULT_GROUP@@zebra&service=dev@@DEFAULT_GROUP@@mine"
+        ));
+        ensure(history["items"][0]["serviceName"] == "mine", || history.to_string()).map(|()| history)
+    });
     assert_eq!(
         reader.send("GET", &format!("{API}/history/instances?namespaceId=prod&serviceName=zebra")).status,
         403

@@ -102,7 +102,10 @@ fn hanging_receiver_blocks_nothing_and_gets_the_latest_events_when_it_returns() 
     let first = wait_requests(&receiver, 1).remove(0).json();
     (1..=20).for_each(|number| publish(&node, &format!("c{number}")));
     register(&node, "orders", "127.0.0.9", LONG_LIVED);
-    assert_eq!(node.metric(r#"muster_hook_dropped_events_total{hook="ops",reason="overflow"}"#), 15.0);
+    eventually(secs(60.0), || {
+        let dropped = node.metric(r#"muster_hook_dropped_events_total{hook="ops",reason="overflow"}"#);
+        ensure(dropped == 15.0, || format!("{dropped} events were dropped"))
+    });
     let failure = eventually(secs(60.0), || {
         let status = node.get("/nacos/v3/admin/muster/status").data();
         status["pluginFailures"]["items"].get(0).cloned().ok_or_else(|| status.to_string())
