@@ -11,6 +11,8 @@ const GUESTS = join(ROOT, 'target/guests');
 const NAME = 'redis-c';
 
 test.beforeAll(() => {
+  // The build may start from scratch, or wait for that of another suite.
+  test.setTimeout(900_000);
   // The same build as tests/guests/src/lib.rs.
   const args = 'build --quiet --examples --features components --release --target wasm32-wasip2 -p muster-test-guests';
   const env = { ...process.env, CARGO_PROFILE_RELEASE_STRIP: 'symbols', CARGO_PROFILE_RELEASE_DEBUG: 'false' };

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { MUSTER, start, TARGET } from './processes';
+import { MUSTER, PLUGIN_CACHE, start } from './processes';
 
 export interface Node {
   /** The console's address, as the node prints it. */
@@ -23,7 +23,7 @@ export async function startNode(more: string[] = [], port = 0): Promise<Node> {
   ];
   writeFileSync(settings, lines.join('\n'));
   const address = /http:\/\/127\.0\.0\.1:\d+\/registry\//;
-  const env = { MUSTER_PLUGINS__CACHE_DIR: join(TARGET, 'tmp/muster') };
+  const env = { MUSTER_PLUGINS__CACHE_DIR: PLUGIN_CACHE };
   const { output, pid, stop } = await start(MUSTER, ['serve', '--config', settings], address, env);
   return {
     url: address.exec(output)?.[0] ?? '',

@@ -7,6 +7,8 @@ import { fileURLToPath } from 'node:url';
 export const ROOT: string = fileURLToPath(new URL('../../../../', import.meta.url));
 export const TARGET: string = process.env.CARGO_TARGET_DIR ?? join(ROOT, 'target');
 export const MUSTER: string = process.env.MUSTER_BIN ?? join(TARGET, 'debug/muster');
+/** The compiled plugins that `tests/run` prepares. */
+export const PLUGIN_CACHE: string = join(TARGET, 'tmp/muster/plugin-cache');
 
 export interface Started {
   /** Everything printed before the process was ready. */
