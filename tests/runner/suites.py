@@ -230,7 +230,8 @@ CPU_HEAVY = (
     "cli::host_limits::the_plugin_pool_fits*",
     "cli::import::a_killed_import_*",
     "clients::drills::*",
-    "cluster::forwarding::*",
+    "cluster::agreement::constant_writes_*",
+    "cluster::mutations::check_that_is_wrong_*",
     "cluster::configs::c073_*",
     "cluster::rollouts::wrong_checks_*",
     "cluster::snapshots::*",
@@ -249,7 +250,7 @@ CPU_HEAVY = (
 )
 HEAVY_THREADS = 2
 # Tests that start many clusters, or need a quiet machine. They run last, and alone.
-EXCLUSIVE = ("cluster::accidents::*",)
+EXCLUSIVE = ("cluster::accidents::*", "cluster::forwarding::*")
 
 
 EXTENDED_TESTS = [pattern for suite in EXTENDED for pattern in suite.tests]

@@ -3,6 +3,7 @@
 use crate::{Config, Node, eventually};
 use base64::Engine;
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 /// Returns settings with these keys in this order, each of which repeats its number, and a log that shows reloads.
@@ -30,8 +31,12 @@ pub fn reload_keys(node: &mut Node, keys: &[u8]) {
 /// Returns whether the file at `path`, or one below it, contains `text`.
 #[track_caller]
 pub fn is_stored(path: &Path, text: &str) -> bool {
-    let status =
-        std::process::Command::new("grep").args(["-rqF", "-e", text]).arg(path).status().expect("grep runs");
-    assert!(matches!(status.code(), Some(0 | 1)), "cannot search {}", path.display());
-    status.success()
+    // A running node may replace a file during the search.
+    eventually(Duration::from_secs(60), || {
+        let status = Command::new("grep").args(["-rqF", "-e", text]).arg(path).status().expect("grep runs");
+        crate::wait::ensure(matches!(status.code(), Some(0 | 1)), || {
+            format!("cannot search {}", path.display())
+        })?;
+        Ok(status.success())
+    })
 }

@@ -99,7 +99,7 @@ fn a_rotation_under_load_fails_no_read_and_notifies_no_listener() {
     // A member with another key serves no secret, and stops their publication everywhere.
     reload_keys(cluster.node_mut(2), &[3]);
     cluster.node(2).get(target(1)).has(503, "which this member does not have");
-    wait_for_output(cluster.node(0), "status", 1, &format!("{} cannot decrypt", cluster.ports()[2]));
+    wait_for_output(cluster.node(0), "status", 1, "cannot decrypt the secrets");
     wait_for_output(cluster.node(0), "config encryption", 1, "missing on");
     cluster.kill(2);
     eventually(DEADLINE, || {
