@@ -131,6 +131,11 @@ pub enum SecretError {
         /// The cause.
         reason: String,
     },
+    /// A proposal is older than the rule that selects its configuration.
+    #[error(
+        "the proposal was stored in plain text, before this became a secret: propose it again, or reject it"
+    )]
+    PlainProposal,
     /// The content exceeds the limit for secrets.
     #[error("a secret can have at most 1 MiB: move the passwords into a configuration of their own")]
     TooLarge,

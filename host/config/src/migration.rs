@@ -186,7 +186,7 @@ impl ConfigService {
                 *result = ImportResult::refused("approval-required", reason);
             } else if let ConfigItem::Version(version) | ConfigItem::History(_, version) = item
                 && result.status.is_written(true)
-                && self.is_imported_secret(version)
+                && self.is_current_secret(&version.key)
                 && let Err(error) = self.admit_secret(usize::try_from(version.size).unwrap_or(usize::MAX))
             {
                 *result = ImportResult::refused("secret", error);
@@ -198,7 +198,7 @@ impl ConfigService {
                 } else if result.code.is_empty()
                     && version.key.data_id().starts_with(CIPHER_PREFIX)
                     && version.metadata.encrypted_key.is_empty()
-                    && !self.is_imported_secret(version)
+                    && !self.is_current_secret(&version.key)
                 {
                     *result = result.status.because("not-encrypted");
                 }
@@ -207,15 +207,11 @@ impl ConfigService {
         Ok(results)
     }
 
-    fn is_imported_secret(&self, version: &SourceVersion) -> bool {
-        version.metadata.encrypted_key.is_empty() && self.is_current_secret(&version.key)
-    }
-
     /// Takes the content of `source`, and returns it as it is stored, with its MD5.
     async fn take_stored(&self, source: &mut SourceVersion) -> Result<Option<(String, Md5)>, PublishError> {
         let Some(content) = source.take_content().await else { return Ok(None) };
         source.metadata.seal = None;
-        if !self.is_imported_secret(source) {
+        if !self.is_current_secret(&source.key) {
             return Ok(Some((content, source.md5)));
         }
         self.stored_form(&source.key, content, &mut source.metadata, true).await.map(Some)

@@ -2,7 +2,8 @@
 
 use crate::cache::LARGE_CONTENT_BYTES;
 use crate::{
-    Author, ConfigService, Publication, PublishError, PublishWarnings, ReadError, md5_of, offload_if,
+    Author, ConfigService, Publication, PublishError, PublishWarnings, ReadError, SecretError, md5_of,
+    offload_if,
 };
 use muster_core::access::Principal;
 use muster_core::approval::{ApprovalKind, ApprovalRequired, ApprovalRules};
@@ -94,6 +95,9 @@ impl ConfigService {
         let emergency = kind == ApprovalKind::Emergency;
         if emergency && reason.is_none() {
             return Err(PublishError::ReasonRequired);
+        }
+        if proposal.metadata.seal.is_none() && self.is_current_secret(&key) {
+            return Err(SecretError::PlainProposal.into());
         }
         let content = self.proposed_content(&key, &proposal).await?.ok_or(PublishError::ProposalOutdated)?;
         let _reservation = self.index.reserve(&key, content.len())?;

@@ -41,7 +41,7 @@ impl ConfigService {
         (!secrets.is_empty()).then_some(status)
     }
 
-    /// Returns the versions of all secrets with their gray names, except those that a publisher has encrypted.
+    /// Returns the versions of all secrets with their gray names.
     async fn secret_versions(&self) -> Result<Vec<(ConfigKey, String, ConfigVersion)>, ReadError> {
         let service = self.clone();
         let list = move || {
@@ -49,8 +49,9 @@ impl ConfigService {
             let mut configs = service.index.find_all(|key| service.is_current_secret(key));
             configs.sort_unstable_by(|(left, _), (right, _)| left.cmp(right));
             for (key, config) in configs {
-                let versions = config.versions().filter(|(_, version)| version.encrypted_key.is_empty());
-                found.extend(versions.map(|(name, version)| (key.clone(), name.to_owned(), version.clone())));
+                found.extend(
+                    config.versions().map(|(name, version)| (key.clone(), name.to_owned(), version.clone())),
+                );
             }
             found
         };
@@ -61,8 +62,8 @@ impl ConfigService {
     pub(crate) async fn encryption_report(&self) -> Result<EncryptionReport, ReadError> {
         let service = self.clone();
         let counted = self.store.fold_history(ContentsByKey::default(), move |counts, key, record| {
-            let ConfigVersion { seal, encrypted_key, .. } = &record.version;
-            if seal.is_some() || (encrypted_key.is_empty() && service.is_current_secret(key)) {
+            let seal = &record.version.seal;
+            if seal.is_some() || service.is_current_secret(key) {
                 counts.of(seal.as_deref()).history_records += 1;
             }
         });
@@ -74,8 +75,8 @@ impl ConfigService {
             }
         }
         for (key, proposal) in self.index.proposals().waiting() {
-            let PublishMetadata { seal, encrypted_key, .. } = &proposal.metadata;
-            if seal.is_some() || (encrypted_key.is_empty() && self.is_current_secret(&key)) {
+            let seal = &proposal.metadata.seal;
+            if seal.is_some() || self.is_current_secret(&key) {
                 counts.of(seal.as_deref()).proposals += 1;
             }
         }
@@ -147,6 +148,12 @@ impl ConfigService {
                 Err(error) => progress.failures.push(format!("{key}: {error}")),
             }
         }
+        for (key, proposal) in self.index.proposals().waiting() {
+            if proposal.metadata.seal.is_none() && self.is_current_secret(&key) {
+                progress.remaining += 1;
+                progress.failures.push(format!("{key}: {}", SecretError::PlainProposal));
+            }
+        }
         progress.failures.truncate(MAX_LISTED);
         Ok(progress)
     }
@@ -155,11 +162,9 @@ impl ConfigService {
     async fn reencrypt(&self, key: &ConfigKey, gray: &str, author: Author) -> Result<(), PublishError> {
         let found = self.version(key, gray).await?.ok_or(PublishError::VersionConflict)?;
         let rule = found.rule().cloned();
-        // A content that a publisher has encrypted may have replaced it.
-        let version = found.version().filter(|version| version.encrypted_key.is_empty());
         let expected = ExpectedVersion {
             name: gray.into(),
-            md5: Some(version.ok_or(PublishError::VersionConflict)?.md5),
+            md5: Some(found.version().ok_or(PublishError::VersionConflict)?.md5),
             rule: rule.as_ref().map(|rule| rule.expression().into()),
         };
         let comment = Some("encrypted with the current key".into());

@@ -65,15 +65,12 @@ impl ConfigService {
     }
 
     /// Returns whether a content for `key` must be encrypted. A deleted secret stays one, so that a rollback
-    /// does not store it in plain text. A content that its publisher has encrypted is stored as it is.
+    /// does not store it in plain text. A data key makes no exception: any publisher can send one.
     pub(crate) async fn is_secret(
         &self,
         key: &ConfigKey,
         metadata: &PublishMetadata,
     ) -> Result<bool, ReadError> {
-        if !metadata.encrypted_key.is_empty() {
-            return Ok(false);
-        }
         if metadata.is_from_secret || self.is_current_secret(key) {
             return Ok(true);
         }

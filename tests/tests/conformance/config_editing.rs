@@ -116,7 +116,7 @@ fn a_check_locates_the_error_and_publishes_nothing() {
     );
     assert_eq!(
         get(&format!("config?{key}")),
-        json!({"id": null, "versions": [], "content": null, "approval": null, "release": null})
+        json!({"id": null, "versions": [], "content": null, "approval": null, "release": null, "secret": false})
     );
 }
 

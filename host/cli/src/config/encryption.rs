@@ -3,22 +3,22 @@
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, rows};
 use crate::{Failure, eprint_line, exit, print_line};
-use muster_api::configs::{EncryptConfigs, EncryptionProgress, GetEncryption, StoredContents};
+use muster_api::configs::{EncryptConfigs, EncryptionProgress, GetEncryption, KeyUsage, StoredContents};
 use muster_base::escape;
+
+const MAX_NAMED: usize = 10;
 
 fn row(key: String, contents: StoredContents, note: String) -> Vec<String> {
     let StoredContents { versions, proposals, history_records } = contents;
     vec![key, versions.to_string(), proposals.to_string(), history_records.to_string(), note]
 }
 
-/// Prints the report. Fails unless every current version is encrypted with a key that all members have.
+/// Prints the report. Fails unless every current version and proposal is encrypted with a key that all members have.
 pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
     let found = server.call(&GetEncryption {}).await?;
     let (report, is_printed) = (found.escaped()?, output.print(&found.json)?);
     let has_plain = report.plain != StoredContents::default();
-    if !is_printed && report.keys.is_empty() {
-        print_line("Nothing is encrypted: config.encryption.keys is not set.");
-    } else if !is_printed {
+    if !is_printed && !report.keys.is_empty() {
         let keys = report.keys.iter().map(|key| {
             let note = match (key.lacked_by.is_empty(), key.first) {
                 (false, _) => format!("missing on {}", key.lacked_by.join(", ")),
@@ -34,15 +34,20 @@ pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8
         rows(["KEY", "VERSIONS", "PROPOSALS", "HISTORY", "STATE"], keys.chain(plain));
     }
     let mut problems = Vec::new();
-    if !report.plain_configs.is_empty() {
-        problems.push(format!(
-            "in plain text until you run `muster config encrypt`: {}",
-            report.plain_configs.join(", ")
-        ));
+    if report.keys.is_empty() {
+        problems.push("nothing is encrypted: set config.encryption.keys".to_owned());
     }
-    for key in
-        report.keys.iter().filter(|key| !key.lacked_by.is_empty() && (key.first || key.contents.versions > 0))
-    {
+    if !report.plain_configs.is_empty() {
+        let (named, rest) = report.plain_configs.split_at(report.plain_configs.len().min(MAX_NAMED));
+        let more = if rest.is_empty() { "" } else { ", and more" };
+        problems
+            .push(format!("in plain text until you run `muster config encrypt`: {}{more}", named.join(", ")));
+    }
+    if report.plain.proposals > 0 {
+        problems.push("proposals are in plain text; `muster config encrypt` names them".to_owned());
+    }
+    let is_needed = |key: &&KeyUsage| key.first || key.contents.versions + key.contents.proposals > 0;
+    for key in report.keys.iter().filter(is_needed).filter(|key| !key.lacked_by.is_empty()) {
         problems.push(format!("add the key {} on {}", key.fingerprint, key.lacked_by.join(", ")));
     }
     for missing in &report.missing_members {
@@ -75,8 +80,8 @@ pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
     print_line(&format!("Encrypted {total} version{plural} with the key {}.", escape::line(&key)));
     if plain > 0 {
         eprint_line(&format!(
-            "muster: warning: {plain} had been stored in plain text, which remains in the history, in free pages of the \
-             data files and in older backups. Change those passwords."
+            "muster: warning: {plain} had been stored in plain text, which remains in older backups, in free pages of the \
+             data files, and in the history and new backups until it expires. Change those passwords."
         ));
     }
     if total > plain {

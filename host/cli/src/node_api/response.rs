@@ -51,6 +51,9 @@ pub(super) fn read_text(response: &Response<Bytes>) -> Result<&[u8], NodeError> 
     }
 }
 
+/// Codes from this one on are Muster's own, and come with a message for users.
+const FIRST_OWN_CODE: u64 = 60_000;
+
 /// Returns the error that a response reports.
 pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
     let (status, body) = (response.status(), response.body());
@@ -67,6 +70,7 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
         (Some(data), _) if status.is_client_error() || code == Some(RESOURCE_CONFLICT.number.into()) => {
             data.to_owned()
         }
+        (Some(data), _) if code.is_some_and(|code| code >= FIRST_OWN_CODE) => data.to_owned(),
         _ => format!("unexpected response {status}: {}", excerpt(body)),
     };
     NodeError::Rejected { status, code, message }

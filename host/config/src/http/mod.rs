@@ -166,7 +166,9 @@ impl From<PublishError> for ApiError {
             PublishError::ApprovalDenied(_) => Self::bad_request(codes::APPROVAL_DENIED, error.to_string()),
             PublishError::ReasonRequired => Self::bad_request(codes::REASON_REQUIRED, error.to_string()),
             PublishError::TooManyProposals => Self::bad_request(codes::ILLEGAL_STATE, error.to_string()),
-            PublishError::Secret(SecretError::TooLarge) => Self::illegal(error.to_string()),
+            PublishError::Secret(SecretError::TooLarge | SecretError::PlainProposal) => {
+                Self::illegal(error.to_string())
+            }
             PublishError::Secret(SecretError::OlderMember(_)) => conflict(codes::UPGRADE_REQUIRED, &error),
             PublishError::Secret(_) => key_missing(&error),
             PublishError::Read(error) => error.into(),

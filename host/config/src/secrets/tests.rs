@@ -4,6 +4,7 @@ use crate::{
     Author, ConfigService, Keyring, PollClient, Publication, PublishError, ReadError, SecretError,
     WatchedConfig, md5_of,
 };
+use muster_core::access::{AnonymousAccess, Principal};
 use muster_core::config::{
     ConfigKey, ConfigOp, EditTerms, ExpectedVersion, GrayRule, MAX_SECRET_BYTES, PublishMetadata, SecretRule,
 };
@@ -137,7 +138,7 @@ async fn encrypting_again_keeps_the_metadata_and_a_proposal() {
     let before = configs.index().get(&name()).unwrap();
 
     use_keys(&configs, &[2, 1], true);
-    let progress = configs.encrypt_outdated(&Author::default()).await.unwrap();
+    let progress = configs.encrypt_outdated(&Author::new(Some("admin"), "")).await.unwrap();
     assert_eq!((progress.encrypted, progress.were_plain, progress.remaining), (2, 1, 0), "{progress:?}");
     let after = configs.index().get(&name()).unwrap();
     assert!(
@@ -146,10 +147,56 @@ async fn encrypting_again_keeps_the_metadata_and_a_proposal() {
             .map(|(_, version)| version.md5)
             .eq(after.versions().map(|(_, version)| version.md5))
     );
-    assert_eq!(after.formal.as_ref().unwrap().annotations, before.formal.as_ref().unwrap().annotations);
+    let [old, new] = [&before, &after].map(|config| config.formal.clone().unwrap());
+    assert_eq!((new.annotations, new.user, new.modified), (old.annotations, old.user, old.modified));
 
     let report = configs.encryption_report().await.unwrap();
     let counts = report.keys.iter().map(|key| key.contents).chain([report.plain]);
     let counts: Vec<_> = counts.map(|one| [one.versions, one.proposals, one.history_records]).collect();
-    assert_eq!(counts, [[2, 0, 0], [0, 1, 2], [0, 0, 2]]);
+    assert_eq!(counts, [[2, 0, 0], [0, 1, 1], [0, 0, 1]], "no history record is added");
+}
+
+#[tokio::test]
+async fn a_large_content_is_encrypted_and_its_history_stays_readable() {
+    let (_dir, configs) = test_service().await;
+    let content = "x".repeat(MAX_SECRET_BYTES);
+    publish(&configs, &content).await.unwrap();
+    for keys in [[1, 1], [2, 1]] {
+        use_keys(&configs, &keys, true);
+        assert_eq!(configs.encrypt_outdated(&Author::default()).await.unwrap().encrypted, 1);
+        assert!(read(&configs).await.unwrap() == content);
+    }
+    for (number, _) in configs.history(&name(), 0, 10).await.unwrap().records {
+        assert!(configs.history_content(&name(), number).await.unwrap().unwrap().1 == content);
+    }
+}
+
+#[tokio::test]
+async fn a_data_key_does_not_end_the_encryption() {
+    let (_dir, configs) = test_service().await;
+    use_keys(&configs, &[1], true);
+    let metadata = PublishMetadata { encrypted_key: " ".into(), ..PublishMetadata::default() };
+    configs.publish(Publication { metadata, ..publication("a") }, Author::default()).await.unwrap();
+    assert_ne!(stored(&configs).await, "a");
+    use_keys(&configs, &[2, 1], true);
+    assert_eq!(configs.encrypt_outdated(&Author::default()).await.unwrap().encrypted, 1);
+    assert_eq!(read(&configs).await.unwrap(), "a");
+    assert_eq!(&*configs.index().get(&name()).unwrap().formal.as_ref().unwrap().encrypted_key, " ");
+}
+
+#[tokio::test]
+async fn a_proposal_in_plain_text_is_reported_and_not_published() {
+    let (_dir, configs) = test_service().await;
+    let principal = Principal::anonymous(AnonymousAccess { clients: true, administration: false });
+    let user = |name| Author::of(&principal, Some(name), "");
+    let propose =
+        async || configs.propose(publication("a"), user("ann"), EditTerms::default()).await.unwrap().0;
+    let id = propose().await;
+    use_keys(&configs, &[1], true);
+    let progress = configs.encrypt_outdated(&Author::default()).await.unwrap();
+    assert!(progress.remaining == 1 && progress.failures[0].contains("propose it again"), "{progress:?}");
+    let refused = configs.approve(name(), &id, user("bob"), None).await;
+    assert!(matches!(refused, Err(PublishError::Secret(SecretError::PlainProposal))), "{refused:?}");
+    configs.approve(name(), &propose().await, user("bob"), None).await.unwrap();
+    assert_ne!(stored(&configs).await, "a");
 }

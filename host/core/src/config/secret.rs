@@ -28,6 +28,12 @@ impl ConfigVersion {
     pub fn is_locked(&self) -> bool {
         self.seal.as_ref().is_some_and(|seal| !seal.is_open)
     }
+
+    /// Returns whether it is the publication `before`, stored under another key.
+    pub fn is_reencryption_of(&self, before: &Self) -> bool {
+        let [key, old_key] = [self, before].map(|version| version.seal.as_ref().map(|seal| &seal.key));
+        self.modified == before.modified && key != old_key
+    }
 }
 
 impl Config {

@@ -13,7 +13,8 @@ pub struct EditTerms {
     pub comment: Option<Box<str>>,
     /// If set, the content of a publish is stored as this proposal instead.
     pub proposal: Option<Box<NewProposal>>,
-    /// Whether a publish stores the current content under another key. It keeps the metadata and a waiting proposal.
+    /// Whether a publish stores the current content under another key. It keeps the metadata, the author, the date and a
+    /// waiting proposal.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_reencryption: bool,
 }

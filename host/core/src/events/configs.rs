@@ -24,7 +24,10 @@ pub fn config_events(
     let id = after.or(before).map(|config| config.id);
     let (before, after) = (versions(before), versions(after));
     let names: BTreeSet<_> = before.keys().chain(after.keys()).collect();
-    let changed = names.into_iter().filter(|name| before.get(name) != after.get(name));
+    let changed = names.into_iter().filter(|name| match (before.get(name), after.get(name)) {
+        (Some(before), Some(after)) => before != after && !after.is_reencryption_of(before),
+        _ => true,
+    });
     let event = |name: &Option<&str>| {
         let version = after.get(name);
         let kind = if version.is_some() { EventKind::ConfigPublished } else { EventKind::ConfigDeleted };

@@ -192,9 +192,10 @@ fn publish<R: Rows>(
         return Ok((Reply::Conflict, Vec::new()));
     }
     // The proposing member may not have known yet that this is a secret. An approved content is stored already.
-    let is_new_plain_text =
-        metadata.seal.is_none() && metadata.encrypted_key.is_empty() && approver.is_none();
-    if is_new_plain_text && config.as_ref().is_some_and(|config| config.is_secret()) {
+    if metadata.seal.is_none()
+        && approver.is_none()
+        && config.as_ref().is_some_and(|config| config.is_secret())
+    {
         return Ok((Reply::Conflict, Vec::new()));
     }
     if let Some(new) = &edit.terms.proposal {
@@ -209,7 +210,7 @@ fn publish<R: Rows>(
     let mut new =
         ConfigVersion { imported: origin.is_import(), ..new_version(edit, before, metadata, md5, size) };
     if let Some(before) = before.filter(|_| edit.terms.is_reencryption) {
-        (new.annotations, new.imported) = (before.annotations.clone(), before.imported);
+        new = ConfigVersion { md5, size, seal: new.seal, ..before.clone() };
     }
     let mut history = HistoryWriter::read(rows)?;
     history.note_version(&new);
@@ -231,7 +232,9 @@ fn publish<R: Rows>(
         None => Some((HistoryOp::Insert, new, shared(&content))),
         Some(before) => Some((HistoryOp::Update, before, read_content(rows, &edit.key, &name)?)),
     };
-    if let Some((operation, retained, history_content)) = recorded {
+    // A record would be one more copy in plain text or under the old key. But older records may share its chunks.
+    let is_kept = |content: &Row| !edit.terms.is_reencryption || matches!(content, Row::Chunked(_));
+    if let Some((operation, retained, history_content)) = recorded.filter(|(.., content)| is_kept(content)) {
         history.record(edit, operation, &mut config, (retained, gray.cloned()), history_content);
     }
     let mut changes = history.finish(rows, edit.retention)?;
