@@ -14,7 +14,7 @@ impl Metrics {
         Ok(Self(String::from_utf8(fetch(node.http, &request("GET", "/metrics")).await?)?))
     }
 
-    /// Returns a metric that has no labels.
+    /// Returns a metric. `name` includes its labels, if it has any.
     pub(crate) fn get(&self, name: &str) -> anyhow::Result<f64> {
         let value = self.0.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
         Ok(value.with_context(|| format!("the node has no metric {name}"))?.parse()?)

@@ -7,17 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
-const SETTINGS: &str = r#"
-[node]
-address = "127.0.0.1"
-[http]
-bind = "127.0.0.1:0"
-request-timeout = "5m"
-[grpc]
-bind = "127.0.0.1:0"
-max-connections-per-client = 50000
-"#;
-
 /// Starts nodes of one binary. They share a cache of compiled plugins.
 #[derive(Debug)]
 pub(crate) struct Nodes {
@@ -33,8 +22,25 @@ impl Nodes {
 
     /// Starts a node with its data in `dir` and with additional `settings`, and waits until it is ready.
     pub(crate) fn start(&self, dir: &TempDir, settings: &str) -> anyhow::Result<Server> {
+        self.start_on(0, dir, settings)
+    }
+
+    /// Like [`Nodes::start`], with this HTTP port.
+    pub(crate) fn start_on(&self, port: u16, dir: &TempDir, settings: &str) -> anyhow::Result<Server> {
         let file = dir.path().join("muster.toml");
-        std::fs::write(&file, format!("{SETTINGS}{settings}"))?;
+        let text = format!(
+            r#"
+[node]
+address = "127.0.0.1"
+[http]
+bind = "127.0.0.1:{port}"
+request-timeout = "5m"
+[grpc]
+bind = "127.0.0.1:0"
+max-connections-per-client = 50000
+{settings}"#
+        );
+        std::fs::write(&file, text)?;
         let mut command = self.cores.command(&self.binary);
         command.arg("serve").arg("--config").arg(file).env("MUSTER_LOG", "error");
         command.env("MUSTER_PLUGINS__CACHE_DIR", self.plugin_cache.path().join("compiled"));

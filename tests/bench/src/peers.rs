@@ -1,5 +1,6 @@
 //! Starts the servers that Muster is compared with, on loopback only.
 
+use crate::cluster::MEMBERS;
 use crate::cores::Cores;
 use crate::grpc::etcd;
 use crate::process::{Process, Server, locate, output};
@@ -72,26 +73,41 @@ impl Peers {
         Ok(Some(Server { name: "r-nacos", process, http, grpc }))
     }
 
-    /// Starts etcd, if given: a single member with default settings, so it syncs its log before it acknowledges.
-    pub(crate) async fn etcd(&self, cores: Cores, dir: &TempDir) -> anyhow::Result<Option<Server>> {
-        let Some(binary) = &self.etcd else { return Ok(None) };
-        let [client, peer] = free_addresses()?;
-        let mut command = cores.command(binary);
-        command.arg("--data-dir").arg(dir.path().join("etcd")).args([
-            format!("--listen-client-urls=http://{client}"),
-            format!("--advertise-client-urls=http://{client}"),
-            format!("--listen-peer-urls=http://{peer}"),
-            format!("--initial-advertise-peer-urls=http://{peer}"),
-            format!("--initial-cluster=default=http://{peer}"),
-        ]);
-        let mut process = Process::spawn(command.args(["--logger=zap", "--log-level=error"]))?;
-        eventually("the first read", async || {
-            process.ensure_running()?;
-            Ok(etcd::get(client, "ready").await.is_ok())
-        })
-        .await
-        .context("cannot start etcd")?;
-        Ok(Some(Server { name: "etcd", process, http: client, grpc: client }))
+    /// Starts `count` members of etcd, if given. They have the default settings, so they sync their logs before they
+    /// acknowledge.
+    pub(crate) async fn etcd(
+        &self,
+        cores: Cores,
+        dir: &TempDir,
+        count: usize,
+    ) -> anyhow::Result<Vec<Server>> {
+        let Some(binary) = &self.etcd else { return Ok(Vec::new()) };
+        let addresses = free_addresses::<{ 2 * MEMBERS }>()?;
+        let (clients, peers) = addresses.split_at(MEMBERS);
+        let list: Vec<_> = (0..count).map(|index| format!("{index}=http://{}", peers[index])).collect();
+        let mut members = Vec::new();
+        for (index, (&client, peer)) in clients.iter().zip(peers).take(count).enumerate() {
+            let mut command = cores.command(binary);
+            command.arg("--data-dir").arg(dir.path().join(format!("etcd-{index}"))).args([
+                format!("--name={index}"),
+                format!("--listen-client-urls=http://{client}"),
+                format!("--advertise-client-urls=http://{client}"),
+                format!("--listen-peer-urls=http://{peer}"),
+                format!("--initial-advertise-peer-urls=http://{peer}"),
+                format!("--initial-cluster={}", list.join(",")),
+            ]);
+            let process = Process::spawn(command.args(["--logger=zap", "--log-level=error"]))?;
+            members.push(Server { name: "etcd", process, http: client, grpc: client });
+        }
+        for member in &mut members {
+            eventually("the first read", async || {
+                member.process.ensure_running()?;
+                Ok(etcd::get(member.grpc, "ready").await.is_ok())
+            })
+            .await
+            .context("cannot start etcd")?;
+        }
+        Ok(members)
     }
 
     /// Starts a Consul agent, if given, that checks each of `urls` every `seconds`. It keeps its state in memory,

@@ -11,6 +11,7 @@ mod memory;
 mod notify;
 mod publish;
 mod restart;
+mod scale;
 mod secrets;
 mod swap;
 mod targets;
@@ -26,6 +27,8 @@ pub(crate) enum Benchmark {
     Http,
     /// Durable publishes by 64 writers
     Publish,
+    /// Durable publishes at the leader and at a follower of three members
+    Replicated,
     /// Time until subscribers and listeners are notified
     Notify,
     /// Bundled health checks against native code
@@ -34,6 +37,8 @@ pub(crate) enum Benchmark {
     Consul,
     /// Heap memory per instance, connection and configuration
     Memory,
+    /// Three members with a million instances
+    Scale,
     /// Concurrent logins after a start
     Access,
     /// All clients reconnect to a node that was killed
@@ -56,13 +61,14 @@ pub(crate) enum Benchmark {
 
 impl Benchmark {
     /// The benchmarks in the table of the benchmark page.
-    pub(crate) const DEFAULT: [Self; 5] =
-        [Self::Http, Self::Publish, Self::Notify, Self::Checks, Self::Memory];
+    pub(crate) const DEFAULT: [Self; 7] =
+        [Self::Http, Self::Publish, Self::Replicated, Self::Notify, Self::Checks, Self::Memory, Self::Scale];
 
     pub(crate) fn run(self, context: &mut Context) -> anyhow::Result<()> {
         match self {
             Self::Http => Runtime::new()?.block_on(http::run(context)),
             Self::Publish => Runtime::new()?.block_on(publish::run(context)),
+            Self::Replicated => Runtime::new()?.block_on(publish::run_replicated(context)),
             // With more threads, every notification would wake the waiting one, and count as the server's time.
             Self::Notify => {
                 Builder::new_current_thread().enable_all().build()?.block_on(notify::run(context))
@@ -70,6 +76,7 @@ impl Benchmark {
             Self::Checks => checks::run(context),
             Self::Consul => Runtime::new()?.block_on(consul::run(context)),
             Self::Memory => Runtime::new()?.block_on(memory::run(context)),
+            Self::Scale => Runtime::new()?.block_on(scale::run(context)),
             Self::Access => Runtime::new()?.block_on(access::run(context)),
             Self::Restart => Runtime::new()?.block_on(restart::run(context)),
             Self::Targets => Runtime::new()?.block_on(targets::run(context)),

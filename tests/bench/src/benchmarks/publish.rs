@@ -1,5 +1,6 @@
 //! Durable publishes, against etcd and r-nacos.
 
+use crate::cluster::{Cluster, MEMBERS, leader_and_follower};
 use crate::context::Context;
 use crate::grpc::{etcd, payload};
 use crate::http1::fetch;
@@ -16,13 +17,14 @@ const WRITERS: usize = 64;
 /// A multiple of the writers, so that one writer makes all changes to a key, in order.
 const KEYS: usize = WRITERS * 64;
 const CONTENT_BYTES: usize = 256;
+const LEADER: &str = r#"muster_raft_role{role="leader"}"#;
 const FSYNCS: &str = "muster_raft_fsyncs_total";
 
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let dir = temp_dir()?;
     let node = context.nodes.start(&dir, "")?;
     let r_nacos = context.peers.r_nacos(context.cores, &dir).await?;
-    let etcd = context.peers.etcd(context.cores, &dir).await?;
+    let etcd = context.peers.etcd(context.cores, &dir, 1).await?;
     let mut sides = Vec::new();
     for protocol in [Protocol::Http, Protocol::NacosGrpc] {
         sides.extend(std::iter::once(&node).chain(&r_nacos).map(|server| (server, protocol)));
@@ -58,6 +60,34 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
             &series[0].1,
             &series[1..],
         )?;
+    }
+    Ok(())
+}
+
+/// Three members of Muster against three of etcd, with all writers at the leader or at one follower.
+pub(super) async fn run_replicated(context: &mut Context) -> anyhow::Result<()> {
+    let (cluster, dir) = (Cluster::start(&context.nodes).await?, temp_dir()?);
+    let etcd = context.peers.etcd(context.cores, &dir, MEMBERS).await?;
+    let duration = Duration::from_millis(context.size(2_000, 200));
+    for (index, role) in ["the leader", "a follower"].into_iter().enumerate() {
+        let member = leader_and_follower(&cluster.members, LEADER).await?[index];
+        let mut sides = vec![(member, Protocol::NacosGrpc)];
+        if !etcd.is_empty() {
+            sides
+                .push((leader_and_follower(&etcd, "etcd_server_is_leader").await?[index], Protocol::EtcdPut));
+        }
+        let mut loads: Vec<_> = sides.iter().map(|&(server, protocol)| load(server, protocol)).collect();
+        let rounds = alternate(&mut loads, context.rounds, async |load| load.round(duration).await).await?;
+        let mut series = Vec::new();
+        for (&(server, protocol), rounds) in sides.iter().zip(rounds) {
+            read_back(server, protocol).await?;
+            series.push((
+                server.name,
+                Series::new(rounds.iter().map(|round| round.rate).collect(), "a second"),
+            ));
+        }
+        let name = format!("durable publish over gRPC, {WRITERS} writers at {role} of three");
+        context.report.compare(&name, &series[0].1, &series[1..])?;
     }
     Ok(())
 }

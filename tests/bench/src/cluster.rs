@@ -1,0 +1,75 @@
+//! Three nodes as one cluster.
+
+use crate::http1::fetch;
+use crate::metrics::Metrics;
+use crate::node::{Nodes, temp_dir};
+use crate::process::Server;
+use crate::requests::request;
+use crate::wait::eventually;
+use muster_tests::ports::free_port;
+use tempfile::TempDir;
+
+pub(crate) const MEMBERS: usize = 3;
+
+#[derive(Debug)]
+pub(crate) struct Cluster {
+    pub(crate) members: Vec<Server>,
+    /// The HTTP port and the directory of each member.
+    places: Vec<(u16, TempDir)>,
+}
+
+impl Cluster {
+    /// Starts the members, and waits until all are ready and vote.
+    pub(crate) async fn start(nodes: &Nodes) -> anyhow::Result<Self> {
+        let places = (0..MEMBERS).map(|_| Ok((free_port(), temp_dir()?))).collect::<anyhow::Result<_>>()?;
+        let mut cluster = Self { members: Vec::new(), places };
+        for _ in 0..MEMBERS {
+            cluster.start_next(nodes)?;
+        }
+        for member in &cluster.members {
+            eventually("three voters", async || {
+                let voters = Metrics::scrape(member).await?.get("muster_raft_voters")?;
+                Ok(is_ready(member).await && voters == MEMBERS as f64)
+            })
+            .await?;
+        }
+        Ok(cluster)
+    }
+
+    /// Kills the last member and starts it again. It may not be ready yet.
+    pub(crate) fn restart_last(&mut self, nodes: &Nodes) -> anyhow::Result<()> {
+        drop(self.members.pop());
+        self.start_next(nodes)
+    }
+
+    fn start_next(&mut self, nodes: &Nodes) -> anyhow::Result<()> {
+        let (port, dir) = &self.places[self.members.len()];
+        let list = dir.path().join("members.conf");
+        let addresses: Vec<_> = self.places.iter().map(|(port, _)| format!("127.0.0.1:{port}")).collect();
+        std::fs::write(&list, addresses.join("\n"))?;
+        let settings = format!(
+            "[cluster]\nsecret = 'only-for-this-benchmark'\n[lookup]\ntype = 'file'\nsettings.file = '{}'\n",
+            list.display()
+        );
+        self.members.push(nodes.start_on(*port, dir, &settings)?);
+        Ok(())
+    }
+}
+
+pub(crate) async fn is_ready(member: &Server) -> bool {
+    fetch(member.http, &request("GET", "/nacos/v1/console/health/readiness")).await.is_ok()
+}
+
+/// Returns the leader of `members`, which is the one whose `gauge` is 1, and a follower.
+pub(crate) async fn leader_and_follower<'m>(
+    members: &'m [Server],
+    gauge: &str,
+) -> anyhow::Result<[&'m Server; 2]> {
+    let mut leader = 0;
+    eventually("a leader", async || {
+        leader = (leader + 1) % members.len();
+        Ok(Metrics::scrape(&members[leader]).await?.get(gauge)? == 1.0)
+    })
+    .await?;
+    Ok([&members[leader], &members[(leader + 1) % members.len()]])
+}
