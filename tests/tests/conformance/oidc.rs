@@ -36,7 +36,8 @@ fn set_cookie<'r>(reply: &'r Reply, prefix: &str) -> Option<&'r str> {
 #[track_caller]
 fn cookie(reply: &Reply, prefix: &str) -> String {
     let cookie = set_cookie(reply, prefix).and_then(|value| value.split(';').next());
-    cookie.unwrap_or_else(|| panic!("no cookie {prefix} in {reply:?}")).to_owned()
+    assert!(cookie.is_some(), "no cookie {prefix} in {reply:?}");
+    cookie.unwrap_or_default().to_owned()
 }
 
 #[track_caller]
@@ -60,7 +61,7 @@ impl Site {
     }
 
     fn get(&self, url: &str, cookie: &str) -> Reply {
-        let path = url.strip_prefix(CONSOLE).unwrap_or_else(|| panic!("{url} is not in the console"));
+        let path = url.strip_prefix(CONSOLE).expect("an address in the console");
         self.node.send(&Request::new("GET", format!("/nacos{path}")).header("Cookie", cookie))
     }
 
@@ -70,7 +71,8 @@ impl Site {
 
     #[track_caller]
     fn authorize(&self, redirect: &Reply, identity: Identity) -> Callback {
-        let url = self.provider.authorize(redirect.has(302, "").header("location").unwrap(), identity);
+        let url =
+            self.provider.authorize(redirect.has(302, "").header("location").expect("a location"), identity);
         Callback { url, cookie: cookie(redirect, "muster_oidc") }
     }
 

@@ -49,7 +49,7 @@ fn read(session: &UserSession<'_>, namespace: &str) -> u16 {
 fn test_login(node: &Node, password: &str) -> (Option<i32>, String) {
     let mut command = cli(node, &["access", "test", "ldap", "dana", "--password"]);
     let mut process = Process::start_with_input(&mut command, node.directory());
-    writeln!(process.input().unwrap(), "{password}").unwrap();
+    writeln!(process.input().expect("standard input"), "{password}").expect("the command reads it");
     let (status, output) = process.finish(DEADLINE);
     (status.code(), output)
 }

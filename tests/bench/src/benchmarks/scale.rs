@@ -88,7 +88,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     for index in (0..services).rev() {
         ensure_complete(connection.send(&requests::list(&service(index)), usize::MAX).await?)?;
     }
-    Ok(observers.try_join_next().transpose()?.transpose().map(drop)?)
+    observers.try_join_next().transpose()?.transpose().map(drop)
 }
 
 fn service(index: usize) -> String {
