@@ -4,7 +4,7 @@
 //! is used. So a change in Muster applies at once, and a change at the provider at the next login.
 
 use crate::AccessControl;
-use crate::migration::is_locked;
+use crate::passwords::is_locked;
 use crate::providers::Person;
 use crate::subject::{LoginError, Subject};
 use muster_core::Millis;

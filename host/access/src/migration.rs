@@ -1,6 +1,7 @@
 //! Copies users with their password hashes, roles and permissions from another server.
 
 use crate::nacos_tokens::PASSWORD_CHANGED;
+use crate::passwords::LOCKED_PREFIX;
 use crate::users::validate_name;
 use crate::{AccessControl, AccessError};
 use muster_core::access::{AccessCommand, Permission, RedactedString, User};
@@ -15,8 +16,6 @@ use std::ops::RangeInclusive;
 const DEFAULT_PASSWORD: &str = "nacos";
 /// Anyone can make the node verify a hash, and each step doubles that work. Nacos uses 10.
 const BCRYPT_COSTS: RangeInclusive<u32> = 4..=12;
-/// Cost and salt of the hash of a locked user. It is well-formed, so a login takes as long as any other.
-const LOCKED_PREFIX: &str = "$2b$10$......................";
 
 /// An item to import.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,11 +45,6 @@ fn imported_epoch(hash: &str) -> u64 {
 
 fn is_imported(user: &User) -> bool {
     user.epoch == imported_epoch(&user.password.0)
-}
-
-/// Returns whether a user was imported without a password, and has got none since.
-pub(crate) fn is_locked(user: &User) -> bool {
-    user.password.0.starts_with(LOCKED_PREFIX)
 }
 
 /// Returns a hash that no password has. It depends on the source's, so that a repeated import recognizes it.

@@ -1,6 +1,7 @@
 //! Password hashing with bcrypt, and a cache of verified passwords as keyed digests.
 
 use muster_base::secret::is_well_known;
+use muster_core::access::User;
 use quick_cache::sync::Cache;
 use rand::random;
 use ring::hmac;
@@ -12,6 +13,14 @@ const BCRYPT_COST: u32 = 10;
 /// Maximum password length. bcrypt ignores further bytes (A-039, CVE-2025-22228).
 pub const MAX_PASSWORD_BYTES: usize = 72;
 const MAX_CACHED_PASSWORDS: usize = 65_536;
+/// Cost and salt of the hash of a locked user. It is well-formed, so a login takes as long as any other.
+pub(crate) const LOCKED_PREFIX: &str = "$2b$10$......................";
+
+/// Returns whether a user was imported without a password, and has got none since.
+pub(crate) fn is_locked(user: &User) -> bool {
+    user.password.0.starts_with(LOCKED_PREFIX)
+}
+
 /// Why a password is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PasswordError {

@@ -32,11 +32,11 @@ pub use proposal::{
 pub use quota::{Quota, QuotaExceeded, QuotaScope, Quotas};
 pub use record::{
     AppendedHistory, Config, ConfigAnnotations, ConfigCounters, ConfigType, ConfigVersion, GrayVersion,
-    HistoryLocator, HistoryOp, HistoryRecord, HistoryRetention, Md5, Namespace, PublishMetadata, parse_tags,
-    split_list,
+    HistoryLocator, HistoryOp, HistoryRecord, HistoryRetention, Md5, Namespace, PublishMetadata, Seal,
+    parse_tags, split_list,
 };
 pub use search::{ConfigSearch, WildcardPattern};
-pub use secret::{CIPHER_PREFIX, MAX_SECRET_BYTES, Seal, SecretRule};
+pub use secret::{CIPHER_PREFIX, MAX_SECRET_BYTES, SecretRule};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
 pub use terms::{EditTerms, ExpectedVersion};
 pub use validator::{RulesName, ValidatorBinding, ValidatorFinding, ValidatorInput, ValidatorMode};

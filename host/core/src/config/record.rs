@@ -1,6 +1,6 @@
 //! Stored records of configurations, their history, and namespaces.
 
-use super::{ConfigKey, GrayRule, MAX_TAGS, Seal};
+use super::{ConfigKey, GrayRule, MAX_TAGS};
 use crate::time::Millis;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -153,6 +153,18 @@ pub struct ConfigVersion {
     /// Present if the node has encrypted the content.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seal: Option<Box<Seal>>,
+}
+
+/// Marks a content that the node has encrypted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Seal {
+    /// Fingerprint of the key.
+    pub key: Box<str>,
+    /// The MD5 and size of the plain text, encrypted: the digest of a short password can be reversed by guessing.
+    pub digest: Box<str>,
+    /// Whether the MD5 and size of this copy of the version were replaced with those of the plain text.
+    #[serde(skip)]
+    pub is_open: bool,
 }
 
 /// Optional descriptive fields of a configuration.

@@ -4,24 +4,11 @@
 //! and data is verified and restored, without a key.
 
 use super::{Config, ConfigKey, ConfigVersion, WildcardPattern, canonical_namespace};
-use serde::{Deserialize, Serialize};
 
 /// Maximum size of the plain text of a secret.
 pub const MAX_SECRET_BYTES: usize = 1 << 20;
 /// Nacos's encryption plugins act on data ids with this prefix, so users take such a configuration for encrypted.
 pub const CIPHER_PREFIX: &str = "cipher-";
-
-/// Marks a content that the node has encrypted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Seal {
-    /// Fingerprint of the key.
-    pub key: Box<str>,
-    /// The MD5 and size of the plain text, encrypted: the digest of a short password can be reversed by guessing.
-    pub digest: Box<str>,
-    /// Whether the MD5 and size of this copy of the version were replaced with those of the plain text.
-    #[serde(skip)]
-    pub is_open: bool,
-}
 
 impl ConfigVersion {
     /// Returns whether it is encrypted, and this node could not decrypt its MD5.
