@@ -6,6 +6,9 @@ import { confirm, expect, expectAccessible, MARKUP, open, row, test, unique } fr
 const view = (name: string, rest = ''): string =>
   `services/detail?ns=public&group=DEFAULT_GROUP&name=${encodeURIComponent(name)}${rest}`;
 
+// A refresh of the page can overlap with the deletion of its service.
+test.use({ expectedErrors: /404.*\/services\// });
+
 test('a service and its instance are created, changed and deleted', async ({ page, api }) => {
   const serviceName = unique('billing');
   const stored = (): Promise<unknown> => api('GET', '/v3/admin/muster/services/detail', { serviceName });
