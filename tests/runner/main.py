@@ -14,7 +14,7 @@ Installs what the chosen suites need, builds, and runs them. Each test runs once
 
   tests/run             the default suites
   tests/run extended    the extended suites
-  tests/run full        both
+  tests/run full        both, with all SDKs and plugin languages
   tests/run SUITE...    only these"""
 
 
@@ -59,7 +59,7 @@ def parse_arguments() -> tuple[list[Suite], bool]:
     parser.add_argument("names", nargs="*", metavar="SUITE", help="a suite, a tier, or `full`")
     parser.add_argument("--install", action="store_true", help="only install what the suites need")
     known = {suite.name: [suite] for members in tiers.values() for suite in members}
-    known |= {**tiers, "full": suites.DEFAULT + suites.EXTENDED}
+    known |= {**tiers, "full": suites.FULL}
     arguments = parser.parse_args()
     names = arguments.names or ["default"]
     for name in names:

@@ -54,9 +54,14 @@ class Suite:
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
 SHARED_SDK_MODULES = ("approval", "fuzzy", "grpc_health", "java_maintainer", "login", "redo", "secrets", "tls", "validators")
-SDK_MODULES = (*(sdk.replace("-", "_") for sdk in SDKS), *SHARED_SDK_MODULES)
+SDK_TOOLS = (*SDKS, "java-2.3", "java-maintainer")
 # Scenarios that need neither other SDKs nor Nacos's default timers.
 QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", "persistent", "namespaces", "configure", "listen")
+
+
+def sdk_tests(*sdks: str) -> tuple[str, ...]:
+    return tuple(f"clients::{module.replace('-', '_')}::*" for module in (*sdks, *SHARED_SDK_MODULES))
+
 
 DEFAULT = [
     Suite(
@@ -145,12 +150,10 @@ EXTENDED = [
     # The following suites start many processes, and have deadlines that a second suite would make them miss.
     Suite(
         "sdks",
-        "nine unmodified SDKs in five languages, the admin SDK, and the compatibility matrix",
+        "every feature of the Java 1.4, Java 2 and Go SDKs; logins, TLS and secrets with the others too; the admin SDK",
         Lane.COMPUTING,
-        tools=(*SDKS, "java-2.3", "java-maintainer"),
-        tests=tuple(f"clients::{module}::*" for module in SDK_MODULES),
-        before=(scenarios.clear_sdk_results,),
-        steps=(scenarios.compatibility_matrix,),
+        tools=SDK_TOOLS,
+        tests=sdk_tests("java-http", "java-2", "go-grpc"),
     ),
     Suite(
         "drills",
@@ -187,11 +190,10 @@ EXTENDED = [
     Suite("dubbo", "Dubbo 3 providers and consumers", Lane.COMPUTING, tools=("dubbo",), tests=("dubbo::*",)),
     Suite(
         "languages",
-        "plugins in Rust, C, Go, JavaScript and Python",
+        "plugins in C, and one that misbehaves at random",
         Lane.COMPUTING,
         tools=("toolchains",),
-        tests=("probes::*",),
-        before=(scenarios.example_probes,),
+        tests=("probes::projects::*_in_c", "probes::projects::*_in_c_*", "probes::chaos::*"),
     ),
     Suite(
         "bench",
@@ -202,7 +204,30 @@ EXTENDED = [
     ),
 ]
 
+# These do not fit into CI's time. In `tests/run full`, each replaces the extended suite of which it is the complete form.
+COMPLETE = {
+    "sdks": Suite(
+        "all-sdks",
+        "every feature of nine unmodified SDKs in five languages, and the compatibility matrix",
+        Lane.COMPUTING,
+        tools=SDK_TOOLS,
+        tests=sdk_tests(*SDKS),
+        before=(scenarios.clear_sdk_results,),
+        steps=(scenarios.compatibility_matrix,),
+    ),
+    "languages": Suite(
+        "all-languages",
+        "plugins in Rust, C, Go, JavaScript and Python",
+        Lane.COMPUTING,
+        tools=("toolchains",),
+        tests=("probes::*",),
+        before=(scenarios.example_probes,),
+    ),
+}
+FULL = DEFAULT + [COMPLETE.get(suite.name, suite) for suite in EXTENDED]
+
 ON_REQUEST = [
+    *COMPLETE.values(),
     Suite(
         "upgrade",
         f"a rolling upgrade under load from {scenarios.LAST_RELEASE}, which it builds first",
@@ -253,7 +278,7 @@ HEAVY_THREADS = 2
 EXCLUSIVE = ("cluster::accidents::*", "cluster::forwarding::*")
 
 
-EXTENDED_TESTS = [pattern for suite in EXTENDED for pattern in suite.tests]
+EXTENDED_TESTS = [pattern for suite in EXTENDED + ON_REQUEST for pattern in suite.tests]
 
 
 def needs_program(suite: Suite, name: str) -> bool:
@@ -271,4 +296,4 @@ def select(suite: Suite, program: Program) -> list[str]:
 
 
 def all_patterns() -> list[str]:
-    return [*CPU_HEAVY, *EXCLUSIVE, *(pattern for suite in DEFAULT + EXTENDED for pattern in suite.tests)]
+    return [*CPU_HEAVY, *EXCLUSIVE, *(pattern for suite in DEFAULT + EXTENDED + ON_REQUEST for pattern in suite.tests)]
