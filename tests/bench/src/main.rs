@@ -43,7 +43,7 @@ struct Arguments {
     /// Run every benchmark at a small size, to check that it works; the figures mean nothing
     #[arg(long)]
     quick: bool,
-    /// Run only this benchmark; can be repeated [default: http publish replicated notify checks memory scale]
+    /// Run only this benchmark; can be repeated [default: http publish notify checks memory]
     #[arg(long, value_name = "NAME")]
     only: Vec<Benchmark>,
     /// Rounds of each comparison [default: 5, with --quick 1]

@@ -61,8 +61,8 @@ pub(crate) enum Benchmark {
 
 impl Benchmark {
     /// The benchmarks in the table of the benchmark page.
-    pub(crate) const DEFAULT: [Self; 7] =
-        [Self::Http, Self::Publish, Self::Replicated, Self::Notify, Self::Checks, Self::Memory, Self::Scale];
+    pub(crate) const DEFAULT: [Self; 5] =
+        [Self::Http, Self::Publish, Self::Notify, Self::Checks, Self::Memory];
 
     pub(crate) fn run(self, context: &mut Context) -> anyhow::Result<()> {
         match self {

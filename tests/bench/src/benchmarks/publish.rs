@@ -33,7 +33,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
 
     // Long enough to include the work that servers defer, such as flushes and snapshots.
     let duration = Duration::from_millis(context.size(2_000, 200));
-    let mut loads: Vec<_> = sides.iter().map(|&(server, protocol)| load(server, protocol)).collect();
+    let mut loads: Vec<_> = sides.iter().map(|&(server, protocol)| load(server, protocol, WRITERS)).collect();
     let rounds = alternate(&mut loads, context.rounds, async |load| {
         if load.server != node.name {
             return load.round(duration).await;
@@ -45,7 +45,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     })
     .await?;
     for &(server, protocol) in &sides {
-        read_back(server, protocol).await?;
+        read_back(server, protocol, WRITERS).await?;
     }
 
     for (protocol, name) in [(Protocol::Http, "HTTP"), (Protocol::NacosGrpc, "gRPC")] {
@@ -68,7 +68,9 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
 pub(super) async fn run_replicated(context: &mut Context) -> anyhow::Result<()> {
     let (cluster, dir) = (Cluster::start(&context.nodes).await?, temp_dir()?);
     let etcd = context.peers.etcd(context.cores, &dir, MEMBERS).await?;
-    let duration = Duration::from_millis(context.size(2_000, 200));
+    // More writers would starve three unoptimised members on one core.
+    let (writers, duration) =
+        context.size((WRITERS, Duration::from_secs(2)), (2, Duration::from_millis(200)));
     for (index, role) in ["the leader", "a follower"].into_iter().enumerate() {
         let member = leader_and_follower(&cluster.members, LEADER).await?[index];
         let mut sides = vec![(member, Protocol::NacosGrpc)];
@@ -76,17 +78,18 @@ pub(super) async fn run_replicated(context: &mut Context) -> anyhow::Result<()> 
             sides
                 .push((leader_and_follower(&etcd, "etcd_server_is_leader").await?[index], Protocol::EtcdPut));
         }
-        let mut loads: Vec<_> = sides.iter().map(|&(server, protocol)| load(server, protocol)).collect();
+        let mut loads: Vec<_> =
+            sides.iter().map(|&(server, protocol)| load(server, protocol, writers)).collect();
         let rounds = alternate(&mut loads, context.rounds, async |load| load.round(duration).await).await?;
         let mut series = Vec::new();
         for (&(server, protocol), rounds) in sides.iter().zip(rounds) {
-            read_back(server, protocol).await?;
+            read_back(server, protocol, writers).await?;
             series.push((
                 server.name,
                 Series::new(rounds.iter().map(|round| round.rate).collect(), "a second"),
             ));
         }
-        let name = format!("durable publish over gRPC, {WRITERS} writers at {role} of three");
+        let name = format!("durable publish over gRPC, {writers} writers at {role} of three");
         context.report.compare(&name, &series[0].1, &series[1..])?;
     }
     Ok(())
@@ -101,7 +104,7 @@ fn contents() -> [String; 2] {
     ["a", "b"].map(|letter| letter.repeat(CONTENT_BYTES))
 }
 
-fn load(server: &Server, protocol: Protocol) -> Load {
+fn load(server: &Server, protocol: Protocol, writers: usize) -> Load {
     let (encode, expected): (fn(&str, &str) -> _, _) = match protocol {
         Protocol::Http => (requests::publish, "true"),
         Protocol::NacosGrpc => (payload::publish, "ConfigPublishResponse"),
@@ -109,12 +112,12 @@ fn load(server: &Server, protocol: Protocol) -> Load {
         Protocol::EtcdPut => (etcd::put, ""),
     };
     let writes = |content: String| (0..KEYS).map(move |index| encode(&key(protocol, index), &content));
-    Load::new(server, protocol, WRITERS, contents().into_iter().flat_map(writes).collect(), expected)
+    Load::new(server, protocol, writers, contents().into_iter().flat_map(writes).collect(), expected)
 }
 
 /// Checks the first key of every writer.
-async fn read_back(server: &Server, protocol: Protocol) -> anyhow::Result<()> {
-    for key in (0..WRITERS).map(|index| key(protocol, index)) {
+async fn read_back(server: &Server, protocol: Protocol, writers: usize) -> anyhow::Result<()> {
+    for key in (0..writers).map(|index| key(protocol, index)) {
         let stored = match protocol {
             Protocol::EtcdPut => etcd::get(server.grpc, &key).await?.unwrap_or_default(),
             Protocol::Http | Protocol::NacosGrpc => fetch(server.http, &requests::read_config(&key)).await?,
