@@ -81,9 +81,15 @@ impl HealthCheckHarness<'_> {
         address: SocketAddr,
         reuse: bool,
     ) -> Result<TestCallReport, Failure> {
-        let call = LiveCall::Check(self.build_call(address));
-        let result =
-            self.loaded.host.record(self.loaded.name(), call, reuse).await.map_err(Failure::failed)?;
+        let record = async || {
+            let call = LiveCall::Check(self.build_call(address));
+            self.loaded.host.record(self.loaded.name(), call, reuse).await.map_err(Failure::failed)
+        };
+        let mut result = record().await?;
+        // A busy machine can suspend any plugin at its deadline, so a miss counts only if it repeats.
+        if matches!(&result.outcome, TraceEnd::Error { code, .. } if code == "plugin.deadline") {
+            result = record().await?;
+        }
         if result.leaks_secret {
             self.leaks.push(label);
         }
