@@ -20,8 +20,14 @@ use std::time::Duration;
 const DEADLINE: Duration = Duration::from_secs(30);
 
 fn empty_host() -> PluginHost {
-    PluginHost::new(PluginHostOptions { pool: 32, max_in_flight: 16, ..PluginHostOptions::default() })
-        .unwrap()
+    let cache_dir = Some(concat!(env!("CARGO_TARGET_TMPDIR"), "/muster/plugin-cache").into());
+    PluginHost::new(PluginHostOptions {
+        pool: 32,
+        max_in_flight: 16,
+        cache_dir,
+        ..PluginHostOptions::default()
+    })
+    .unwrap()
 }
 
 /// Loads the plugins as a node does: each is compiled when it is first called.

@@ -23,8 +23,16 @@ pub struct HostFixture {
     pub silent: SocketAddr,
 }
 
+/// Returns options with a shared cache, so that each guest is compiled once for all tests.
 pub fn options() -> PluginHostOptions {
-    PluginHostOptions { pool: 128, guest_threads: 2, max_in_flight: 115, ..PluginHostOptions::default() }
+    let cache_dir = Some(concat!(env!("CARGO_TARGET_TMPDIR"), "/muster/plugin-cache").into());
+    PluginHostOptions {
+        pool: 128,
+        guest_threads: 2,
+        max_in_flight: 115,
+        cache_dir,
+        ..PluginHostOptions::default()
+    }
 }
 
 impl HostFixture {
