@@ -3,6 +3,7 @@
 use crate::gauge::{ListenerCounts, ListenerGauges};
 use crate::keyring::Keyring;
 use crate::migration_index::MigrationIndex;
+use crate::name_index::NameIndex;
 use crate::proposal_index::ProposalIndex;
 use arcstr::ArcStr;
 use dashmap::DashMap;
@@ -93,6 +94,7 @@ pub struct ConfigIndex {
     /// Held while configurations are updated, from the store or for new keys.
     updating: Mutex<()>,
     listings: DashMap<String, Listing>,
+    pub(crate) names: NameIndex,
     namespaces: RwLock<BTreeMap<String, Namespace>>,
     quotas: RwLock<Quotas>,
     migration: MigrationIndex,
@@ -211,6 +213,7 @@ impl ConfigIndex {
         self.update_listing(key, before.as_deref(), new.as_ref().filter(|_| now_exists));
         if before.is_some() != new.is_some() {
             self.quotas_mut().update_usage(key, new.is_some());
+            self.names.set(key, new.is_some());
         }
         if existed != now_exists
             && let Some(callback) = self.existence_callback.get()

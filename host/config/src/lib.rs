@@ -23,6 +23,7 @@ mod listener_limit;
 pub mod listening;
 pub mod migration;
 mod migration_index;
+mod name_index;
 mod options;
 mod poll;
 mod proposal_index;

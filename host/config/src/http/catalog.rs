@@ -3,11 +3,12 @@
 use super::filter::{ConfigFilter, description, namespace};
 use super::lists::{is_large, send_compressible, send_json};
 use super::{Call, ConfigHttpState, offload_if, search};
+use crate::name_index::name_order;
 use muster_api::configs::{
     CompareConfigs, ComparedConfig, ComparedVersion, ConfigCatalog, ConfigComparison, ConfigLineMatch,
     ConfigSummary, DeletedConfig, DeletedConfigs, FindConfigs, ListDeletedConfigs,
 };
-use muster_core::access::Action;
+use muster_core::access::{Action, ResourceKind};
 use muster_core::config::{Config, ConfigKey, ConfigVersion};
 use muster_protocols::async_handler;
 use muster_protocols::http::error::ApiError;
@@ -73,7 +74,7 @@ async fn readable(
 }
 
 fn sort_key((key, _): &Entry) -> (&str, &str, &str) {
-    (key.data_id(), key.group(), key.namespace())
+    name_order(key)
 }
 
 fn limit(requested: Option<usize>) -> Result<usize, ApiError> {
@@ -85,6 +86,9 @@ fn limit(requested: Option<usize>) -> Result<usize, ApiError> {
 async fn list(call: &Call<'_>) -> HttpResult {
     let request: FindConfigs = call.parse()?;
     let (filter, limit) = (ConfigFilter::parse(request.filter)?, limit(request.limit)?);
+    if filter.selects_whole_namespaces() && call.principal.allows_all(Action::Read, ResourceKind::Configs) {
+        return list_first(call, filter.namespace, limit).await;
+    }
     let in_contents = request.contents && !filter.term.is_empty();
     let is_heavy = is_large(call.app.configs.index().len(), 0);
     let slot = if is_heavy { Some(call.app.large_lists.acquire(call).await?) } else { None };
@@ -120,6 +124,20 @@ async fn list(call: &Call<'_>) -> HttpResult {
         found.sort_unstable();
         let items = found.iter().filter_map(|(.., at)| summary(&all[*at], lines.remove(at))).collect();
         reply::enveloped(ConfigCatalog { total, truncated: truncated || total > limit, items })
+    })
+    .await
+}
+
+/// Lists the first configurations of one or all namespaces, without visiting the others.
+async fn list_first(call: &Call<'_>, namespace: Option<String>, limit: usize) -> HttpResult {
+    let index = Arc::clone(call.app.configs.index());
+    let is_heavy = is_large(index.len().min(limit), 0);
+    let slot = if is_heavy { Some(call.app.large_lists.acquire(call).await?) } else { None };
+    send_compressible(call.head, slot, move || {
+        let (total, keys) = index.names.first(namespace.as_deref(), limit);
+        let entries = keys.into_iter().filter_map(|key| index.get(&key).map(|config| (key, config)));
+        let items = entries.filter_map(|entry| summary(&entry, None)).collect();
+        reply::enveloped(ConfigCatalog { total, truncated: total > limit, items })
     })
     .await
 }

@@ -49,6 +49,12 @@ impl ConfigFilter {
         })
     }
 
+    /// Returns whether there is no criterion but the namespace.
+    pub(super) fn selects_whole_namespaces(&self) -> bool {
+        let Self { namespace: _, group, app, tag, kind, term, words: _ } = self;
+        group.is_none() && app.is_none() && tag.is_none() && kind.is_none() && term.is_empty()
+    }
+
     /// Returns whether a configuration meets the exact criteria.
     pub(super) fn selects(&self, key: &ConfigKey, version: &ConfigVersion) -> bool {
         self.namespace.as_ref().is_none_or(|namespace| namespace == key.namespace())
