@@ -27,8 +27,6 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Interval between checks of the member list.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum wait for the other members' ephemeral data at startup.
-const INITIAL_LOAD_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Maximum wait for unresponsive members before this node takes part in the Raft group.
 const FIRST_CONTACT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -159,9 +157,8 @@ impl ClusterHub {
         self.verify_identity().await?;
         self.sync_members().await?;
         self.replication.load().await?;
-        if timeout(INITIAL_LOAD_TIMEOUT, self.options.links.until_loaded()).await.is_err() {
-            tracing::error!("timed out loading data from the other members; serving without it");
-        }
+        // No deadline: the load ends by itself once it makes no progress.
+        self.options.links.until_loaded().await;
         Ok(())
     }
 

@@ -82,6 +82,10 @@ pub(crate) type ServiceMap<T> = HashMap<ServiceKey, T, BuildHasherDefault<PassTh
 
 impl Ord for ServiceKey {
     fn cmp(&self, other: &Self) -> Ordering {
+        // If the parts begin at the same offsets, the texts have the same order.
+        if (self.0.group, self.0.name) == (other.0.group, other.0.name) {
+            return self.0.text.cmp(&other.0.text);
+        }
         self.parts().cmp(&other.parts())
     }
 }

@@ -32,6 +32,8 @@ pub struct LedgerEntry {
     pub version: Version,
     /// Why it was removed, or `None` if it is live.
     pub removed: Option<RemovalReason>,
+    /// The bucket of its key. Stored, so that a scan hashes nothing.
+    bucket: u8,
 }
 
 #[derive(Debug)]
@@ -71,24 +73,25 @@ impl VersionLedger {
         if !self.is_newer(key, version) {
             return false;
         }
-        let previous = self.entries.insert(key.clone(), LedgerEntry { version, removed });
-        if let Some(LedgerEntry { version: previous, removed: None }) = previous {
-            self.update_digest(key, previous, false);
+        let hash = key.hash();
+        let previous =
+            self.entries.insert(key.clone(), LedgerEntry { version, removed, bucket: bucket(hash) });
+        if let Some(LedgerEntry { version: previous, removed: None, .. }) = previous {
+            self.update_digest(hash, previous, false);
         }
         match removed {
-            None => self.update_digest(key, version, true),
+            None => self.update_digest(hash, version, true),
             Some(_) => self.tombstones.push_back((now, key.clone(), version)),
         }
         true
     }
 
-    fn update_digest(&mut self, key: &PublicationKey, version: Version, add: bool) {
-        let hash = key.hash();
+    fn update_digest(&mut self, hash: u64, version: Version, add: bool) {
         let entry_hash = mix(hash ^ mix(version.stamp ^ mix(version.node.0)));
         let new_digests = || WriterDigests { total: Digest::default(), buckets: Box::new([0; BUCKETS]) };
         let digests = self.digests.entry(version.node).or_insert_with(new_digests);
         digests.total.hash ^= entry_hash;
-        digests.buckets[bucket(hash)] ^= entry_hash;
+        digests.buckets[usize::from(bucket(hash))] ^= entry_hash;
         digests.total.count =
             if add { digests.total.count + 1 } else { digests.total.count.saturating_sub(1) };
         if digests.total.count == 0 {
@@ -144,10 +147,8 @@ impl VersionLedger {
 
     /// Returns the live publications in `buckets` last written by `writer`. Scans all publications.
     pub fn versions(&self, writer: NodeId, buckets: &BTreeSet<u8>) -> Vec<(PublicationKey, Version)> {
-        let matches = |(key, entry): &(&PublicationKey, &LedgerEntry)| {
-            entry.version.node == writer
-                && entry.removed.is_none()
-                && u8::try_from(bucket(key.hash())).is_ok_and(|bucket| buckets.contains(&bucket))
+        let matches = |(_, entry): &(&PublicationKey, &LedgerEntry)| {
+            entry.version.node == writer && entry.removed.is_none() && buckets.contains(&entry.bucket)
         };
         self.entries.iter().filter(matches).map(|(key, entry)| (key.clone(), entry.version)).collect()
     }
@@ -170,8 +171,8 @@ impl VersionLedger {
     }
 }
 
-fn bucket(hash: u64) -> usize {
-    usize::try_from(hash % BUCKETS as u64).unwrap_or_default()
+fn bucket(hash: u64) -> u8 {
+    u8::try_from(hash % BUCKETS as u64).unwrap_or_default()
 }
 
 #[cfg(test)]

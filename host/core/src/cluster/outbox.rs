@@ -2,10 +2,14 @@
 //!
 //! It holds only keys, so a slow member costs memory per publication and always gets the latest version. One
 //! sync is in flight at a time.
+//!
+//! Keys leave in the order in which they were queued. Otherwise the removal of a client's previous connection
+//! could overtake its new registration, and the other member would push a list that has neither.
 
+use super::message::MAX_RECORDS;
 use super::record::PublicationKey;
 use crate::time::Millis;
-use std::collections::BTreeSet;
+use std::collections::{HashSet, VecDeque};
 
 /// Delay before an unacknowledged sync is retried. Source: Nacos
 /// `nacos.core.protocol.distro.data.sync.retryDelayMs`.
@@ -24,7 +28,9 @@ struct InFlightSync {
 /// The keys that one member has not acknowledged.
 #[derive(Debug, Default)]
 pub struct Outbox {
-    pending: BTreeSet<PublicationKey>,
+    pending: VecDeque<PublicationKey>,
+    /// The keys in `pending`.
+    queued: HashSet<PublicationKey>,
     in_flight: Option<InFlightSync>,
     seq: u64,
     /// Number of retried syncs.
@@ -36,8 +42,11 @@ impl Outbox {
     pub fn add(&mut self, key: PublicationKey) {
         if self.pending.len() >= MAX_PENDING_KEYS {
             self.pending.clear();
+            self.queued.clear();
         }
-        self.pending.insert(key);
+        if self.queued.insert(key.clone()) {
+            self.pending.push_back(key);
+        }
     }
 
     /// Returns whether everything was acknowledged.
@@ -61,12 +70,17 @@ impl Outbox {
             return None;
         }
         let mut keys = Vec::new();
-        while let Some(key) = self.pending.pop_first() {
+        while let Some(key) = self.pending.pop_front() {
             if !take(&key) && !keys.is_empty() {
-                self.pending.insert(key);
+                self.pending.push_front(key);
                 break;
             }
+            self.queued.remove(&key);
             keys.push(key);
+        }
+        if self.pending.is_empty() {
+            self.pending.shrink_to(MAX_RECORDS);
+            self.queued.shrink_to(MAX_RECORDS);
         }
         self.seq += 1;
         self.in_flight =
@@ -94,7 +108,14 @@ impl Outbox {
     pub fn requeue(&mut self) {
         if let Some(sent) = self.in_flight.take() {
             self.retries += 1;
-            self.pending.extend(sent.keys);
+            let repeated: HashSet<_> = sent.keys.iter().filter(|key| self.queued.contains(key)).collect();
+            if !repeated.is_empty() {
+                self.pending.retain(|key| !repeated.contains(key));
+            }
+            for key in sent.keys.into_iter().rev() {
+                self.queued.insert(key.clone());
+                self.pending.push_front(key);
+            }
         }
     }
 
@@ -126,6 +147,16 @@ mod tests {
         assert_eq!(outbox.next_batch(Millis(0), |_| true), None);
         assert!(outbox.acknowledge(seq) && !outbox.acknowledge(seq));
         assert_eq!(outbox.next_batch(Millis(1), |_| true).unwrap().1, [key(1), key(2)]);
+    }
+
+    #[test]
+    fn keys_keep_their_order_through_a_retry() {
+        let mut outbox = Outbox::default();
+        [4, 3].into_iter().for_each(|port| outbox.add(key(port)));
+        outbox.next_batch(Millis(0), |_| true).unwrap();
+        [2, 4, 1, 2].into_iter().for_each(|port| outbox.add(key(port)));
+        outbox.requeue();
+        assert_eq!(outbox.next_batch(Millis(0), |_| true).unwrap().1, [4, 3, 2, 1].map(key));
     }
 
     #[test]

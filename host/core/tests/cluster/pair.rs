@@ -302,6 +302,41 @@ fn n336_a_node_that_starts_has_all_data_before_it_serves() {
     assert_eq!(pair.listed(1).len(), 1_300);
 }
 
+/// Returns a pair whose second node has just requested the first of three pages.
+fn loading_pair() -> Pair {
+    let mut pair = Pair::new();
+    (0..1_300).for_each(|port| pair.register(0, port));
+    pair.settle();
+    pair.nodes[1] = Naming::default();
+    pair.nodes[1].join(IDS[1]);
+    pair.lists[1].clear();
+    pair.set_peer_serving(1, true);
+    pair.step(1, |naming, now| naming.load(now));
+    pair
+}
+
+#[test]
+fn a_busy_member_delays_the_initial_load_instead_of_ending_it() {
+    let mut pair = loading_pair();
+    pair.advance(10, |_, message| {
+        assert!(!matches!(message, DistroMessage::Differ { .. }), "anti-entropy duplicates the load");
+        matches!(message, DistroMessage::Load { after: Some(_), .. })
+    });
+    assert!(!pair.nodes[1].is_loaded() && pair.listed(1).len() < 1_300);
+    pair.advance(3, |_, message| matches!(message, DistroMessage::Load { after: None, .. }));
+    assert!(pair.nodes[1].is_loaded());
+    assert_eq!(pair.listed(1).len(), 1_300);
+}
+
+#[test]
+fn the_initial_load_gives_up_on_a_member_that_stays_silent() {
+    let mut pair = loading_pair();
+    pair.advance(29, |_, _| true);
+    assert!(!pair.nodes[1].is_loaded());
+    pair.advance(1, |_, _| true);
+    assert!(pair.nodes[1].is_loaded());
+}
+
 #[test]
 fn anti_entropy_repairs_lost_records() {
     let mut pair = Pair::new();

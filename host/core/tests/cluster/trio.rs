@@ -194,6 +194,32 @@ fn a_registration_after_a_failover_replaces_the_stale_copy() {
 }
 
 #[test]
+fn a_lagging_member_gets_new_registrations_before_the_removal_of_their_copies() {
+    // Fewer than a message, several messages, and more than a round of cleanup.
+    for count in [1, 1_000, 17_000] {
+        let mut trio = Trio::new();
+        let register_all = |client: ClientId| {
+            move |naming: &mut Naming, now| {
+                for service in (0..count).map(|number| ServiceKey::new("", "", &number.to_string())) {
+                    naming.register(now, &client, &service, Instance::new(IP, 80)).unwrap();
+                }
+            }
+        };
+        trio.step(0, register_all(connection("a", 1)));
+        trio.isolate_first();
+        trio.update_views();
+        trio.assert_unchanged(&[(80, 1)], |trio| {
+            trio.broken.insert((1, 2));
+            trio.step(1, register_all(connection("a", 2)));
+            trio.advance(5);
+            trio.broken.remove(&(1, 2));
+            trio.advance(12);
+        });
+        assert_eq!(trio.nodes[2].distro_counters().unwrap().live, count, "the copies are removed");
+    }
+}
+
+#[test]
 fn a_deregistration_after_a_failover_removes_the_stale_copy() {
     for client in [connection("a", 2), ClientId::address(IP, 80, true)] {
         for (outage, seconds) in OUTAGES {

@@ -9,8 +9,10 @@ use crate::naming::{Effect, Naming};
 use crate::time::Millis;
 use std::collections::BTreeSet;
 
-/// Time without a response after which the next member is tried.
+/// Time without a response after which the request is repeated, or the next member is tried.
 pub const LOAD_TIMEOUT: Millis = Millis::from_secs(3);
+/// How often the request for one page is repeated. A starting node may not learn that a member is down.
+const MAX_RETRIES: u8 = 9;
 
 /// Progress of the initial load.
 #[derive(Debug)]
@@ -24,6 +26,8 @@ pub(super) enum InitialLoad {
         after: Option<PublicationKey>,
         /// Deadline for this member.
         until: Millis,
+        /// Repetitions of the current request.
+        retries: u8,
     },
     Done,
 }
@@ -77,19 +81,31 @@ impl Naming {
             self.effects.push(Effect::Loaded);
             return;
         };
-        distro.load = InitialLoad::Loading { from, tried, after: None, until: now + LOAD_TIMEOUT };
+        distro.load =
+            InitialLoad::Loading { from, tried, after: None, until: now + LOAD_TIMEOUT, retries: 0 };
         self.send(from, DistroMessage::Load { after: None, seeds_after: None });
     }
 
+    /// Tries the next member after a timeout. A member that still serves is asked again instead, if it has begun to
+    /// send or is the last such member: it may only be busy, and without its data this node would serve partial lists.
     pub(super) fn load_due(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
-        if let InitialLoad::Loading { from, tried, until, .. } = &mut distro.load
-            && *until <= now
-        {
-            tried.insert(*from);
-            let tried = std::mem::take(tried);
-            self.load_from_next(now, tried);
+        let InitialLoad::Loading { from, tried, after, until, retries } = &mut distro.load else { return };
+        if *until > now {
+            return;
         }
+        let from = *from;
+        tried.insert(from);
+        let has_alternative =
+            distro.view.others.iter().any(|(id, is_serving)| *is_serving && !tried.contains(id));
+        if distro.view.is_serving(from) && (after.is_some() || !has_alternative) && *retries < MAX_RETRIES {
+            (*until, *retries) = (now + LOAD_TIMEOUT, *retries + 1);
+            let request = DistroMessage::Load { after: after.clone(), seeds_after: None };
+            return self.send(from, request);
+        }
+        tracing::warn!(member = from.0, "a member did not send its ephemeral instances");
+        let tried = std::mem::take(tried);
+        self.load_from_next(now, tried);
     }
 
     /// Sends a page of all data. A node that found no member to load from counts as complete once the restart
@@ -135,13 +151,13 @@ impl Naming {
             seeds.into_iter().flat_map(|seeds| seeds.services).for_each(|one| self.restore_seeds(now, one));
         }
         let Some(distro) = &mut self.distro else { return };
-        let InitialLoad::Loading { from, tried, after, until } = &mut distro.load else { return };
+        let InitialLoad::Loading { from, tried, after, until, retries } = &mut distro.load else { return };
         if *from != sender || *after != requested {
             return;
         }
         if next.is_some() || seeds_after.is_some() {
             *after = next.or(requested);
-            *until = now + LOAD_TIMEOUT;
+            (*until, *retries) = (now + LOAD_TIMEOUT, 0);
             let request = DistroMessage::Load { after: after.clone(), seeds_after };
             return self.send(sender, request);
         }

@@ -35,6 +35,9 @@ impl Naming {
             return;
         }
         distro.counters.merged += 1;
+        let client =
+            self.registry.clients.get_key_value(&key.client).map_or(&key.client, |(interned, _)| interned);
+        let key = PublicationKey { client: client.clone(), service: self.registry.intern(&key.service) };
         match state {
             PublicationState::Removed(_) if disconnected => {
                 self.merge_removal(now, &key, version, RemovalReason::Disconnected);
@@ -127,7 +130,7 @@ impl Naming {
         instances: Vec<Arc<Instance>>,
         alive: bool,
     ) {
-        let (client, service) = (&key.client, &self.registry.intern(&key.service));
+        let (client, service) = (&key.client, &key.service);
         self.arm_idle(now, client);
         self.inherit_overrides(service, &instances, false);
         let is_alive_locally = self.is_alive_locally(now, key);

@@ -163,7 +163,7 @@ impl Naming {
     /// Suspects the connections of members that have been absent too long. Each is handled by one serving
     /// member.
     fn suspect_connections(&mut self, now: Millis) {
-        let Some(distro) = &self.distro else { return };
+        let Some(distro) = self.distro.as_ref().filter(|distro| !distro.stale.has_backlog()) else { return };
         let expired =
             |(writer, since): (&NodeId, &Millis)| (now.since(*since) >= CLIENT_EXPIRY).then_some(*writer);
         let expired: Vec<NodeId> = distro.absent.iter().filter_map(expired).collect();
@@ -179,16 +179,16 @@ impl Naming {
 
     /// Removes the connections from before this node's restart whose clients have not returned.
     fn expire_restarted_connections(&mut self, now: Millis) {
-        let Some(distro) = &mut self.distro else { return };
+        let Some(distro) = &self.distro else { return };
         if distro.restart_grace_until.is_none_or(|until| until > now) {
             return;
         }
-        distro.restart_grace_until = None;
-        let keys = distro.ledger.written_by(distro.id);
-        for key in keys {
-            if matches!(key.client, ClientId::Connection(_)) && !self.is_local(&key.client) {
-                self.write_removal(now, &key);
-            }
+        let mut keys = distro.ledger.written_by(distro.id);
+        keys.retain(|key| matches!(key.client, ClientId::Connection(_)) && !self.is_local(&key.client));
+        let budget = self.cleanup_budget();
+        keys.iter().take(budget).for_each(|key| self.write_removal(now, key));
+        if let Some(distro) = self.distro.as_mut().filter(|_| keys.len() <= budget) {
+            distro.restart_grace_until = None;
         }
     }
 }

@@ -8,6 +8,7 @@
 //! [inquiries](super::inquiry) about it. If that was wrong, the member that holds the connection overrides
 //! the removal, which restores the copy.
 
+use crate::cluster::message::MAX_KEYS;
 use crate::cluster::{NodeId, PublicationKey, Version};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Instance, InstanceSortKey};
@@ -20,6 +21,9 @@ use std::sync::Arc;
 const MAX_INQUIRIES: u8 = 3;
 /// Time that members have to respond to each inquiry.
 const INQUIRY_INTERVAL: Millis = Millis::from_secs(1);
+/// Maximum number of copies that one timer handles. A member can leave hundreds of thousands behind, which would
+/// block the registry for seconds and overflow the outboxes.
+const MAX_COPIES_PER_ROUND: usize = 16_384;
 
 /// Copies that are, or may be, stale.
 #[derive(Debug, Default)]
@@ -31,6 +35,13 @@ pub(super) struct StaleCopies {
     closed: BTreeMap<PublicationKey, Millis>,
     /// Services in which a client has just registered an instance that another client may publish, too.
     pub(super) contested: BTreeSet<ServiceKey>,
+}
+
+impl StaleCopies {
+    /// Returns whether there are more suspects than one round handles. Scans of all publications pause meanwhile.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.suspects.len() > MAX_COPIES_PER_ROUND
+    }
 }
 
 #[derive(Debug)]
@@ -59,14 +70,27 @@ impl Naming {
         distro.stale.closed.extend(connections.map(|key| (key, until)));
     }
 
+    /// Returns how many copies a timer may handle now. While a serving member lags, it may lack the registrations
+    /// that replace them, so those are sent first.
+    pub(super) fn cleanup_budget(&self) -> usize {
+        let is_lagging = self.distro.as_ref().is_some_and(|distro| {
+            distro
+                .outboxes
+                .iter()
+                .any(|(peer, outbox)| outbox.len() > MAX_KEYS && distro.view.is_serving(*peer))
+        });
+        if is_lagging { 0 } else { MAX_COPIES_PER_ROUND }
+    }
+
     /// Removes the copies of members that shut down more than the reconnect grace ago. A member that has
     /// restarted removes its own, after a new grace period for clients that know no other member.
     pub(super) fn expire_closed(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         let mut closed = std::mem::take(&mut distro.stale.closed);
+        let mut budget = self.cleanup_budget();
         closed.retain(|key, until| {
-            let is_expired = *until <= now && self.is_holder_down(key);
-            if is_expired {
+            if budget > 0 && *until <= now && self.is_holder_down(key) {
+                budget -= 1;
                 self.remove_copy(now, key, "its member has shut down");
             }
             self.live_version(key).is_some()
@@ -87,7 +111,7 @@ impl Naming {
 
     /// Suspects the copies of members that are down where a live client publishes the same instance, even if it registered first.
     pub(super) fn suspect_duplicates(&mut self, now: Millis) {
-        if self.distro.as_ref().is_none_or(|distro| distro.absent.is_empty()) {
+        if self.distro.as_ref().is_none_or(|distro| distro.absent.is_empty() || distro.stale.has_backlog()) {
             return;
         }
         let duplicates = self.registry.services.keys().flat_map(|service| self.duplicates(now, service));
@@ -174,7 +198,12 @@ impl Naming {
             return;
         }
         let mut suspects = std::mem::take(&mut distro.stale.suspects);
+        let mut budget = self.cleanup_budget();
         suspects.retain(|key, suspect| {
+            if budget == 0 {
+                return true;
+            }
+            budget -= 1;
             if self.live_version(key) != Some(suspect.version) {
                 return false;
             }

@@ -13,6 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Interval between comparisons. Source: Nacos `nacos.core.protocol.distro.data.verify.intervalMs`.
 pub const VERIFY_INTERVAL: Millis = Millis::from_secs(5);
 
+impl super::Distro {
+    /// Returns `false` while data changes in bulk. All buckets differ then, so each comparison would exchange
+    /// every key.
+    fn can_verify(&self) -> bool {
+        self.load.is_done() && !self.stale.has_backlog()
+    }
+}
+
 impl Naming {
     pub(super) fn verify_due(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
@@ -20,7 +28,7 @@ impl Naming {
             return;
         }
         distro.verify_at = Some(now + VERIFY_INTERVAL);
-        if !distro.load.is_done() {
+        if !distro.can_verify() {
             return;
         }
         // Include members with no data here: their first write may have to arrive through a third member.
@@ -38,7 +46,7 @@ impl Naming {
 
     /// Compares another member's digests with the local ones.
     pub(super) fn handle_verify(&mut self, from: NodeId, writers: &[(NodeId, Digest)]) {
-        let Some(distro) = &mut self.distro else { return };
+        let Some(distro) = self.distro.as_ref().filter(|distro| distro.can_verify()) else { return };
         let differs = |(writer, digest): &&(NodeId, Digest)| distro.ledger.digest(*writer) != *digest;
         let differing: Vec<NodeId> = writers.iter().filter(differs).map(|(writer, _)| *writer).collect();
         for writer in differing {
