@@ -68,6 +68,12 @@ impl Load {
         self.run(duration, usize::MAX).await
     }
 
+    /// Sends the next `count` requests.
+    pub(crate) async fn send_next(&mut self, count: usize) -> anyhow::Result<Round> {
+        let first = self.positions.iter().copied().min().unwrap_or_default();
+        self.run(Duration::MAX, first + count).await
+    }
+
     /// Sends every request once.
     pub(crate) async fn send_all(mut self) -> anyhow::Result<Round> {
         self.run(Duration::MAX, self.requests.len()).await

@@ -36,14 +36,14 @@ use tokio::runtime::Runtime;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Measure Muster side by side with its peers and print a Markdown table
+/// Measure Muster side by side with its peers and print Markdown tables
 #[derive(Debug, Parser)]
 #[command(name = "muster-bench", version)]
 struct Arguments {
     /// Run every benchmark at a small size, to check that it works; the figures mean nothing
     #[arg(long)]
     quick: bool,
-    /// Run only this benchmark; can be repeated [default: http publish notify checks memory]
+    /// Run only this benchmark; can be repeated [default: all]
     #[arg(long, value_name = "NAME")]
     only: Vec<Benchmark>,
     /// Rounds of each comparison [default: 5, with --quick 1]
@@ -97,12 +97,8 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
     let cores = Cores::split()?;
     let nodes = Nodes::new(binary, cores)?;
     let mut context = Context { nodes, peers, cores, open_files, quick, rounds, report };
-    let selected = match (only.is_empty(), quick) {
-        (false, _) => only.as_slice(),
-        (true, true) => Benchmark::value_variants(),
-        (true, false) => &Benchmark::DEFAULT,
-    };
-    for benchmark in selected {
+    for benchmark in if only.is_empty() { Benchmark::value_variants() } else { &only } {
+        context.report.section(&benchmark.title())?;
         benchmark.run(&mut context).with_context(|| format!("the benchmark {benchmark:?} failed"))?;
     }
     page.map_or(Ok(()), |page| page.write(context.report.markdown()))

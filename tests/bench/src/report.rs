@@ -1,4 +1,4 @@
-//! The table of results, printed row by row as Markdown.
+//! The tables of results, printed row by row as Markdown.
 
 use crate::stats::{Round, median, quartiles};
 use std::io::{self, Write};
@@ -37,11 +37,16 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Starts a table below `preamble`.
+    /// Starts a report with `preamble`.
     pub(crate) fn new(preamble: &str) -> anyhow::Result<Self> {
         let mut report = Self { markdown: String::new() };
-        report.print(&format!("{preamble}\n\n{HEADER}"))?;
+        report.print(preamble)?;
         Ok(report)
+    }
+
+    /// Starts the next table.
+    pub(crate) fn section(&mut self, title: &str) -> anyhow::Result<()> {
+        self.print(&format!("\n### {title}\n\n{HEADER}"))
     }
 
     /// Adds a row for each of `others`, or one row without a comparison if there are none.
@@ -91,6 +96,7 @@ pub(crate) fn grouped(count: usize) -> String {
 fn number(value: f64) -> String {
     match value {
         ..0.0 => format!("-{}", number(-value)),
+        0.0 => "0".into(),
         ..0.1 => format!("{value:.3}"),
         ..10.0 => format!("{value:.2}"),
         ..100.0 => format!("{value:.1}"),

@@ -54,6 +54,12 @@ pub(crate) fn register(service: &str, index: usize, weight: usize, metadata: &st
     request("POST", &format!("{INSTANCE}?{query}"))
 }
 
+/// Deregisters an ephemeral instance.
+pub(crate) fn deregister(service: &str, index: usize) -> Bytes {
+    let (service, ip) = (service_query(service), address(index));
+    request("DELETE", &format!("{INSTANCE}?{service}&clusterName=DEFAULT&ip={ip}&port=8080&ephemeral=true"))
+}
+
 /// Sends a light heartbeat, which does not repeat the instance.
 pub(crate) fn heartbeat(service: &str, index: usize) -> Bytes {
     let (service, ip) = (service_query(service), address(index));

@@ -11,6 +11,7 @@ use crate::stats::alternate;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::Duration;
+use tempfile::TempDir;
 
 const CONNECTIONS: usize = 32;
 /// A virtual machine can lose a third of its speed from one second to the next, so the sides alternate quickly.
@@ -25,12 +26,13 @@ struct Workload {
     expected: &'static str,
     /// The bare server's constant response. Without one, it parses the request and responds with `ok`.
     bare_response: Option<Vec<u8>>,
+    /// If not, each request is sent once, and a turn is a share of the requests instead of a time.
+    is_repeatable: bool,
 }
 
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
-    let dir = temp_dir()?;
-    let mut servers = vec![context.nodes.start(&dir, "")?];
-    servers.extend(context.peers.r_nacos(context.cores, &dir).await?);
+    let dirs = [temp_dir()?, temp_dir()?];
+    let servers = start(context, &dirs[0]).await?;
     for size in [10, 100, 1_000] {
         compare(context, &servers, list(&servers, size).await?).await?;
     }
@@ -39,7 +41,16 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let instances = CONNECTIONS * context.size(320, 10);
     compare(context, &servers, heartbeats(&servers, instances).await?).await?;
     // Last, because these instances expire, which would disturb another workload.
-    compare(context, &servers, registrations(&servers, instances).await?).await
+    compare(context, &servers, registrations(&servers, instances).await?).await?;
+    drop(servers);
+    let (servers, workload) = (start(context, &dirs[1]).await?, new_instances(context.size(150_000, 320)));
+    compare(context, &servers, workload).await
+}
+
+async fn start(context: &Context, dir: &TempDir) -> anyhow::Result<Vec<Server>> {
+    let mut servers = vec![context.nodes.start(dir, "")?];
+    servers.extend(context.peers.r_nacos(context.cores, dir).await?);
+    Ok(servers)
 }
 
 async fn list(servers: &[Server], size: usize) -> anyhow::Result<Workload> {
@@ -54,6 +65,7 @@ async fn list(servers: &[Server], size: usize) -> anyhow::Result<Workload> {
     Ok(Workload {
         name: format!("HTTP list of {} instances", grouped(size)),
         bare_response: Some(fetch(servers[0].http, &request).await?),
+        is_repeatable: true,
         requests: [request].into(),
         expected: r#""hosts":[{"#,
     })
@@ -72,6 +84,7 @@ async fn read_config(servers: &[Server]) -> anyhow::Result<Workload> {
         requests: [request].into(),
         expected: PATTERN,
         bare_response: Some(content.into()),
+        is_repeatable: true,
     })
 }
 
@@ -85,6 +98,7 @@ async fn heartbeats(servers: &[Server], instances: usize) -> anyhow::Result<Work
         requests: (0..instances).map(|index| requests::heartbeat(&service(index), index)).collect(),
         expected: r#""code":10200"#,
         bare_response: None,
+        is_repeatable: true,
     })
 }
 
@@ -96,11 +110,24 @@ async fn registrations(servers: &[Server], instances: usize) -> anyhow::Result<W
         |weight| (0..instances).map(move |i| requests::register(&service(i), i, weight, METADATA));
     register(servers, with_weight(3).collect()).await?;
     Ok(Workload {
-        name: "HTTP registration".into(),
+        name: "HTTP registration of a changed instance".into(),
         requests: with_weight(2).chain(with_weight(3)).collect(),
         expected: "ok",
         bare_response: None,
+        is_repeatable: true,
     })
+}
+
+fn new_instances(count: usize) -> Workload {
+    let metadata = lasting_metadata("1.4.2");
+    let register = |i| requests::register(&format!("new-{}", i / INSTANCES_PER_SERVICE), i, 1, &metadata);
+    Workload {
+        name: "HTTP registration of a new instance".into(),
+        requests: (0..count).map(register).collect(),
+        expected: "ok",
+        bare_response: None,
+        is_repeatable: false,
+    }
 }
 
 async fn register(servers: &[Server], requests: Arc<[Bytes]>) -> anyhow::Result<()> {
@@ -126,7 +153,11 @@ async fn compare(context: &mut Context, servers: &[Server], workload: Workload) 
     let mut loads: Vec<_> = servers.iter().map(|server| load(server, workload.expected)).collect();
     loads.push(load(&bare, if workload.bare_response.is_some() { workload.expected } else { "ok" }));
     let slices = context.rounds * context.size(SLICES_PER_ROUND, 1);
-    let rounds = alternate(&mut loads, slices, async |load| load.round(SLICE).await).await?;
+    let share = workload.requests.len() / (slices + 1);
+    let rounds = alternate(&mut loads, slices, async |load| {
+        if workload.is_repeatable { load.round(SLICE).await } else { load.send_next(share).await }
+    })
+    .await?;
     let series: Vec<_> =
         loads.iter().zip(&rounds).map(|(load, rounds)| (load.server, Series::rates(rounds))).collect();
     context.report.compare(&workload.name, &series[0].1, &series[1..])

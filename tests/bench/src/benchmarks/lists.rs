@@ -11,33 +11,31 @@ use std::time::Duration;
 
 const GROWTH: usize = 10;
 const INSTANCES_PER_SERVICE: usize = 3;
-/// The highest acceptable ratio for one page, and for work that has to look at everything.
-const PAGE_TARGET: u8 = 2;
-const SCAN_TARGET: u8 = 12;
 
-/// Name, path below `/nacos`, text at the start of the response, and target.
-type Operation = (&'static str, &'static str, &'static str, u8);
+/// Name, path below `/nacos`, and text at the start of the response.
+type Operation = (&'static str, &'static str, &'static str);
 
 #[rustfmt::skip]
 const SERVICES: &[Operation] = &[
-    ("catalog page", "/v1/ns/catalog/services?hasIpCount=true&pageNo=3&pageSize=20", "orders-", PAGE_TARGET),
-    ("page of names", "/v1/ns/service/list?pageNo=3&pageSize=20", "orders-", PAGE_TARGET),
-    ("v3 page with instances", "/v3/admin/ns/service/list?withInstances=true&pageNo=3&pageSize=20", "orders-", PAGE_TARGET),
-    ("page of an empty namespace", "/v1/ns/catalog/services?namespaceId=empty", r#""count":0"#, PAGE_TARGET),
-    ("search by name", "/v1/ns/catalog/services?serviceNameParam=orders-7", "orders-7", SCAN_TARGET),
-    ("search by regular expression", "/v1/ns/catalog/services?serviceNameParam=s-7.*1", "orders-7", SCAN_TARGET),
-    ("whole catalog with instances", "/v1/ns/catalog/services?withInstances=true&pageSize=1000000", "orders-", SCAN_TARGET),
+    ("catalog page", "/v1/ns/catalog/services?hasIpCount=true&pageNo=3&pageSize=20", "orders-"),
+    ("page of names", "/v1/ns/service/list?pageNo=3&pageSize=20", "orders-"),
+    ("v3 page with instances", "/v3/admin/ns/service/list?withInstances=true&pageNo=3&pageSize=20", "orders-"),
+    ("page of an empty namespace", "/v1/ns/catalog/services?namespaceId=empty", r#""count":0"#),
+    ("search by name", "/v1/ns/catalog/services?serviceNameParam=orders-7", "orders-7"),
+    ("search by regular expression", "/v1/ns/catalog/services?serviceNameParam=s-7.*1", "orders-7"),
+    ("whole catalog with instances", "/v1/ns/catalog/services?withInstances=true&pageSize=1000000", "orders-"),
 ];
 
 #[rustfmt::skip]
 const CONFIGURATIONS: &[Operation] = &[
-    ("page", "/v1/cs/configs?search=blur&dataId=&group=&pageNo=2&pageSize=20", "config-", PAGE_TARGET),
-    ("v3 page", "/v3/admin/cs/config/list?search=blur&dataId=&groupName=&pageNo=2&pageSize=20", "config-", PAGE_TARGET),
-    ("page of an empty namespace", "/v1/cs/configs?search=blur&dataId=&group=&tenant=empty&pageNo=1&pageSize=20", r#""totalCount":0"#, PAGE_TARGET),
-    ("search by name", "/v1/cs/configs?search=blur&dataId=*fig-7*&group=&pageNo=1&pageSize=20", "config-7", SCAN_TARGET),
-    ("search in contents", "/v2/cs/config/searchDetail?search=blur&dataId=&group=&config_detail=*port:7*&pageNo=1&pageSize=20", "config-7", SCAN_TARGET),
-    ("whole namespace", "/v3/admin/cs/history/configs?namespaceId=public", "config-", SCAN_TARGET),
-    ("export", "/v1/cs/configs?exportV2=true&tenant=", "PK", SCAN_TARGET),
+    ("page", "/v1/cs/configs?search=blur&dataId=&group=&pageNo=2&pageSize=20", "config-"),
+    ("v3 page", "/v3/admin/cs/config/list?search=blur&dataId=&groupName=&pageNo=2&pageSize=20", "config-"),
+    ("console page", "/v3/admin/muster/configs?limit=20", "config-"),
+    ("page of an empty namespace", "/v1/cs/configs?search=blur&dataId=&group=&tenant=empty&pageNo=1&pageSize=20", r#""totalCount":0"#),
+    ("search by name", "/v1/cs/configs?search=blur&dataId=*fig-7*&group=&pageNo=1&pageSize=20", "config-7"),
+    ("search in contents", "/v2/cs/config/searchDetail?search=blur&dataId=&group=&config_detail=*port:7*&pageNo=1&pageSize=20", "config-7"),
+    ("whole namespace", "/v3/admin/cs/history/configs?namespaceId=public", "config-"),
+    ("export", "/v1/cs/configs?exportV2=true&tenant=", "PK"),
 ];
 
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
@@ -71,13 +69,13 @@ async fn compare(
     operations: &[Operation],
 ) -> anyhow::Result<()> {
     let slice = Duration::from_millis(context.size(300, 20));
-    for &(name, path, expected, target) in operations {
+    for &(name, path, expected) in operations {
         let request = request("GET", &format!("/nacos{path}"));
         let mut loads = nodes
             .each_ref()
             .map(|node| Load::new(node, Protocol::Http, 1, [request.clone()].into(), expected));
         let rounds = alternate(&mut loads, context.rounds, async |load| load.round(slice).await).await?;
-        let name = format!("{} {items}: {name} (target: at most {target})", grouped(usual * GROWTH));
+        let name = format!("{} {items}: {name}", grouped(usual * GROWTH));
         let baseline = format!("{} {items}", grouped(usual));
         context.report.compare(&name, &Series::cpu(&rounds[0]), &[(&baseline, Series::cpu(&rounds[1]))])?;
     }

@@ -8,7 +8,7 @@ use crate::load::{Load, Protocol};
 use crate::metrics::Metrics;
 use crate::node::temp_dir;
 use crate::process::Server;
-use crate::report::grouped;
+use crate::report::{Series, grouped};
 use crate::requests::{self, lasting_metadata};
 use crate::wait::with_timeout;
 use std::time::Duration;
@@ -43,18 +43,31 @@ async fn instances(context: &mut Context) -> anyhow::Result<()> {
 
 async fn connections(context: &mut Context) -> anyhow::Result<()> {
     let (count, dir) = (context.size(10_000, 200).min(context.max_connections()), temp_dir()?);
-    let node = context.nodes.start(&dir, "")?;
-    let before = settled_heap(context, &node).await?;
+    let muster = per_connection(context, context.nodes.start(&dir, "")?, count).await?;
+    let mut others = Vec::new();
+    if let Some(peer) = context.peers.r_nacos(context.cores, &dir).await? {
+        others.push((peer.name, per_connection(context, peer, count).await?));
+    }
+    context.report.compare(
+        &format!("heap per idle gRPC connection, with {}", grouped(count)),
+        &muster,
+        &others,
+    )
+}
+
+async fn per_connection(context: &Context, server: Server, count: usize) -> anyhow::Result<Series> {
+    let before = settled_heap(context, &server).await?;
     let mut clients = JoinSet::new();
     for _ in 0..count {
-        let mut client = with_timeout("a connection", Client::connect(node.grpc)).await?;
-        // This push never arrives, but waiting for it keeps the client responding to the node's liveness
-        // checks.
+        let mut client = with_timeout("a connection", Client::connect(server.grpc)).await?;
+        // This push never arrives, but waiting for it keeps the client responding to liveness checks.
         clients.spawn(async move { client.push("NotifySubscriberRequest").await });
     }
-    let after = settled_heap(context, &node).await?;
-    Metrics::scrape(&node).await?.ensure("muster_grpc_connections", count)?;
-    report(context, "idle gRPC connection", count, before, after)
+    let after = settled_heap(context, &server).await?;
+    anyhow::ensure!(clients.try_join_next().is_none(), "{} closed an idle connection", server.name);
+    drop(server);
+    clients.shutdown().await;
+    Ok(Series::new(vec![(after as f64 - before as f64) / count as f64], "bytes"))
 }
 
 async fn configurations(context: &mut Context) -> anyhow::Result<()> {

@@ -19,13 +19,14 @@ mod tokens;
 mod validator;
 
 use crate::context::Context;
+use clap::ValueEnum;
 use tokio::runtime::{Builder, Runtime};
 
-#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum Benchmark {
     /// Lists, configuration reads, heartbeats and registrations
     Http,
-    /// Durable publishes by 64 writers
+    /// Durable publishes at one node
     Publish,
     /// Durable publishes at the leader and at a follower of three members
     Replicated,
@@ -60,9 +61,11 @@ pub(crate) enum Benchmark {
 }
 
 impl Benchmark {
-    /// The benchmarks in the table of the benchmark page.
-    pub(crate) const DEFAULT: [Self; 5] =
-        [Self::Http, Self::Publish, Self::Notify, Self::Checks, Self::Memory];
+    /// Returns its description and its name on the command line.
+    pub(crate) fn title(self) -> String {
+        let value = self.to_possible_value().unwrap_or_default();
+        format!("{} (`{}`)", value.get_help().unwrap_or_default(), value.get_name())
+    }
 
     pub(crate) fn run(self, context: &mut Context) -> anyhow::Result<()> {
         match self {

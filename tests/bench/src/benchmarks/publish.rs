@@ -14,6 +14,7 @@ use crate::stats::alternate;
 use std::time::Duration;
 
 const WRITERS: usize = 64;
+const FEW_WRITERS: usize = 16;
 /// A multiple of the writers, so that one writer makes all changes to a key, in order.
 const KEYS: usize = WRITERS * 64;
 const CONTENT_BYTES: usize = 256;
@@ -30,22 +31,29 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
         sides.extend(std::iter::once(&node).chain(&r_nacos).map(|server| (server, protocol)));
     }
     sides.extend(etcd.iter().map(|server| (server, Protocol::EtcdPut)));
+    compare(context, &sides, WRITERS).await?;
+    sides.retain(|(_, protocol)| *protocol == Protocol::Http);
+    compare(context, &sides, FEW_WRITERS).await
+}
 
+/// Compares the node, which is the first of `sides`, with the other servers.
+async fn compare(context: &mut Context, sides: &[(&Server, Protocol)], writers: usize) -> anyhow::Result<()> {
+    let node = sides[0].0;
     // Long enough to include the work that servers defer, such as flushes and snapshots.
     let duration = Duration::from_millis(context.size(2_000, 200));
-    let mut loads: Vec<_> = sides.iter().map(|&(server, protocol)| load(server, protocol, WRITERS)).collect();
+    let mut loads: Vec<_> = sides.iter().map(|&(server, protocol)| load(server, protocol, writers)).collect();
     let rounds = alternate(&mut loads, context.rounds, async |load| {
         if load.server != node.name {
             return load.round(duration).await;
         }
-        let before = Metrics::scrape(&node).await?.get(FSYNCS)?;
+        let before = Metrics::scrape(node).await?.get(FSYNCS)?;
         let round = load.round(duration).await?;
-        anyhow::ensure!(Metrics::scrape(&node).await?.get(FSYNCS)? > before, "publishes were not synced");
+        anyhow::ensure!(Metrics::scrape(node).await?.get(FSYNCS)? > before, "publishes were not synced");
         Ok(round)
     })
     .await?;
-    for &(server, protocol) in &sides {
-        read_back(server, protocol, WRITERS).await?;
+    for &(server, protocol) in sides {
+        read_back(server, protocol, writers).await?;
     }
 
     for (protocol, name) in [(Protocol::Http, "HTTP"), (Protocol::NacosGrpc, "gRPC")] {
@@ -55,11 +63,13 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
             .filter(|((_, used), _)| *used == protocol || *used == Protocol::EtcdPut)
             .map(|((server, _), rounds)| (server.name, Series::rates(rounds)))
             .collect();
-        context.report.compare(
-            &format!("durable publish over {name}, {WRITERS} writers"),
-            &series[0].1,
-            &series[1..],
-        )?;
+        if let [(_, muster), others @ ..] = &series[..] {
+            context.report.compare(
+                &format!("durable publish over {name}, {writers} writers"),
+                muster,
+                others,
+            )?;
+        }
     }
     Ok(())
 }
@@ -95,8 +105,8 @@ pub(super) async fn run_replicated(context: &mut Context) -> anyhow::Result<()> 
     Ok(())
 }
 
-fn key(protocol: Protocol, index: usize) -> String {
-    format!("{protocol:?}-{index}")
+fn key(protocol: Protocol, writers: usize, index: usize) -> String {
+    format!("{protocol:?}-{writers}-{index}")
 }
 
 /// Every key alternates between these, so that each publish is a change.
@@ -111,13 +121,14 @@ fn load(server: &Server, protocol: Protocol, writers: usize) -> Load {
         // A failed call has no response message at all.
         Protocol::EtcdPut => (etcd::put, ""),
     };
-    let writes = |content: String| (0..KEYS).map(move |index| encode(&key(protocol, index), &content));
+    let writes =
+        |content: String| (0..KEYS).map(move |index| encode(&key(protocol, writers, index), &content));
     Load::new(server, protocol, writers, contents().into_iter().flat_map(writes).collect(), expected)
 }
 
 /// Checks the first key of every writer.
 async fn read_back(server: &Server, protocol: Protocol, writers: usize) -> anyhow::Result<()> {
-    for key in (0..writers).map(|index| key(protocol, index)) {
+    for key in (0..writers).map(|index| key(protocol, writers, index)) {
         let stored = match protocol {
             Protocol::EtcdPut => etcd::get(server.grpc, &key).await?.unwrap_or_default(),
             Protocol::Http | Protocol::NacosGrpc => fetch(server.http, &requests::read_config(&key)).await?,

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 const VERSIONS: [&str; 2] = ["connects", "counts_calls"];
 
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
-    let (targets, rollouts) = context.size((10_000, 100), (200, 2));
+    let (targets, rollouts) = context.size((10_000, 10), (200, 2));
     // Fills the plugin cache. A running node compiles at low priority, which is slow on a busy machine.
     drop(GuestNode::start(context, VERSIONS[1])?);
     let node = GuestNode::start(context, VERSIONS[0])?;

@@ -88,10 +88,13 @@ pub(crate) fn subscribe(service: &str) -> Bytes {
     naming("SubscribeServiceRequest", service, json!({"subscribe": true, "clusters": ""}))
 }
 
+/// In the metadata of the instances that register over gRPC, and of no others.
+pub(crate) const INSTANCE_VERSION: &str = "2.5.1-grpc";
+
 pub(crate) fn register(service: &str, index: usize) -> Bytes {
     let instance = json!({
         "ip": address(index), "port": 8080, "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true,
-        "clusterName": "DEFAULT", "metadata": {"version": "2.5.1", "zone": "az-1"},
+        "clusterName": "DEFAULT", "metadata": {"version": INSTANCE_VERSION, "zone": "az-1"},
     });
     naming("InstanceRequest", service, json!({"type": "registerInstance", "instance": instance}))
 }
