@@ -186,8 +186,13 @@ async fn write_loop(
             () = sleep(KEEPALIVE_INTERVAL) => Some(MemberFrame::KeepAlive),
         };
         let Some(frame) = frame else { return Ok(()) };
-        let message = frame.encode().map_err(io::Error::other)?;
-        links.record_sent(message.len());
-        timeout(WRITE_TIMEOUT, writer.write(&message)).await.map_err(|_| io::ErrorKind::TimedOut)??;
+        // Tasks that are ready queue their frames first, so that all share one system call.
+        tokio::task::yield_now().await;
+        for frame in std::iter::once(frame).chain(outbound.drain()) {
+            let message = frame.encode().map_err(io::Error::other)?;
+            links.record_sent(message.len());
+            timeout(WRITE_TIMEOUT, writer.feed(&message)).await??;
+        }
+        timeout(WRITE_TIMEOUT, writer.flush()).await??;
     }
 }

@@ -11,7 +11,7 @@ use sha2::{Digest, Sha256};
 use snow::{Builder, HandshakeState, StatelessTransportState};
 use std::io;
 use std::sync::Arc;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
@@ -200,6 +200,8 @@ fn split_session(
 ) -> Result<(SessionReader, SessionWriter), HandshakeError> {
     let noise = Arc::new(noise.into_stateless_transport_mode().map_err(HandshakeError::Noise)?);
     let (read, write) = stream.into_split();
+    let (read, write) =
+        (BufReader::with_capacity(MAX_CHUNK_BYTES, read), BufWriter::with_capacity(MAX_CHUNK_BYTES, write));
     let reader =
         SessionReader { stream: read, noise: noise.clone(), nonce: 0, buffer: vec![0; MAX_CHUNK_BYTES] };
     Ok((reader, SessionWriter { stream: write, noise, nonce: 0, buffer: vec![0; MAX_CHUNK_BYTES] }))
@@ -219,7 +221,7 @@ async fn read_chunk(stream: &mut (impl AsyncReadExt + Unpin), buffer: &mut [u8])
 
 /// The receiving half of a session.
 pub(super) struct SessionReader {
-    stream: OwnedReadHalf,
+    stream: BufReader<OwnedReadHalf>,
     noise: Arc<StatelessTransportState>,
     nonce: u64,
     buffer: Vec<u8>,
@@ -229,13 +231,12 @@ impl SessionReader {
     /// Reads the next message.
     pub(super) async fn read(&mut self) -> io::Result<Vec<u8>> {
         let mut message = Vec::new();
-        let mut plain = vec![0; MAX_CHUNK_BYTES];
         loop {
             let encrypted = read_chunk(&mut self.stream, &mut self.buffer).await?;
-            let decrypted = self.noise.read_message(self.nonce, &encrypted, &mut plain);
+            let decrypted = self.noise.read_message(self.nonce, &encrypted, &mut self.buffer);
             let length = decrypted.map_err(|_| invalid("chunk failed authentication"))?;
             self.nonce += 1;
-            let [more, content @ ..] = &plain[..length] else { return Err(invalid("empty chunk")) };
+            let [more, content @ ..] = &self.buffer[..length] else { return Err(invalid("empty chunk")) };
             if message.len() + content.len() > MAX_MESSAGE_BYTES {
                 return Err(invalid("message is too large"));
             }
@@ -249,7 +250,7 @@ impl SessionReader {
 
 /// The sending half of a session.
 pub(super) struct SessionWriter {
-    stream: OwnedWriteHalf,
+    stream: BufWriter<OwnedWriteHalf>,
     noise: Arc<StatelessTransportState>,
     nonce: u64,
     buffer: Vec<u8>,
@@ -258,11 +259,22 @@ pub(super) struct SessionWriter {
 impl SessionWriter {
     /// Sends one message.
     pub(super) async fn write(&mut self, message: &[u8]) -> io::Result<()> {
+        self.feed(message).await?;
+        self.flush().await
+    }
+
+    /// Sends the buffered messages.
+    pub(super) async fn flush(&mut self) -> io::Result<()> {
+        self.stream.flush().await
+    }
+
+    /// Buffers one message. It may not leave before [`SessionWriter::flush`].
+    pub(super) async fn feed(&mut self, message: &[u8]) -> io::Result<()> {
         if message.len() > MAX_MESSAGE_BYTES {
             return Err(invalid("message is too large"));
         }
         let mut parts = message.chunks(MAX_CHUNK_BYTES - CHUNK_OVERHEAD).peekable();
-        let mut plain = Vec::with_capacity(message.len().min(MAX_CHUNK_BYTES));
+        let mut plain = Vec::with_capacity(message.len().min(MAX_CHUNK_BYTES) + 1);
         while let Some(part) = parts.next() {
             plain.clear();
             plain.push(u8::from(parts.peek().is_some()));
@@ -350,7 +362,7 @@ mod tests {
         let (first, other) = pair("a secret of some length", "a secret of some length").await;
         let (_, mut reader, _writer) = first.unwrap();
         let (_, _reader, mut writer) = other.unwrap();
-        write_chunk(&mut writer.stream, &[9; 40]).await.unwrap();
+        write_chunk(writer.stream.get_mut(), &[9; 40]).await.unwrap();
         assert_eq!(reader.read().await.unwrap_err().kind(), io::ErrorKind::InvalidData);
     }
 

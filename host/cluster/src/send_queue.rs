@@ -87,6 +87,11 @@ impl OutboundFrames {
     pub(super) async fn recv(&mut self) -> Option<MemberFrame> {
         self.0.recv().await.map(|(frame, _permit)| frame)
     }
+
+    /// Returns the frames that are queued now. Each frees its place when it is taken.
+    pub(super) fn drain(&mut self) -> impl Iterator<Item = MemberFrame> + Send {
+        (0..self.0.len()).map_while(|_| self.0.try_recv().ok().map(|(frame, _permit)| frame))
+    }
 }
 
 #[cfg(test)]
