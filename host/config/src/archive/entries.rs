@@ -15,6 +15,10 @@ pub(super) const IGNORED_NAMES: [&str; 8] =
 const APPLE_DOUBLE_MAGIC: &[u8] = b"\x00\x05\x16\x07";
 /// The first bytes of a zip archive.
 const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
+/// Offsets of a name's length and of the name in an entry's local header.
+const LOCAL_NAME: (usize, usize) = (26, 30);
+/// The same offsets in its central directory header.
+const CENTRAL_NAME: (usize, usize) = (28, 46);
 /// Maximum number of enclosing directories to strip.
 const MAX_ENCLOSING_DIRECTORIES: usize = 8;
 
@@ -47,7 +51,7 @@ pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<ArchiveEntry>, 
     for (index, name) in names.into_iter().enumerate() {
         let Some(name) = name else { continue };
         let mut content = Vec::new();
-        let read = read_entry(&mut archive, index, remaining + 1, &mut content);
+        let read = read_entry(&mut archive, bytes, index, remaining + 1, &mut content);
         remaining = remaining.checked_sub(content.len() as u64).ok_or(ArchiveError::TooLarge(max_bytes))?;
         let text = match read {
             Ok(_) if content.starts_with(APPLE_DOUBLE_MAGIC) => continue,
@@ -68,6 +72,7 @@ pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<ArchiveEntry>, 
 /// Appends at most `limit` bytes of an entry to `content`, or returns why it cannot be read.
 fn read_entry(
     archive: &mut ZipArchive<Cursor<&[u8]>>,
+    bytes: &[u8],
     index: usize,
     limit: u64,
     content: &mut Vec<u8>,
@@ -83,7 +88,20 @@ fn read_entry(
         return Err("its compression method is not supported: pack it with Deflate".into());
     }
     let file = archive.by_index(index).map_err(|error| error.to_string())?;
+    // No checksum covers a name, but it is stored twice.
+    if header_name(bytes, file.header_start(), LOCAL_NAME)
+        != header_name(bytes, file.central_header_start(), CENTRAL_NAME)
+    {
+        return Err("its name is damaged: pack or download the archive again".into());
+    }
     file.take(limit).read_to_end(content).map_err(|error| error.to_string())
+}
+
+/// Returns the normalised name in the header that begins at `start`.
+fn header_name(bytes: &[u8], start: u64, (length_at, name_at): (usize, usize)) -> Option<String> {
+    let header = bytes.get(usize::try_from(start).ok()?..)?;
+    let length = u16::from_le_bytes(*header.get(length_at..)?.first_chunk()?);
+    file_name(header.get(name_at..name_at + usize::from(length))?)
 }
 
 /// Normalises the name of an entry. Returns `None` for directories and ignored names.

@@ -177,6 +177,15 @@ fn unreadable_entry_is_reported_once_with_its_cause() {
 }
 
 #[test]
+fn a_damaged_name_is_rejected() {
+    let mut archive = pack(&[("G/one", "1")]).to_vec();
+    let at = archive.windows(5).rposition(|bytes| bytes == b"G/one").unwrap();
+    archive[at..at + 5].copy_from_slice(b"G/two");
+    let error = error_of(archive.into());
+    assert!(error.contains("its name is damaged"), "{error}");
+}
+
+#[test]
 fn duplicate_entries_are_rejected() {
     // The writer refuses duplicates, so the second entry is renamed afterwards.
     let mut same = pack(&[("G/one", "1"), ("G/two", "2")]).to_vec();
