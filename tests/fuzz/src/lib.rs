@@ -1,5 +1,6 @@
 //! Shared support for the fuzz targets: payload encoding, mutations and an in-process node.
 
+pub mod inputs;
 pub mod mutation;
 pub mod node;
 pub mod payload;

@@ -1,28 +1,20 @@
 //! Fuzzes the configuration centre's parsers: archives, long poll requests, group keys and content.
 
-use bolero::check;
 use muster_config::archive::{self, ArchiveItem, MetadataFormat};
 use muster_config::http::all_changed;
 use muster_config::syntax::find_error;
 use muster_core::config::{ConfigKey, ConfigType, PublishMetadata};
+use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
 use std::io::{Cursor, Write};
-use std::time::Duration;
-
-/// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
-const FUZZ_TIME: Duration = Duration::from_secs(2);
 
 /// Calls `property` with the index of one of `literals` and a mutation of it.
 macro_rules! fuzz_mutations {
     ($literals:expr, $property:expr) => {
-        check!()
-            .with_type::<(u8, Vec<Mutation>)>()
-            .with_test_time(FUZZ_TIME)
-            .with_iterations(usize::MAX)
-            .for_each(|(which, edits)| {
-                let which = usize::from(*which) % $literals.len();
-                $property(which, &*String::from_utf8_lossy(&apply($literals[which].as_bytes(), edits)));
-            })
+        for_each_input::<(u8, Vec<Mutation>)>(|(which, edits)| {
+            let which = usize::from(*which) % $literals.len();
+            $property(which, &*String::from_utf8_lossy(&apply($literals[which].as_bytes(), edits)));
+        })
     };
 }
 
@@ -51,11 +43,7 @@ fn assert_content_unchanged(archive: Vec<u8>) {
 #[test]
 fn mutated_archives() {
     let archive = write_archive(MetadataFormat::Current, &[item("G", "a.yaml", "a: 1")]);
-    check!()
-        .with_type::<Vec<Mutation>>()
-        .with_test_time(FUZZ_TIME)
-        .with_iterations(usize::MAX)
-        .for_each(|edits| assert_content_unchanged(apply(&archive, edits)));
+    for_each_input::<Vec<Mutation>>(|edits| assert_content_unchanged(apply(&archive, edits)));
 }
 
 /// Mutates the metadata before archiving, because a mutated archive rarely passes the entry checksum.

@@ -1,14 +1,10 @@
 //! Fuzzes the DNS interface: it never panics, and every response is well-formed and fits a datagram.
 
-use bolero::check;
 use muster_core::Instance;
+use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
 use muster_registry::dns::{Lookup, Outcome, Sources, Transport, Zone};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// Run time under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
-const FUZZ_TIME: Duration = Duration::from_secs(2);
 
 /// An SRV query with EDNS and a cookie, and a plain A query.
 const QUERIES: [&[u8]; 2] = [
@@ -41,14 +37,10 @@ fn respond(message: &[u8], instances: &[Arc<Instance>]) -> Outcome {
 fn mutated_queries_and_any_host() {
     let many: Vec<_> = (0..40).map(|host| Arc::new(Instance::new(&format!("127.0.0.{host}"), 80))).collect();
     assert_eq!(QUERIES.map(|query| respond(query, &many)), [Outcome::Truncated, Outcome::Answered]);
-    check!()
-        .with_type::<(bool, Vec<Mutation>, String, Vec<u8>)>()
-        .with_test_time(FUZZ_TIME)
-        .with_iterations(usize::MAX)
-        .for_each(|(is_plain, edits, host, bytes)| {
-            let (seed, odd) = (QUERIES[usize::from(*is_plain)], [Arc::new(Instance::new(host, 80))]);
-            respond(&apply(seed, edits), &many);
-            respond(&[&seed[..12], bytes].concat(), &many);
-            respond(QUERIES[0], &odd);
-        });
+    for_each_input::<(bool, Vec<Mutation>, String, Vec<u8>)>(|(is_plain, edits, host, bytes)| {
+        let (seed, odd) = (QUERIES[usize::from(*is_plain)], [Arc::new(Instance::new(host, 80))]);
+        respond(&apply(seed, edits), &many);
+        respond(&[&seed[..12], bytes].concat(), &many);
+        respond(QUERIES[0], &odd);
+    });
 }

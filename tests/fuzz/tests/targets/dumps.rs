@@ -1,16 +1,12 @@
 //! Fuzzes the reader of SQL dumps.
 
-use bolero::check;
+use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
 use muster_import::{Dump, DumpOptions, Error, Record, Selection};
 use std::collections::HashSet;
 use std::fmt::Write;
 use std::path::Path;
-use std::time::Duration;
 use tempfile::NamedTempFile;
-
-/// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
-const FUZZ_TIME: Duration = Duration::from_secs(1);
 
 /// Statements and tables that the samples lack.
 const OTHER_STATEMENTS: &str = r#"\connect nacos
@@ -49,29 +45,25 @@ fn a_mutated_dump_is_rejected_at_an_existing_line_or_read_completely() {
     seeds.push(OTHER_STATEMENTS.encode_utf16().flat_map(u16::to_le_bytes).collect());
     let file = NamedTempFile::new().expect("a file").into_temp_path();
     assert!(seeds.iter().all(|seed| read(&file, seed).is_ok()));
-    check!()
-        .with_type::<(u8, Vec<Mutation>)>()
-        .with_test_time(FUZZ_TIME)
-        .with_iterations(usize::MAX)
-        .for_each(|(which, edits)| {
-            // A few edits, because many leave nothing that parses.
-            let edits = &edits[..edits.len().min(1 + edits.len() % 3)];
-            let bytes = apply(&seeds[usize::from(*which) % seeds.len()], edits);
-            match read(&file, &bytes) {
-                Ok(records) => {
-                    let mut keys = HashSet::new();
-                    for record in records {
-                        if let Record::Config(config) = record {
-                            assert!(keys.insert(config.version.key));
-                        }
+    for_each_input::<(u8, Vec<Mutation>)>(|(which, edits)| {
+        // A few edits, because many leave nothing that parses.
+        let edits = &edits[..edits.len().min(1 + edits.len() % 3)];
+        let bytes = apply(&seeds[usize::from(*which) % seeds.len()], edits);
+        match read(&file, &bytes) {
+            Ok(records) => {
+                let mut keys = HashSet::new();
+                for record in records {
+                    if let Record::Config(config) = record {
+                        assert!(keys.insert(config.version.key));
                     }
                 }
-                Err(Error::Dump { line, .. }) => {
-                    assert!((1..=bytes.split(|byte| *byte == b'\n').count() as u64).contains(&line));
-                }
-                Err(error) => assert!(matches!(error, Error::File(_)), "{error}"),
             }
-        });
+            Err(Error::Dump { line, .. }) => {
+                assert!((1..=bytes.split(|byte| *byte == b'\n').count() as u64).contains(&line));
+            }
+            Err(error) => assert!(matches!(error, Error::File(_)), "{error}"),
+        }
+    });
 }
 
 #[test]
@@ -79,7 +71,7 @@ fn any_content_survives_each_way_of_quoting() {
     const PIECES: [&str; 16] =
         ["'", "\"", "\\", "\n", "\r", "\t", "\0", ";", "--", "/*", "),(", "`", "$$", "N", "订", "\\."];
     let file = NamedTempFile::new().expect("a file").into_temp_path();
-    check!().with_type::<Vec<u8>>().with_test_time(FUZZ_TIME).with_iterations(usize::MAX).for_each(|picks| {
+    for_each_input::<Vec<u8>>(|picks| {
         let content: String = picks.iter().map(|pick| PIECES[usize::from(*pick) % PIECES.len()]).collect();
         let escaped =
             content.replace('\\', r"\\").replace('\n', r"\n").replace('\r', r"\r").replace('\t', r"\t");

@@ -2,17 +2,13 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use bolero::check;
 use muster_access::providers::id_token::{ExpectedClaims, KeySet};
+use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
 use ring::rand::SystemRandom;
 use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING as ES256, EcdsaKeyPair, KeyPair};
 use serde_json::{Value, json};
 use std::panic::AssertUnwindSafe;
-use std::time::Duration;
-
-/// Run time under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
-const FUZZ_TIME: Duration = Duration::from_secs(2);
 
 const EXPECTED: ExpectedClaims<'_> =
     ExpectedClaims { issuer: "https://id", client_id: "muster", nonce: "n", now: 1_000 };
@@ -45,32 +41,28 @@ fn mutated_tokens_and_keys() {
     let (keys, token) = (serde_json::from_str::<KeySet>(&key_set).unwrap(), sign(HEADER, CLAIMS));
     let other_algorithm = sign(br#"{"alg":"RS256"}"#, CLAIMS);
     assert!(keys.verify(&token, &EXPECTED).is_ok());
-    check!().with_type::<Vec<Mutation>>().with_test_time(FUZZ_TIME).with_iterations(usize::MAX).for_each(
-        |edits| {
-            // Few of many mutations leave valid JSON.
-            let edits = &edits[..edits.len().min(1 + edits.len() % 3)];
-            let altered = String::from_utf8_lossy(&apply(token.as_bytes(), edits)).into_owned();
-            assert_eq!(keys.verify(&altered, &EXPECTED).is_ok(), altered == token, "{altered}");
-            if let Ok(keys) = serde_json::from_slice::<KeySet>(&apply(key_set.as_bytes(), edits)) {
-                assert!(keys.verify(&token, &EXPECTED).is_err() || keys.usable() > 0);
-                assert!(keys.verify(&other_algorithm, &EXPECTED).is_err());
-            }
-            let header = apply(HEADER, edits);
-            if keys.verify(&sign(&header, CLAIMS), &EXPECTED).is_ok() {
-                assert!(String::from_utf8_lossy(&header).contains("ES256"));
-            }
-            if let Ok(claims) =
-                keys.verify(&sign(HEADER, &apply(CLAIMS, edits)), &EXPECTED).map(Value::Object)
-            {
-                assert!(
-                    claims["iss"] == "https://id" && claims["nonce"] == "n" && claims["sub"].is_string(),
-                    "{claims}"
-                );
-                assert!(
-                    claims["aud"].to_string().contains(r#""muster""#) && claims["exp"].as_f64() > Some(940.0),
-                    "{claims}"
-                );
-            }
-        },
-    );
+    for_each_input::<Vec<Mutation>>(|edits| {
+        // Few of many mutations leave valid JSON.
+        let edits = &edits[..edits.len().min(1 + edits.len() % 3)];
+        let altered = String::from_utf8_lossy(&apply(token.as_bytes(), edits)).into_owned();
+        assert_eq!(keys.verify(&altered, &EXPECTED).is_ok(), altered == token, "{altered}");
+        if let Ok(keys) = serde_json::from_slice::<KeySet>(&apply(key_set.as_bytes(), edits)) {
+            assert!(keys.verify(&token, &EXPECTED).is_err() || keys.usable() > 0);
+            assert!(keys.verify(&other_algorithm, &EXPECTED).is_err());
+        }
+        let header = apply(HEADER, edits);
+        if keys.verify(&sign(&header, CLAIMS), &EXPECTED).is_ok() {
+            assert!(String::from_utf8_lossy(&header).contains("ES256"));
+        }
+        if let Ok(claims) = keys.verify(&sign(HEADER, &apply(CLAIMS, edits)), &EXPECTED).map(Value::Object) {
+            assert!(
+                claims["iss"] == "https://id" && claims["nonce"] == "n" && claims["sub"].is_string(),
+                "{claims}"
+            );
+            assert!(
+                claims["aud"].to_string().contains(r#""muster""#) && claims["exp"].as_f64() > Some(940.0),
+                "{claims}"
+            );
+        }
+    });
 }

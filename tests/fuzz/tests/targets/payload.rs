@@ -1,13 +1,9 @@
 //! Fuzzes the payload decoder: it never panics, and every payload that it accepts round-trips.
 
-use bolero::check;
+use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
 use muster_fuzz::payload::{decode, encode};
 use muster_protocols::grpc::offline::{reencode, same_payload};
-use std::time::Duration;
-
-/// Run time of each target under `cargo test`. `BOLERO_RANDOM_TEST_TIME_MS` overrides it.
-const FUZZ_TIME: Duration = Duration::from_secs(4);
 
 /// The worked example of the specification.
 const SERVER_CHECK: &[u8] =
@@ -28,7 +24,7 @@ fn assert_round_trip(message: &[u8]) {
 
 #[test]
 fn n203_any_bytes() {
-    check!().with_test_time(FUZZ_TIME).with_iterations(usize::MAX).for_each(assert_round_trip);
+    for_each_input::<Vec<u8>>(|bytes| assert_round_trip(bytes));
 }
 
 #[test]
@@ -36,20 +32,18 @@ fn n203_n204_mutated_payloads() {
     for literal in [SERVER_CHECK, FULL] {
         assert!(reencode(literal).is_ok(), "the seed is valid");
     }
-    check!()
-        .with_type::<(bool, Vec<Mutation>)>()
-        .with_test_time(FUZZ_TIME)
-        .with_iterations(usize::MAX)
-        .for_each(|(full, edits)| assert_round_trip(&apply(if *full { FULL } else { SERVER_CHECK }, edits)));
+    for_each_input::<(bool, Vec<Mutation>)>(|(full, edits)| {
+        assert_round_trip(&apply(if *full { FULL } else { SERVER_CHECK }, edits))
+    });
 }
 
 #[test]
 fn n205_any_body_arrives_unchanged() {
-    check!().with_test_time(FUZZ_TIME).with_iterations(usize::MAX).for_each(|body: &[u8]| {
+    for_each_input::<Vec<u8>>(|body| {
         let message = encode(b"InstanceRequest", body);
         // Protobuf does not distinguish an empty body from a missing one, so re-encoding may drop it.
         let again = reencode(&message).unwrap();
         let decoded = decode(&again).map_or_else(Vec::new, |(_, body)| body);
-        assert_eq!(decoded, body);
+        assert_eq!(decoded, *body);
     });
 }

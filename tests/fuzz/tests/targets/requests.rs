@@ -1,15 +1,12 @@
 //! Fuzzes every unary request type: a mutated request gets a documented response, and the node keeps running.
 
-use bolero::check;
+use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
 use muster_fuzz::node::FuzzNode;
 use muster_fuzz::payload::{decode, encode};
 use serde::de::IgnoredAny;
 use serde_json::Value;
-use std::time::Duration;
 
-/// See `payload.rs`.
-const FUZZ_TIME: Duration = Duration::from_secs(4);
 /// Error codes that an `ErrorResponse` may carry. Source: Nacos `NacosException`, `ResponseCode`.
 const ERROR_CODES: [i64; 9] = [300, 301, 302, 400, 403, 500, 502, 503, -401];
 
@@ -30,32 +27,28 @@ fn fuzz_request_with_result(kind: &str, response: &str, literals: &[&str], resul
             "{literal}: {json}"
         );
     }
-    check!()
-        .with_type::<(u8, bool, Vec<Mutation>)>()
-        .with_test_time(FUZZ_TIME)
-        .with_iterations(usize::MAX)
-        .for_each(|(which, mutate_payload, edits)| {
-            let literal = literals[usize::from(*which) % literals.len()].as_bytes();
-            if *mutate_payload {
-                let message = apply(&encode(kind.as_bytes(), literal), edits);
-                // The mutation may have changed or removed the type.
-                if let Some(response) = node.unary(&message) {
-                    assert_well_formed(&response);
-                }
-                return;
+    for_each_input::<(u8, bool, Vec<Mutation>)>(|(which, mutate_payload, edits)| {
+        let literal = literals[usize::from(*which) % literals.len()].as_bytes();
+        if *mutate_payload {
+            let message = apply(&encode(kind.as_bytes(), literal), edits);
+            // The mutation may have changed or removed the type.
+            if let Some(response) = node.unary(&message) {
+                assert_well_formed(&response);
             }
-            let body = apply(literal, edits);
-            let (response_type, json) = send_and_validate(&node, kind, &body, response).expect("a payload");
-            // Check only the syntax: fields that the server ignores may hold any value.
-            let valid = serde_json::from_slice::<IgnoredAny>(&body);
-            if valid.is_err() {
-                assert_eq!(
-                    (response_type.as_str(), &json["errorCode"]),
-                    ("ErrorResponse", &Value::from(502)),
-                    "N213"
-                );
-            }
-        });
+            return;
+        }
+        let body = apply(literal, edits);
+        let (response_type, json) = send_and_validate(&node, kind, &body, response).expect("a payload");
+        // Check only the syntax: fields that the server ignores may hold any value.
+        let valid = serde_json::from_slice::<IgnoredAny>(&body);
+        if valid.is_err() {
+            assert_eq!(
+                (response_type.as_str(), &json["errorCode"]),
+                ("ErrorResponse", &Value::from(502)),
+                "N213"
+            );
+        }
+    });
 }
 
 /// Sends a request and asserts that it gets its own response type, or an error with a documented code.
@@ -166,30 +159,24 @@ fn c082_config_batch_listen_request() {
 fn n206_n220_checks() {
     let node = FuzzNode::start().unwrap();
     let literal = r#"{"headers":{},"module":"internal"}"#;
-    check!()
-        .with_type::<(bool, Vec<Mutation>)>()
-        .with_test_time(FUZZ_TIME)
-        .with_iterations(usize::MAX)
-        .for_each(|(server, edits)| {
-            let (kind, response) = match server {
-                true => ("ServerCheckRequest", "ServerCheckResponse"),
-                false => ("HealthCheckRequest", "HealthCheckResponse"),
-            };
-            send_and_validate(&node, kind, &apply(literal.as_bytes(), edits), response).expect("a payload");
-        });
+    for_each_input::<(bool, Vec<Mutation>)>(|(server, edits)| {
+        let (kind, response) = match server {
+            true => ("ServerCheckRequest", "ServerCheckResponse"),
+            false => ("HealthCheckRequest", "HealthCheckResponse"),
+        };
+        send_and_validate(&node, kind, &apply(literal.as_bytes(), edits), response).expect("a payload");
+    });
 }
 
 #[test]
 fn n210_n211_n212_any_type() {
     let node = FuzzNode::start().unwrap();
-    check!().with_type::<Vec<Mutation>>().with_test_time(FUZZ_TIME).with_iterations(usize::MAX).for_each(
-        |edits| {
-            let kind = apply(b"DistroDataRequest", edits);
-            if let Some(response) = node.unary(&encode(&kind, b"{}")) {
-                assert_well_formed(&response);
-            } else {
-                assert!(std::str::from_utf8(&kind).is_err(), "a payload with a UTF-8 type must decode");
-            }
-        },
-    );
+    for_each_input::<Vec<Mutation>>(|edits| {
+        let kind = apply(b"DistroDataRequest", edits);
+        if let Some(response) = node.unary(&encode(&kind, b"{}")) {
+            assert_well_formed(&response);
+        } else {
+            assert!(std::str::from_utf8(&kind).is_err(), "a payload with a UTF-8 type must decode");
+        }
+    });
 }
