@@ -38,6 +38,30 @@ fn n307_n318_n328_n329_instances_are_replicated_to_all_nodes() {
 }
 
 #[test]
+fn member_that_started_alone_has_all_instances_once_it_is_ready() {
+    let mut cluster = Cluster::start(3);
+    wait_all_up(&cluster);
+    let service = name("orders");
+    // Without heartbeats, they stay for three minutes.
+    let lasting = "preserved.heart.beat.timeout%3D600000,preserved.ip.delete.timeout%3D600000";
+    for (node, port) in cluster.all().zip(8_000..) {
+        node.post(format!(
+            "/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.5&port={port}&metadata={lasting}"
+        ))
+        .ok();
+    }
+    wait_all_list_ports(&cluster, &service, &[8_000, 8_001, 8_002], SHORT_TIMEOUT);
+    let last_known = cluster.node(2).data().join("remembered.jsonl");
+    cluster.kill(2);
+    std::fs::write(last_known, "").unwrap();
+    cluster.isolate(2);
+    cluster.revive(2);
+    cluster.heal(2);
+    cluster.wait_all_ready();
+    assert_eq!(ports(cluster.node(2), &service), [8_000, 8_001, 8_002]);
+}
+
+#[test]
 fn n317_n336_instances_survive_a_node_crash() {
     let mut cluster = Cluster::start(3);
     wait_all_up(&cluster);

@@ -338,6 +338,19 @@ fn the_initial_load_gives_up_on_a_member_that_stays_silent() {
 }
 
 #[test]
+fn a_node_that_started_alone_loads_from_a_member_that_it_reaches_later() {
+    let mut pair = Pair::new();
+    pair.register(0, 80);
+    pair.deliver(|_, _| true);
+    pair.step(1, |naming, now| naming.resume_load(now, &IDS[..1]));
+    assert!(!pair.nodes[1].is_loaded());
+    pair.settle();
+    pair.step(1, |naming, now| naming.resume_load(now, &IDS[..1]));
+    assert!(pair.nodes[1].is_loaded());
+    pair.assert_both(&[(80, true)]);
+}
+
+#[test]
 fn anti_entropy_repairs_lost_records() {
     let mut pair = Pair::new();
     pair.settle();

@@ -201,6 +201,7 @@ impl OpenedNode {
             store: store.clone(),
             status: Arc::clone(&status),
             binder: registry.binder.clone(),
+            links: context.links.clone(),
         };
         updater.clone().spawn(&stages.work);
         let hooks = events::start_hooks(&context, &registry).await?;

@@ -2,6 +2,8 @@
 
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
+use muster_cluster::MemberLinks;
+use muster_core::cluster::NodeId;
 use muster_core::cluster::lag::Lag;
 use muster_raft::{JoinState, ProposeError, RaftRole, RaftStatus, Store};
 use muster_registry::filters::FilterBinder;
@@ -10,6 +12,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const LOAD_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Keeps the node's status in step with the store.
 #[derive(Clone)]
@@ -17,6 +20,7 @@ pub(super) struct StatusUpdater {
     pub(super) store: Store,
     pub(super) status: Arc<NodeStatus>,
     pub(super) binder: FilterBinder,
+    pub(super) links: Option<MemberLinks>,
 }
 
 impl StatusUpdater {
@@ -45,12 +49,27 @@ impl StatusUpdater {
 
     pub(super) async fn update(&self) {
         let publish_lists = async {
-            // A step runs after every committed change. It fails only during shutdown.
-            let _ = self.binder.naming.step(|_, _| ()).await;
+            while self.is_loading_instances().await {
+                sleep(LOAD_POLL_INTERVAL).await;
+            }
             self.binder.sync_bindings().await;
         };
         StoreConditions::read(&self.store).apply_after(publish_lists, &self.status).await;
         self.store.set_ready(self.status.readiness_error().is_none());
+    }
+
+    /// Returns whether ephemeral instances are still being loaded. A node that started without its group loads
+    /// them now. As a step, this also runs after every committed change.
+    async fn is_loading_instances(&self) -> bool {
+        let linked = self.links.as_ref().map(MemberLinks::connected).unwrap_or_default();
+        let members = self.store.status().members.into_iter().map(|member| NodeId(member.id));
+        let connected: Vec<_> = members.filter(|id| linked.contains(&id.0)).collect();
+        let step = self.binder.naming.step(move |naming, now| {
+            naming.resume_load(now, &connected);
+            !naming.is_loaded()
+        });
+        // It fails only during shutdown.
+        step.await.unwrap_or(false)
     }
 }
 

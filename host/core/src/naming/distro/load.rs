@@ -29,7 +29,9 @@ pub(super) enum InitialLoad {
         /// Repetitions of the current request.
         retries: u8,
     },
-    Done,
+    Done {
+        tried: BTreeSet<NodeId>,
+    },
 }
 
 /// The content of [`DistroMessage::Page`].
@@ -43,13 +45,13 @@ pub(super) struct LoadedPage {
 
 impl InitialLoad {
     pub(super) fn is_done(&self) -> bool {
-        matches!(self, Self::Done)
+        matches!(self, Self::Done { .. })
     }
 
     pub(super) fn deadline(&self) -> Option<Millis> {
         match self {
             Self::Loading { until, .. } => Some(*until),
-            Self::NotStarted | Self::Done => None,
+            Self::NotStarted | Self::Done { .. } => None,
         }
     }
 }
@@ -59,6 +61,16 @@ impl Naming {
     /// complete data, or when every member was tried.
     pub fn load(&mut self, now: Millis) {
         self.load_from_next(now, BTreeSet::new());
+    }
+
+    /// Continues a load that ended without complete data, if one of the `connected` members was not tried. They
+    /// need not be in the view yet.
+    pub fn resume_load(&mut self, now: Millis, connected: &[NodeId]) {
+        let Some(distro) = self.distro.as_ref().filter(|distro| !distro.is_complete) else { return };
+        let InitialLoad::Done { tried } = &distro.load else { return };
+        if let Some(from) = connected.iter().find(|id| !tried.contains(id)) {
+            self.load_from(now, *from, tried.clone());
+        }
     }
 
     /// Returns whether the initial load has finished.
@@ -76,11 +88,16 @@ impl Naming {
         let others = || distro.view.others.iter().filter(|(id, _)| !tried.contains(id));
         let next = others().find(|(_, is_serving)| **is_serving).or_else(|| others().next());
         let Some(from) = next.map(|(id, _)| *id) else {
-            distro.load = InitialLoad::Done;
+            distro.load = InitialLoad::Done { tried };
             distro.restart_grace_until = Some(now + self.options.reconnect_grace);
             self.effects.push(Effect::Loaded);
             return;
         };
+        self.load_from(now, from, tried);
+    }
+
+    fn load_from(&mut self, now: Millis, from: NodeId, tried: BTreeSet<NodeId>) {
+        let Some(distro) = &mut self.distro else { return };
         distro.load =
             InitialLoad::Loading { from, tried, after: None, until: now + LOAD_TIMEOUT, retries: 0 };
         self.send(from, DistroMessage::Load { after: None, seeds_after: None });
