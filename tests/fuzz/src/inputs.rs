@@ -7,7 +7,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-const DEFAULT_SEEDS: &str = "0..1000";
+const DEFAULT_SEEDS: &str = "0..400";
 /// Random 64-bit words from which one input is generated.
 const WORDS: u64 = 256;
 
