@@ -181,7 +181,7 @@ fn a_damaged_name_is_rejected() {
     let mut archive = pack(&[("G/one", "1")]).to_vec();
     let at = archive.windows(5).rposition(|bytes| bytes == b"G/one").unwrap();
     archive[at..at + 5].copy_from_slice(b"G/two");
-    let error = error_of(archive.into());
+    let error = read(archive.into()).unwrap_err().to_string();
     assert!(error.contains("its name is damaged"), "{error}");
 }
 
