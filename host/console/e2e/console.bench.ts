@@ -1,4 +1,4 @@
-// Prints the figures of host/docs/reference/performance.md. It fails on a wrong result, never on a slow one.
+// Measures the console with large lists. It fails on a wrong result, never on a slow one.
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, type Page, test } from '@playwright/test';
