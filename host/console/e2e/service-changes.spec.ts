@@ -19,6 +19,12 @@ test('settings keep what another user changed, and ask before they replace it', 
   expect(metadata).toEqual(KEEP);
   await update(0.6, { expectedVersion: version, metadata: JSON.stringify({ ...KEEP, theirs: '2' }) });
   await expect(update(0.1, { expectedVersion: version })).rejects.toThrow('have changed since they were read');
+  // The form must show the saved values even if they are the last response to arrive.
+  await page.evaluate(`{
+    const send = fetch;
+    const pause = (url) => new Promise((resolve) => setTimeout(resolve, url.includes('${DETAIL}') ? 300 : 0));
+    window.fetch = (url, options) => pause(url).then(() => send(url, options));
+  }`);
   await save();
   await expect(page.getByLabel('Protection threshold')).toHaveValue('0.6');
   await expect(page.getByLabel('Metadata')).toHaveValue('mine=1\ntheirs=2');

@@ -1,18 +1,17 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { call } from '../../api/client';
 import { Button } from '../../ui/Button';
 import { Field, fieldText } from '../../ui/Field';
 import { common } from '../../ui/text';
 import { ServiceFields, serviceMetadata } from './MetadataField';
+import { Resettable } from './Resettable';
 import { type ServiceProps, useWritePermission } from './service';
 import { t } from './text';
 import { metadataFields, metadataOf, type SettingsFormProps, useSettingsForm } from './useSettingsForm';
 
 function SettingsForm(props: SettingsFormProps): JSX.Element {
   const { id } = props;
-  // A refresh must not replace what is being typed.
-  const [{ protectThreshold, metadata, selector, service }] = useState(props.detail);
+  const { protectThreshold, metadata, selector, service } = props.original;
   const form = useSettingsForm(props, {
     read: (detail) => ({
       threshold: String(detail.protectThreshold),
@@ -49,6 +48,5 @@ function SettingsForm(props: SettingsFormProps): JSX.Element {
 }
 
 export function SettingsTab(props: ServiceProps): JSX.Element {
-  const [resets, setResets] = useState(0);
-  return <SettingsForm key={resets} {...props} onReset={() => setResets(resets + 1)} />;
+  return <Resettable detail={props.detail}>{(form) => <SettingsForm {...props} {...form} />}</Resettable>;
 }

@@ -2,13 +2,13 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { useAction } from '../../api/action';
 import { call, type Schemas } from '../../api/client';
-import { refresh } from '../../api/query';
 import { label } from '../../lib/i18n';
 import { Button } from '../../ui/Button';
 import { ErrorNotice } from '../../ui/ErrorState';
 import { Notice } from '../../ui/Notice';
 import { toast } from '../../ui/Toasts';
 import { common } from '../../ui/text';
+import type { ResettableProps } from './Resettable';
 import type { ServiceProps } from './service';
 import { t } from './text';
 
@@ -29,10 +29,7 @@ export function metadataOf(fields: Fields): string {
   return JSON.stringify(Object.fromEntries(entries.map(([name, value]) => [name.slice(METADATA.length), value])));
 }
 
-export interface SettingsFormProps extends ServiceProps {
-  /** Mounts the form anew, with the stored values. */
-  onReset: () => void;
-}
+export type SettingsFormProps = ServiceProps & ResettableProps;
 
 interface Options {
   read(detail: Detail): Fields;
@@ -48,16 +45,17 @@ interface SettingsForm {
 }
 
 /** Saves the fields that the user changed on top of the stored ones, and asks first if another user changed them too. */
-export function useSettingsForm({ id, detail, onReset }: SettingsFormProps, options: Options): SettingsForm {
-  const [initial] = useState(() => options.read(detail));
+export function useSettingsForm({ id, original, onReset }: SettingsFormProps, options: Options): SettingsForm {
+  const initial = options.read(original);
   /** The values of others that the user has been shown. */
   const [conflicts, setConflicts] = useState<Fields>({});
   const action = useAction();
-  const reset = (): Promise<void> => refresh().then(onReset);
+  const load = (): Promise<Detail> => call('get', '/v3/admin/muster/services/detail', id);
+  const reset = (): Promise<void> => load().then(onReset);
   async function save(form: FormData): Promise<void> {
     const entered = options.entered(form);
     const changed = Object.keys({ ...initial, ...entered }).filter((name) => entered[name] !== initial[name]);
-    const latest = await call('get', '/v3/admin/muster/services/detail', id);
+    const latest = await load();
     const stored = options.read(latest);
     const pick = (names: string[], from: Fields): Fields => Object.fromEntries(names.map((name) => [name, from[name]]));
     const contested = changed.filter((name) => stored[name] !== initial[name] && stored[name] !== entered[name]);
@@ -65,8 +63,7 @@ export function useSettingsForm({ id, detail, onReset }: SettingsFormProps, opti
       return setConflicts(pick(contested, stored));
     }
     await options.write({ ...stored, ...pick(changed, entered) }, latest.version ?? undefined);
-    await reset();
-    toast(t.saved);
+    await reset().finally(() => toast(t.saved));
   }
   const notices = (
     <>
@@ -82,7 +79,7 @@ export function useSettingsForm({ id, detail, onReset }: SettingsFormProps, opti
             ))}
             {t.conflictChoice}
             <div class="row">
-              <Button onClick={() => void reset()}>{t.loadStored}</Button>
+              <Button onClick={() => void action.run(reset)}>{t.loadStored}</Button>
             </div>
           </div>
         </Notice>

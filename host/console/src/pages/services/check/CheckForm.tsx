@@ -61,8 +61,9 @@ function storedFields(cluster: Schemas['ServiceCluster']): Fields {
 
 export function CheckForm(props: Props): JSX.Element {
   const { id, detail, types } = props;
-  // A refresh must not replace what is being typed.
-  const [cluster] = useState(props.cluster);
+  const clusterIn = ({ clusters }: Schemas['ServiceDetail']): Schemas['ServiceCluster'] =>
+    clusters.find(({ name }) => name === props.cluster.name) ?? { ...NEW_CLUSTER, name: props.cluster.name };
+  const cluster = clusterIn(props.original);
   const [type, setType] = useState(cluster.healthChecker.type);
   const [valuesByType, setValues] = useState({ [type]: storedValues(cluster) });
   const [usesOwnPort, setUsesOwnPort] = useState(cluster.useInstancePort);
@@ -89,7 +90,7 @@ export function CheckForm(props: Props): JSX.Element {
     metadata: metadataOf(fields),
   });
   const form = useSettingsForm(props, {
-    read: ({ clusters }) => storedFields(clusters.find(({ name }) => name === cluster.name) ?? NEW_CLUSTER),
+    read: (stored) => storedFields(clusterIn(stored)),
     entered: (form) => ({ ...metadataFields(parseMetadata(fieldText(form, 'metadata'))), ...entered }),
     write: (fields, expectedVersion) => call('put', '/v3/admin/ns/cluster', { ...request(fields), expectedVersion }),
   });

@@ -1,8 +1,8 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { useParam } from '../../../lib/router';
 import { Async } from '../../../ui/Async';
 import { Segmented } from '../../../ui/Segmented';
+import { Resettable } from '../Resettable';
 import type { ServiceProps } from '../service';
 import { CheckForm, NEW_CLUSTER } from './CheckForm';
 import { useCheckTypes } from './checkTypes';
@@ -10,7 +10,6 @@ import { t } from './text';
 
 export function CheckTab({ id, detail }: ServiceProps): JSX.Element {
   const { clusters } = detail;
-  const [resets, setResets] = useState(0);
   const [chosen, choose] = useParam('cluster');
   const cluster = clusters.find(({ name }) => name === chosen) ?? clusters[0] ?? NEW_CLUSTER;
   return (
@@ -27,14 +26,9 @@ export function CheckTab({ id, detail }: ServiceProps): JSX.Element {
       )}
       <Async query={useCheckTypes()}>
         {(types) => (
-          <CheckForm
-            key={`${cluster.name} ${resets}`}
-            onReset={() => setResets(resets + 1)}
-            id={id}
-            detail={detail}
-            cluster={cluster}
-            types={types}
-          />
+          <Resettable key={cluster.name} detail={detail}>
+            {(form) => <CheckForm {...form} id={id} detail={detail} cluster={cluster} types={types} />}
+          </Resettable>
         )}
       </Async>
     </>
