@@ -63,7 +63,8 @@ fn member_that_started_alone_has_all_instances_once_it_is_ready() {
 
 #[test]
 fn n317_n336_instances_survive_a_node_crash() {
-    let mut cluster = Cluster::start(3);
+    // The restarted node discards its last known instances only if the hold of the others has ended.
+    let mut cluster = Cluster::start_with(3, |config| config.text("naming", "restart-hold", "30s"));
     wait_all_up(&cluster);
     let service = name("orders");
     for port in 8_000..8_009 {

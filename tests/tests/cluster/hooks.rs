@@ -35,6 +35,19 @@ fn wait_history(cluster: &Cluster, service: &str, pointer: &str, expected: &str)
     });
 }
 
+/// Waits until the history on `node` has a member that has been down, and is now in `state`.
+#[track_caller]
+fn wait_failed_member(node: &Node, state: &str) {
+    eventually(ELECTION_TIMEOUT, || {
+        let members = node.get("/nacos/v3/admin/muster/history/members").data();
+        let matches = |item: &Value| {
+            let transitions = item["transitions"].as_array().expect("a list");
+            transitions.iter().any(|at| at["state"] == "unhealthy") && item["strip"]["state"] == state
+        };
+        ensure(members["items"].as_array().expect("a list").iter().any(matches), || members.to_string())
+    });
+}
+
 #[test]
 fn one_member_delivers_each_event_and_another_takes_over() {
     let receiver = Receiver::start();
@@ -97,17 +110,11 @@ fn one_member_delivers_each_event_and_another_takes_over() {
     receiver.respond(200, "");
     receiver.wait_for("member.down");
     receiver.wait_until(|event| event["fields"]["dataId"] == "during");
+    // Each member notices the failure by itself.
+    wait_failed_member(cluster.node(other), "unhealthy");
     cluster.revive(first);
     receiver.wait_for("member.up");
-    eventually(ELECTION_TIMEOUT, || {
-        let members = cluster.node(other).get("/nacos/v3/admin/muster/history/members").data();
-        let has_returned = |item: &Value| {
-            let was_down =
-                item["transitions"].as_array().unwrap().iter().any(|at| at["state"] == "unhealthy");
-            was_down && item["strip"]["state"] == "healthy"
-        };
-        ensure(members["items"].as_array().unwrap().iter().any(has_returned), || members.to_string())
-    });
+    wait_failed_member(cluster.node(other), "healthy");
     let published = receiver.events().into_iter().filter(|event| event["kind"] == "config.published");
     let ids: BTreeSet<_> = published.map(|event| event["id"].to_string()).collect();
     assert_eq!(ids.len(), 2, "a repeated event has the same id: {:#?}", receiver.requests());
