@@ -99,8 +99,10 @@ fn a_browser_session_and_its_logout_apply_on_all_members() {
     wait_for_user(0, None);
 }
 
+/// Waits for the token, which a member may write after it is ready.
 fn bootstrap_token(node: &Node) -> String {
-    std::fs::read_to_string(node.data().join("first-administrator.token")).expect("each member has a file")
+    let file = node.data().join("first-administrator.token");
+    eventually(SHORT_TIMEOUT, || std::fs::read_to_string(&file).map_err(|error| error.to_string()))
 }
 
 #[test]

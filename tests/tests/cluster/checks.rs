@@ -66,6 +66,7 @@ fn target_reachable_from_another_member_stays_healthy() {
             .set("health", "second-opinions", "1")
             .set("health", "fall", "2")
             .set("health", "rise", "1")
+            .text("health", "timeout", "10s")
             .text("health", "first-spread", "1s")
             .text("health", "min-interval", "300ms")
             .text("health", "max-interval", "600ms")
@@ -76,17 +77,21 @@ fn target_reachable_from_another_member_stays_healthy() {
     let target = HttpTarget::open(200);
     target.queue_statuses(&[200, 503, 503, 200, 503, 503, 200]);
     let (service, port) = (name("web"), target.port);
-    let instance = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false");
-    cluster.node(0).post(format!("/nacos/v1/ns/instance?{instance}")).ok();
+    // Set the checker first: a probe of the default TCP check would consume a status of the script.
+    cluster.node(0).post(format!("/nacos/v1/ns/service?serviceName={service}")).ok();
     let checker = encode(r#"{"type":"HTTP","path":"/"}"#);
     let settings =
         format!("serviceName={service}&clusterName=DEFAULT&checkPort=80&useInstancePort4Check=true");
     cluster.node(0).put(format!("/nacos/v1/ns/cluster?{settings}&healthChecker={checker}")).ok();
+    let instance = format!("serviceName={service}&ip=127.0.0.1&port={port}&ephemeral=false");
+    cluster.node(0).post(format!("/nacos/v1/ns/instance?{instance}")).ok();
 
     let contested = |node: &Node| explain(node, &service, port)["probe"]["contested"].as_u64().unwrap_or(0);
-    let is_healthy = |node: &Node| explain(node, &service, port)["healthy"] == true;
+    let health = |node: &Node| explain(node, &service, port)["healthy"].as_bool();
     eventually(ELECTION_TIMEOUT, || {
-        assert!(cluster.all().all(is_healthy), "marked unhealthy although another member reaches it");
+        let states: Vec<Option<bool>> = cluster.all().map(health).collect();
+        assert!(!states.contains(&Some(false)), "marked unhealthy although another member reaches it");
+        ensure(!states.contains(&None), || format!("not replicated: {states:?}"))?;
         let seen: Vec<u64> = cluster.all().map(contested).collect();
         ensure(seen.iter().sum::<u64>() == 2, || format!("{seen:?}, {:?}", target.requests()))
     });

@@ -83,6 +83,7 @@ fn c073_c109_c110_c111_configurations_are_replicated_and_survive_restarts() {
     });
     assert_eq!(publish(cluster.node(0), "app", "three"), 200);
     cluster.revive(2);
+    cluster.wait_all_ready();
     assert_eq!(get(cluster.node(2), "app"), "three");
     assert!(get(cluster.node(2), "large") == large);
 

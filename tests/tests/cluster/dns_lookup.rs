@@ -43,8 +43,8 @@ fn members_follow_srv_records() {
     // The list is kept on a target without an address, on SERVFAIL and on NXDOMAIN.
     server.set_services(SERVICE, &[(targets[0], port(&own_address)), ("gone.muster.local", 1)]);
     assert_members_unchanged(&node, &[&own_address, &others[1]]);
-    server.set_services(SERVICE, &[(targets[0], port(&own_address)), (targets[1], port(&others[0]))]);
     server.set_failing(true);
+    server.set_services(SERVICE, &[(targets[0], port(&own_address)), (targets[1], port(&others[0]))]);
     assert_members_unchanged(&node, &[&own_address, &others[1]]);
     // It also survives a restart.
     node.stop();

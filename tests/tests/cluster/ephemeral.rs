@@ -10,16 +10,23 @@ use std::time::Duration;
 const EXPIRY_TIMEOUT: Duration = Duration::from_secs(75);
 
 fn register(node: &Node, service: &str, port: u16) {
-    node.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip=10.0.0.5&port={port}")).ok();
+    node.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.5&port={port}")).ok();
+}
+
+/// Registers an instance that stays for three minutes without heartbeats.
+fn register_lasting(node: &Node, service: &str, port: u16) {
+    let lasting = "preserved.heart.beat.timeout%3D600000,preserved.ip.delete.timeout%3D600000";
+    let instance = format!("serviceName={service}&ip=127.0.0.5&port={port}");
+    node.post(format!("/nacos/v1/ns/instance?{instance}&metadata={lasting}")).ok();
 }
 
 fn deregister(node: &Node, service: &str, port: u16) {
-    node.delete(format!("/nacos/v1/ns/instance?serviceName={service}&ip=10.0.0.5&port={port}")).ok();
+    node.delete(format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.5&port={port}")).ok();
 }
 
 /// Sends a light heartbeat and returns the response code.
 fn heartbeat(node: &Node, service: &str, port: u16) -> Value {
-    let target = format!("/nacos/v1/ns/instance/beat?serviceName={service}&ip=10.0.0.5&port={port}");
+    let target = format!("/nacos/v1/ns/instance/beat?serviceName={service}&ip=127.0.0.5&port={port}");
     node.put(target).value()["code"].clone()
 }
 
@@ -42,13 +49,8 @@ fn member_that_started_alone_has_all_instances_once_it_is_ready() {
     let mut cluster = Cluster::start(3);
     wait_all_up(&cluster);
     let service = name("orders");
-    // Without heartbeats, they stay for three minutes.
-    let lasting = "preserved.heart.beat.timeout%3D600000,preserved.ip.delete.timeout%3D600000";
     for (node, port) in cluster.all().zip(8_000..) {
-        node.post(format!(
-            "/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.5&port={port}&metadata={lasting}"
-        ))
-        .ok();
+        register_lasting(node, &service, port);
     }
     wait_all_list_ports(&cluster, &service, &[8_000, 8_001, 8_002], SHORT_TIMEOUT);
     let last_known = cluster.node(2).data().join("remembered.jsonl");
@@ -88,7 +90,7 @@ fn n317_n336_instances_survive_a_node_crash() {
         let seen = [ports(cluster.node(0), &service), ports(cluster.node(1), &service)];
         ensure(seen.iter().all(|ports| ports[..8] == all[..8]), || format!("{seen:?}"))
     });
-    // The silent instance expires on both nodes, and the restarted node syncs before it serves.
+    // The silent instance expires on both nodes, and the restarted node syncs before it is ready.
     let rest = &all[..8];
     eventually(EXPIRY_TIMEOUT, || {
         (8_000..8_008).for_each(|port| drop(heartbeat(cluster.node(0), &service, port)));
@@ -96,6 +98,7 @@ fn n317_n336_instances_survive_a_node_crash() {
         ensure(seen.iter().all(|ports| ports == rest), || format!("{seen:?}"))
     });
     cluster.revive(2);
+    cluster.wait_all_ready();
     assert_eq!(ports(cluster.node(2), &service), rest);
     wait_all_up(&cluster);
 }
@@ -124,7 +127,7 @@ fn partitioned_node_accepts_writes_and_converges() {
 fn node_with_wrong_secret_exchanges_no_data() {
     let cluster = Cluster::start(2);
     let service = name("orders");
-    register(cluster.node(0), &service, 8_000);
+    register_lasting(cluster.node(0), &service, 8_000);
     wait_all_list_ports(&cluster, &service, &[8_000], SHORT_TIMEOUT);
     let list = tempfile::NamedTempFile::new().expect("a temporary file");
     let members = format!("127.0.0.1:{}\n127.0.0.1:{}\n", cluster.node(0).port(), cluster.node(1).port());
@@ -148,7 +151,8 @@ fn node_with_wrong_secret_exchanges_no_data() {
 /// Every member serves its last-known instances during the restart hold, then only those registered again.
 #[test]
 fn a_restart_of_all_members_at_once_leaves_no_gap() {
-    let mut cluster = Cluster::start_with(3, |config| config.text("naming", "restart-hold", "20s"));
+    // The hold of the first member must outlast three starts and an election.
+    let mut cluster = Cluster::start_with(3, |config| config.text("naming", "restart-hold", "40s"));
     wait_all_up(&cluster);
     let service = name("orders");
     let all = [8_000, 8_001, 8_002];
@@ -173,6 +177,6 @@ fn a_restart_of_all_members_at_once_leaves_no_gap() {
             "the last-known list is complete before any client registers again"
         );
     }
-    register(cluster.node(1), &service, 8_001);
+    register_lasting(cluster.node(1), &service, 8_001);
     wait_all_list_ports(&cluster, &service, &[8_001], Duration::from_secs(60));
 }

@@ -89,6 +89,7 @@ fn a_registration_after_a_failover_is_listed_and_pushed_by_all_members() {
     assert_eq!(versions(&list(cluster.node(1), &service)), ["new"]);
     wait_pushed(&subscriber, &["new"]);
     cluster.revive(0);
+    cluster.wait_all_ready();
     eventually(DEADLINE, || {
         let lists: Vec<Value> = cluster.all().map(|node| list(node, &service)).collect();
         ensure(lists.iter().all(|list| versions(list) == ["new"]), || format!("{lists:?}"))
