@@ -33,7 +33,7 @@ fn with_plugins(config: Config, dir: &TempDir, probation: &str) -> Config {
 }
 
 /// Waits until a member has joined its group.
-fn wait_writable(node: &Node) {
+pub(crate) fn wait_writable(node: &Node) {
     eventually(TIMEOUT, || {
         let status = node.get("/nacos/v3/admin/muster/status").data();
         ensure(status["writesPossible"]["ok"] == true && status["ready"]["ok"] == true, || status.to_string())
@@ -112,6 +112,16 @@ fn instances(ports: &[u16]) -> Value {
     addresses(ports.iter().map(|port| format!("127.0.0.1:{port}")))
 }
 
+/// Registers two instances in each zone, or renews them: an idle client expires after 180 s despite its metadata.
+fn register_zoned(node: &Node) {
+    for (port, zone) in [(1, "a"), (2, "a"), (3, "b"), (4, "b")] {
+        let metadata = json!({"zone": zone, "preserved.ip.delete.timeout": "900000", "preserved.heart.beat.timeout": "900000"});
+        let query =
+            format!("serviceName=zoned&ip=127.0.0.1&port={port}&metadata={}", encode(&metadata.to_string()));
+        node.post(format!("/nacos/v1/ns/instance?{query}")).ok();
+    }
+}
+
 fn subscribe(node: &Node, zone: &str) -> Grpc {
     let labels = json!({"source": "sdk", "module": "naming", "app_zone": zone});
     let setup = json!({"clientVersion": "Nacos-Java-Client:v2.4.2", "labels": labels});
@@ -126,12 +136,7 @@ fn filter_that_changes_a_list_goes_live_only_when_accepted() {
     let dir = plugin_dir(FILTER, "prefers_zone");
     let binding = "[[filter]]\nplugin = \"guest\"\ntimeout = \"5s\"\n";
     let cluster = Cluster::start_with(3, |config| with_plugins(config, &dir, "1s").append(binding));
-    for (port, zone) in [(1, "a"), (2, "a"), (3, "b"), (4, "b")] {
-        let metadata = json!({"zone": zone, "preserved.ip.delete.timeout": "900000", "preserved.heart.beat.timeout": "900000"});
-        let query =
-            format!("serviceName=zoned&ip=127.0.0.1&port={port}&metadata={}", encode(&metadata.to_string()));
-        cluster.node(0).post(format!("/nacos/v1/ns/instance?{query}")).ok();
-    }
+    register_zoned(cluster.node(0));
     muster_tests::observe::wait_all_list_ports(&cluster, "zoned", &[1, 2, 3, 4], TIMEOUT);
     // Only their own members know them, and the versions are installed through the third.
     let (in_a, in_c) = (subscribe(cluster.node(1), "a"), subscribe(cluster.node(2), "c"));
@@ -148,6 +153,7 @@ fn filter_that_changes_a_list_goes_live_only_when_accepted() {
         let difference = json!({"service": "zoned", "subscriber": subscriber, "gained": instances(gained), "lost": instances(lost)});
         rollouts.wait_paused(&candidate, &first, &difference);
         rollouts.discard();
+        register_zoned(cluster.node(0));
     }
     rollouts.install("prefers_zone:traps-if-empty");
     rollouts.wait_all(|status| {

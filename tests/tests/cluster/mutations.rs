@@ -3,6 +3,7 @@
 //! The variant `mutant` of each guest reads its mutation from its input, which the other variants ignore. So one
 //! component serves for all mutations, and a test decides when and for which target they begin.
 
+use crate::list_rollouts::wait_writable;
 use crate::lookup::{member_config, unused_address, wait_members};
 use muster_test_guests::component;
 use muster_tests::node::binary;
@@ -243,10 +244,7 @@ fn wrong_lookup_is_stopped_before_it_changes_the_members() {
         .text("lookup", "max-interval", "1s")
         .text("lookup.settings", "url", &format!("http://127.0.0.1:{}/", source.port));
     let site = Site::start(config, LOOKUP, &component("fetches_members"), "1h");
-    eventually(TIMEOUT, || {
-        let status = site.node.get("/nacos/v3/admin/muster/status").data();
-        ensure(status["writesPossible"]["ok"] == true, || status.to_string())
-    });
+    wait_writable(&site.node);
     let (others, changes) = ([unused_address(), unused_address()], Cell::new(0));
     // The list changes too, which a frozen version misses.
     let mutate = |mutation: &str| {

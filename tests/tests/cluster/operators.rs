@@ -43,6 +43,7 @@ fn cluster_recovers_from_permanent_quorum_loss() {
     let mut cluster = Cluster::start_first_of(4);
     wait_for_leader(&cluster, 1);
     cluster.grow(3);
+    cluster.wait_all_ready();
     wait_all_up(&cluster);
     let leader_index = wait_for_leader(&cluster, 3);
     let service = name("db");
@@ -89,6 +90,7 @@ fn cluster_recovers_from_permanent_quorum_loss() {
 
     // A new node can join; a former member with its old data cannot.
     cluster.grow(4);
+    cluster.wait_all_ready();
     wait_for_leader(&cluster, 2);
     register(cluster.node(3), &service, 4);
     wait_all_list_ports(&cluster, &service, &[1, 2, 3, 4], SHORT_TIMEOUT);

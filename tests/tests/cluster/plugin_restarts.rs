@@ -1,5 +1,6 @@
 //! A node starts with the plugins that it was running, and `check-config` and the lookup switch agree with the start.
 
+use crate::list_rollouts::wait_writable;
 use crate::lookup::member_config;
 use muster_test_guests::component;
 use muster_tests::node::{START_DEADLINE, binary, command};
@@ -61,6 +62,7 @@ fn a_member_starts_with_the_lookup_that_it_was_switched_to() {
     std::fs::write(&list, address).expect("written");
     let from_file = config.clone().text("lookup", "type", "file");
     let mut node = Node::with(from_file.text("lookup.settings", "file", &list.to_string_lossy()));
+    wait_writable(&node);
     write_plugin(&directory, LOOKUP, "names_members:honest");
     wait_refused(&node);
 

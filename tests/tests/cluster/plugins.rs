@@ -228,6 +228,7 @@ fn version_installed_on_one_member_activates_on_all_and_rolls_back_from_any() {
     let http_target = HttpTarget::open(200);
     assert_eq!(put_http_checker(cluster.node(2)), 400);
     cluster.kill(2);
+    wait_for_leader(&cluster, 3);
     install(cluster.node(0), "counts_calls", &digest);
     cluster.node(0).post("/nacos/v3/admin/muster/plugins/grant?name=HTTP&secrets=probe").data();
     wait_all_active(&cluster, &second);

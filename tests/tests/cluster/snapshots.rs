@@ -23,6 +23,11 @@ fn snapshot_is_sent_as_raw_bytes_and_both_ends_log_progress() {
     let replaced = (wait_for_leader(&cluster, 3) + 1) % 3;
     cluster.stop(replaced);
     for node in cluster.all() {
+        // A snapshot covers only what this member has applied.
+        eventually(ELECTION_TIMEOUT, || {
+            let reply = node.get(format!("{CONFIGS}?dataId=two&group=G"));
+            ensure(reply.status == 200, || reply.body.clone())
+        });
         let command = json!({"command": "doSnapshot"});
         node.send(&Request::new("POST", "/nacos/v3/admin/core/ops/raft").json(&command).long_poll()).data();
         eventually(ELECTION_TIMEOUT, || {
