@@ -36,7 +36,8 @@ const paused = new Map<Query, boolean>();
 async function refreshQuery(query: Query): Promise<void> {
   if (paused.has(query)) return void paused.set(query, true);
   do {
-    paused.set(query, false);
+    // The library does not restart a first load, whose response may be older than the event.
+    paused.set(query, query.state.data === undefined && query.state.fetchStatus === 'fetching');
     await queryClient.invalidateQueries({ predicate: (other) => other === query });
     const pause = Math.min(MAX_PAUSE, Math.max(MIN_PAUSE, responseSize(query.state.data) / BYTES_PER_MILLISECOND));
     await new Promise((resolve) => setTimeout(resolve, pause));
