@@ -12,6 +12,8 @@ export default defineConfig({
     launchOptions: { executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium' },
     viewport: { width: 1440, height: 900 },
     locale: 'en-GB',
+    // Otherwise, axe can measure a button's contrast during a transition.
+    reducedMotion: 'reduce',
     actionTimeout: 30_000,
     screenshot: 'only-on-failure',
   },

@@ -107,6 +107,8 @@ test('history rolls a change back and restores a deleted configuration with its 
   await button(page, 'Roll back to before it').click();
   await publish(page);
   expect(await config.content()).toBe('version: 1\n');
+  // The details are saved only if the page has the current version.
+  await expect(editor(page)).toContainText('version: 1');
 
   await page.getByRole('link', { name: 'Details' }).click();
   await button(page, 'Edit details').click();

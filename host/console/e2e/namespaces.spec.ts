@@ -47,6 +47,13 @@ test('a new service goes into a namespace that the user may write', async ({ pag
 
 test('a list is not read again for the events of another namespace', async ({ page, api }) => {
   await page.addInitScript(() => Object.assign(window, { setInterval: () => 0 }));
+  // An event without a namespace, such as that of another test's new user, rightly refreshes every list.
+  await page.addInitScript(`window.EventSource = class extends EventSource {
+    constructor(url) {
+      super(url);
+      this.addEventListener('message', (event) => JSON.parse(event.data).namespaceId || event.stopImmediatePropagation());
+    }
+  }`);
   const [quiet, busy] = [unique('quiet'), unique('busy')];
   let reads = 0;
   page.on('request', (request) => {
@@ -72,6 +79,7 @@ test('bookmarks of Nacos’s console and the skip link work', async ({ page }) =
   await expect(page).toHaveURL(/#\/configs\?ns=prod$/);
   await page.reload();
   await expect(page.locator('h1')).toBeVisible();
+  await expect(page.locator('.skeleton')).toHaveCount(0);
   await page.keyboard.press('Tab');
   await expect(page.getByRole('button', { name: 'Skip to the content' })).toBeFocused();
   await page.keyboard.press('Enter');

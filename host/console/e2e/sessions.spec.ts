@@ -58,7 +58,10 @@ test('the manual’s nginx block serves the console, and so does one that drops 
     await expect(page.getByRole('alert')).toContainText('In nginx, raise client_max_body_size.');
 
     await page.addInitScript(() => Object.assign(window, { setInterval: () => 0 }));
-    const stream = page.waitForResponse(/tools\/muster\/v3\/admin\/muster\/events$/);
+    // The stream before the login is closed again.
+    const stream = page
+      .waitForRequest((request) => request.method() === 'POST' && request.url().endsWith('/auth/session'))
+      .then(() => page.waitForResponse(/tools\/muster\/v3\/admin\/muster\/events$/));
     await signIn(page, `http://console.test:${nginx.port}/tools/muster`);
     await stream;
     await page.request.post(`${node.url}v1/ns/instance?serviceName=pushed&ip=127.9.0.1&port=9`);

@@ -72,6 +72,8 @@ test('the keyboard finds a service, opens an instance and reads its strip', asyn
   await open(page, '');
   await page.keyboard.press('Control+k');
   await page.keyboard.type('127.2.1.12');
+  // Clients, or the results for a part of the address, can arrive first.
+  await expect(page.getByRole('option').first()).toHaveAttribute('href', /name=inventory&q=127\.2\.1\.12$/);
   await expect(page.getByRole('option').first()).toContainText('inventory');
   await page.keyboard.press('Enter');
   await expect(page.locator('[data-row]')).toHaveText([/127.2.1.12/]);
