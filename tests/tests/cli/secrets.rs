@@ -213,7 +213,8 @@ fn cipher_names_are_warned_of_without_keys_and_encrypted_by_a_command() {
     );
     let archive = write_archive(&node, &[("DEFAULT_GROUP/cipher-aes-db", b"decrypted by Nacos")]);
     assert!(config_ok(&node, &["import", &archive, "--dry-run"]).contains(warning));
-    assert!(node.log().contains("a cipher- configuration is stored in plain text"));
+    let logged = "a cipher- configuration is stored in plain text";
+    eventually(DEADLINE, || ensure(node.log().contains(logged), || node.log()));
     assert_fails(&node, &["encrypt"], "no key");
 
     reload_keys(&mut node, &[1]);

@@ -114,7 +114,7 @@ fn hanging_receiver_blocks_nothing_and_gets_the_latest_events_when_it_returns() 
         json!([failure["kind"], failure["plugin"], failure["target"]]),
         json!(["hook", "webhook", "ops"])
     );
-    assert!(node.log().contains("dropped the oldest events"), "{}", node.log());
+    eventually(secs(60.0), || ensure(node.log().contains("dropped the oldest events"), || node.log()));
 
     receiver.respond(200, "");
     receiver.wait_until(|event| event["fields"]["dataId"] == "c20");
@@ -216,14 +216,19 @@ fn chat_format_waits_between_messages_and_merges_what_arrives() {
 
 #[test]
 fn restart_keeps_undelivered_events_and_reports_instances_that_did_not_return() {
-    let receiver = Receiver::start();
-    receiver.respond(503, "");
-    let hook = json_hook(&receiver, "").replace("100ms", "1s");
-    let config = Config::new().append(&hook);
-    let mut node = Node::with(config.clone());
+    // A single receiver that recovers could still accept a request of the killed node.
+    let (failing, receiver) = (Receiver::start(), Receiver::start());
+    failing.respond(503, "");
+    let config = |to: &Receiver| Config::new().append(&json_hook(to, "").replace("100ms", "1s"));
+    let mut node = Node::with(config(&failing));
     register(&node, "orders", "127.0.0.9", LONG_LIVED);
+    // A stopping node allows only a second for writing this file.
+    eventually(secs(60.0), || {
+        let text = std::fs::read_to_string(node.data().join("remembered.jsonl")).unwrap_or_default();
+        ensure(text.contains("127.0.0.9"), || format!("not among the last-known instances: {text}"))
+    });
     publish(&node, "c0");
-    let first = wait_requests(&receiver, 1).remove(0).json();
+    let first = wait_requests(&failing, 1).remove(0).json();
     (1..5).for_each(|number| publish(&node, &format!("c{number}")));
     node.stop();
     let saved = node.data().join("undelivered-events.jsonl");
@@ -233,8 +238,8 @@ fn restart_keeps_undelivered_events_and_reports_instances_that_did_not_return() 
     node.start_again();
     node.kill();
 
-    receiver.respond(200, "");
-    node.start_again_with(config.text("naming", "restart-hold", "5s"));
+    // The hold must outlast the start, during which no events are derived.
+    node.start_again_with(config(&receiver).text("naming", "restart-hold", "10s"));
     receiver.wait_for("service.down");
     let events = receiver.events();
     assert_eq!(events[0], first["events"][0], "the id and the time are the same");
