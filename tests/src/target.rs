@@ -116,11 +116,12 @@ impl HttpTarget {
                 let status = scripted.unwrap_or(status.load(Ordering::SeqCst));
                 let location = location.lock().map(|l| l.clone()).unwrap_or_default();
                 let body = body.lock().map(|b| b.clone()).unwrap_or_default();
-                if let Some(request) = serve_request(stream, status, &location, &body)
-                    && let Ok(mut requests) = requests.lock()
-                {
+                let Some(request) = read_request(&stream) else { continue };
+                // First, so that a test that has seen the result of a probe also finds its request.
+                if let Ok(mut requests) = requests.lock() {
                     requests.push(request);
                 }
+                respond(stream, status, &location, &body);
             }
         });
         target
@@ -170,9 +171,9 @@ impl Drop for HttpTarget {
     }
 }
 
-fn serve_request(mut stream: TcpStream, status: u16, location: &str, body: &str) -> Option<RecordedRequest> {
+fn read_request(stream: &TcpStream) -> Option<RecordedRequest> {
     stream.set_read_timeout(Some(Duration::from_secs(2))).ok()?;
-    let mut lines = BufReader::new(stream.try_clone().ok()?).lines();
+    let mut lines = BufReader::new(stream).lines();
     let mut request = RecordedRequest { line: lines.next()?.ok()?, headers: Vec::new() };
     while let Some(Ok(line)) = lines.next() {
         match line.split_once(':') {
@@ -180,12 +181,16 @@ fn serve_request(mut stream: TcpStream, status: u16, location: &str, body: &str)
             None => break,
         }
     }
+    Some(request)
+}
+
+fn respond(mut stream: TcpStream, status: u16, location: &str, body: &str) {
     let location = if location.is_empty() { String::new() } else { format!("Location: {location}\r\n") };
     let body = if status == 204 { "" } else { body };
     let length = if status == 204 { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
     let head = format!("HTTP/1.1 {status} Scripted\r\n{location}{length}Connection: close\r\n\r\n{body}");
-    stream.write_all(head.as_bytes()).ok()?;
-    Some(request)
+    // The client may have given up.
+    let _ = stream.write_all(head.as_bytes());
 }
 
 /// A port that neither accepts nor refuses connections: its accept queue is full, so the OS drops new SYNs.
