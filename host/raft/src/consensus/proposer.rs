@@ -22,13 +22,14 @@ const MAX_BATCH_COMMANDS: usize = 512;
 const MAX_BATCH_BYTES: usize = 256 << 10;
 
 /// Linger time: divisor of the last write's duration, and upper bound.
-const LINGER: (u32, Duration) = (4, Duration::from_millis(2));
+const LINGER: (u32, Duration) = (2, Duration::from_millis(8));
 
 /// Yields needed for a received request to get here: one to poll its socket, one to read it.
 const LINGER_YIELDS: usize = 2;
 
-/// Writers that have not returned after this long are considered idle.
-const IDLE_AFTER: Duration = Duration::from_millis(10);
+/// Writers that have not returned after this long are considered idle. Those at a follower return only after it has
+/// applied their entry.
+const IDLE_AFTER: Duration = Duration::from_millis(40);
 
 /// Wait for an entry's outcome after losing leadership; the next leader's first message usually settles it.
 const LOST_LEADERSHIP_GRACE: Duration = Duration::from_secs(1);
