@@ -128,7 +128,8 @@ EXTENDED = [
     Suite(
         "cluster",
         "three processes as one cluster: kills, partitions, restarts, member lookups, rollouts",
-        Lane.WAITING,
+        # Beside another suite, a leader can stall for longer than the election timeout.
+        Lane.COMPUTING,
         tools=("faketime",),
         tests=("cluster::*",),
     ),
