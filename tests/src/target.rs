@@ -189,7 +189,7 @@ fn respond(mut stream: TcpStream, status: u16, location: &str, body: &str) {
     let body = if status == 204 { "" } else { body };
     let length = if status == 204 { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
     let head = format!("HTTP/1.1 {status} Scripted\r\n{location}{length}Connection: close\r\n\r\n{body}");
-    // The client may have given up.
+    // The client may have disconnected.
     let _ = stream.write_all(head.as_bytes());
 }
 
