@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 /// Time without a response after which the request is repeated, or the next member is tried.
 pub const LOAD_TIMEOUT: Millis = Millis::from_secs(3);
-/// How often the request for one page is repeated. A starting node may not learn that a member is down.
+/// Maximum repetitions of the request for one page. A starting node may not learn that a member is down.
 const MAX_RETRIES: u8 = 9;
 
 /// Progress of the initial load.
