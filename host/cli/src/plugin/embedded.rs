@@ -76,7 +76,8 @@ pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.6":
 );
 
 /// Files common to all Rust projects.
-pub(super) const CARGO: &str = include_str!("../../../../sdk/templates/rust/Cargo.toml");
+// Not named Cargo.toml: `cargo install --git` parses every such file, and reports the placeholders as errors.
+pub(super) const CARGO: &str = include_str!("../../../../sdk/templates/rust/package.toml");
 pub(super) const SDK_CARGO: &str = include_str!("../../../../sdk/templates/rust/sdk.toml");
 pub(super) const IGNORE: &str = include_str!("../../../../sdk/templates/rust/gitignore");
 pub(super) const README: &str = include_str!("../../../../sdk/templates/rust/README.md");
