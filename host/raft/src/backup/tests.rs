@@ -108,6 +108,11 @@ proptest! {
         twice.insert(other, lines[at]);
         prop_assert!(read(&twice.concat()).is_err(), "line {} again before {}", at + 1, other + 1);
     }
+}
+
+proptest! {
+    // Each case reads thousands of lines.
+    #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
     fn damage_is_located_within_a_thousand_lines(line in 1..3_000usize) {

@@ -13,17 +13,19 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 const SLOTS: [Slot; 3] = [1, 2, 3];
 /// The slot at which a copy runs next to its original.
 const COPY_SLOT: Slot = 9;
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// For runs that are expected to fail, which wait for the whole time. A healthy group recovers in a few seconds.
+const UNPROTECTED_TIMEOUT: Duration = Duration::from_secs(15);
 
 fn address(slot: Slot) -> String {
     format!("127.0.0.{slot}:7848")
@@ -153,12 +155,15 @@ struct Simulation {
     acknowledged: Arc<Mutex<BTreeSet<RowKey>>>,
     tasks: Vec<JoinHandle<()>>,
     log: Vec<String>,
+    /// Time that the members have to recover from a fault.
+    timeout: Duration,
 }
 
 impl Simulation {
     async fn start(seed: u64, identity_check: IdentityCheck, replaces_member: bool) -> Self {
         let net = TestNetwork::default();
         net.set_identity_check(identity_check);
+        let is_protected = identity_check == IdentityCheck::Enabled && replaces_member;
         let mut simulation = Self {
             directory: tempfile::tempdir().unwrap(),
             _connecting: net.connect(),
@@ -170,6 +175,7 @@ impl Simulation {
             acknowledged: Arc::default(),
             tasks: Vec::new(),
             log: Vec::new(),
+            timeout: if is_protected { TIMEOUT } else { UNPROTECTED_TIMEOUT },
         };
         for slot in SLOTS {
             let path = simulation.new_path();
@@ -227,7 +233,7 @@ impl Simulation {
     /// Waits until all members participate and are connected, so that only one directory is faulty at a time.
     /// A member may learn of its rejection late.
     async fn wait_until_caught_up(&mut self) {
-        let deadline = Instant::now() + TIMEOUT;
+        let deadline = Instant::now() + self.timeout;
         let last_log = self.running.values().filter_map(|running| running.store.status().last_log).max();
         loop {
             let is_caught_up = |running: &RunningNode| {
@@ -325,13 +331,13 @@ impl Simulation {
         }
     }
 
-    /// Returns the acknowledged writes that are still missing on any member after `patience`.
-    async fn lost_writes(&mut self, patience: Duration) -> BTreeSet<RowKey> {
+    /// Returns the acknowledged writes that are still missing on any member after the timeout.
+    async fn lost_writes(&mut self) -> BTreeSet<RowKey> {
         for task in self.tasks.drain(..) {
             task.abort();
         }
         let expected = self.acknowledged.lock().unwrap().clone();
-        let deadline = Instant::now() + patience;
+        let deadline = Instant::now() + self.timeout;
         loop {
             let rows_of = |running: &RunningNode| running.rows.lock().unwrap().clone();
             let missing = self
@@ -360,9 +366,7 @@ async fn run(
         simulation.inject_fault(&mut random).await;
         simulation.wait_until_caught_up().await;
     }
-    // A run that is expected to lose writes waits for the whole time.
-    let is_protected = identity_check == IdentityCheck::Enabled && replaces_member;
-    let lost = simulation.lost_writes(if is_protected { TIMEOUT } else { Duration::from_secs(5) }).await;
+    let lost = simulation.lost_writes().await;
     let written = simulation.acknowledged.lock().unwrap().len();
     for slot in SLOTS {
         simulation.stop_node(slot).await;
@@ -392,26 +396,15 @@ async fn single_directory_faults_lose_no_acknowledged_write() {
     }
 }
 
-/// Returns whether any seed fails.
+/// Returns whether any seed loses a write or leaves the group stuck.
 async fn detects_failure(identity_check: IdentityCheck, replaces_member: bool) -> bool {
-    let found = Arc::new(AtomicBool::new(false));
-    let runs = (0..8).map(|seed| {
-        let found = found.clone();
-        tokio::spawn(async move {
-            let result = timeout(
-                Duration::from_secs(90),
-                tokio::spawn(run(seed, STEPS, identity_check, replaces_member)),
-            )
-            .await;
-            if !matches!(result, Ok(Ok(Ok(_)))) {
-                found.store(true, Ordering::Relaxed);
-            }
-        })
-    });
-    for run in runs.collect::<Vec<_>>() {
-        let _ = run.await;
+    let mut runs: JoinSet<_> = (0..8).map(|seed| run(seed, STEPS, identity_check, replaces_member)).collect();
+    while let Some(result) = runs.join_next().await {
+        if !matches!(result, Ok(Ok(_))) {
+            return true;
+        }
     }
-    found.load(Ordering::Relaxed)
+    false
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
