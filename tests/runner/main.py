@@ -6,7 +6,7 @@ import time
 from . import suites
 from .commands import CheckError, run
 from .programs import Totals
-from .schedule import SuiteResult, clock_time, run_suites
+from .schedule import SuiteResult, clock_time, install_tools, run_suites
 from .suites import Suite
 
 DESCRIPTION = """\
@@ -22,10 +22,10 @@ def main() -> int:
     chosen, only_install = parse_arguments()
     began = time.monotonic()
     try:
-        run("tests/install", "base", *dict.fromkeys(tool for suite in chosen for tool in suite.tools))
+        run("tests/install", "base")
         if only_install:
+            install_tools(chosen)
             return 0
-        print(f"ok     install ({time.monotonic() - began:.0f} s)", flush=True)
         results = run_suites(chosen)
     except CheckError as error:
         print(f"FAILED {error}\n{Totals(failed=1)}")

@@ -32,6 +32,11 @@ def drill_table() -> None:
     run("tests/drills")
 
 
+def simulation_seeds() -> Totals:
+    command = ["cargo", "test", "--locked", "--package=muster-core", "--test=cluster"]
+    return programs.run_logged(command, ROOT, {"SEEDS": "200"}, "seeds", expected=None)
+
+
 def build_benchmarks() -> None:
     run("cargo", "build", "--quiet", "--locked", "--workspace", "--bin", "muster-bench")
     benchmark_programs()

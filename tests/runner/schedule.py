@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from . import plugin_cache, programs, suites
-from .commands import CheckError
+from .commands import CheckError, run
 from .programs import Program, Totals
 from .suites import Lane, Step, Suite
 
@@ -52,13 +52,20 @@ def clock_time(seconds: float) -> str:
     return f"{int(seconds) // 60}:{int(seconds) % 60:02}"
 
 
+def install_tools(chosen: Sequence[Suite]) -> None:
+    run("tests/install", *dict.fromkeys(tool for suite in chosen for tool in suite.tools))
+
+
 def run_suites(chosen: Sequence[Suite]) -> list[SuiteResult]:
-    """Raises `CheckError` if a build fails."""
+    """Raises `CheckError` if an installation or a build fails."""
     began = time.monotonic()
     end_to_end: list[Program] = []
-    if any(suite.needs_node for suite in chosen):
-        timed("build the node", programs.build_node)
-        timed("compile the bundled plugins", plugin_cache.fill)
+    with ThreadPoolExecutor(1) as installer:
+        installed = installer.submit(timed, "install", lambda: install_tools(chosen))
+        if any(suite.needs_node for suite in chosen):
+            timed("build the node", programs.build_node)
+            timed("compile the bundled plugins", plugin_cache.fill)
+        installed.result()
     names = programs.end_to_end_names()
     if needed := [name for name in names if any(suites.needs_program(suite, name) for suite in chosen)]:
         end_to_end = timed("build the end-to-end tests", lambda: programs.build_end_to_end(needed))

@@ -109,6 +109,7 @@ EXTENDED = [
             checks.links,
         ),
     ),
+    Suite("seeds", "more seeds of the cluster simulation", Lane.BACKGROUND, steps=(scenarios.simulation_seeds,)),
     Suite(
         "realtime",
         "Nacos's default timers, of up to three minutes, in real time",
@@ -140,7 +141,9 @@ EXTENDED = [
         tools=("oci-registry",),
         tests=("cli::*", "manual::*"),
     ),
-    Suite("authoring", "the plugin tutorial and templates", Lane.COMPUTING, tests=("tutorial::*",)),
+    Suite(
+        "authoring", "the plugin tutorial, templates and conformance", Lane.COMPUTING, tests=("tutorial::*", "plugin_check::*")
+    ),
     Suite(
         "deploy",
         "the tarball, the Debian package, the image, the Compose file and the Helm chart",

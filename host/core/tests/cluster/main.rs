@@ -14,10 +14,10 @@ mod world;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use world::{FaultPlan, InjectedBug, Invariant, World};
 
-/// Returns the seeds to run. Set `SEEDS` at build time for more.
+/// Returns the seeds to run. The variable `SEEDS` sets their number.
+#[allow(clippy::disallowed_methods, reason = "an option of the tests, not a setting of the node")]
 fn seeds() -> std::ops::Range<u64> {
-    let count = option_env!("SEEDS").and_then(|text| text.parse().ok());
-    0..count.unwrap_or(200)
+    0..std::env::var("SEEDS").map_or(40, |text| text.parse().expect("SEEDS is a number"))
 }
 
 /// Seeds that failed once, by plan. They always run.

@@ -2,16 +2,10 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "test helpers may panic")]
 
+use muster_tests::node::binary;
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::process::Command;
-
-/// Returns the `muster` binary that Cargo built next to this test.
-fn binary() -> PathBuf {
-    let test = std::env::current_exe().unwrap();
-    test.parent().unwrap().parent().unwrap().join("muster")
-}
 
 /// Returns the failure reason of each check that was not skipped, by name, and whether the command succeeded.
 fn check(guest: &str, kind: &str, settings: &str) -> (BTreeMap<String, Option<String>>, bool) {
