@@ -13,6 +13,8 @@ use tokio::time::Instant;
 pub const TICK_INTERVAL: Duration = Duration::from_millis(200);
 /// A longer gap between two clock reads counts as a process pause.
 const PAUSE_THRESHOLD_MS: u64 = 1_000;
+/// A longer pause is a stall: it exceeds the request timeout of the SDKs, which then reconnect.
+const STALL_THRESHOLD_MS: u64 = 3_000;
 
 /// The node's clock. Clones are cheap and share their state.
 ///
@@ -34,7 +36,8 @@ struct Inner {
     last_read: AtomicU64,
     /// Total pause time in milliseconds. Written under `resume_lock`.
     paused: AtomicU64,
-    resume_lock: Mutex<()>,
+    /// Holds the time of the latest stall.
+    resume_lock: Mutex<Option<Millis>>,
     /// Latest results of `now` and `list_time`.
     last_now: AtomicU64,
     last_list_time: AtomicU64,
@@ -65,7 +68,7 @@ impl Clock {
             start_wall_time: time.0,
             last_read: AtomicU64::new(0),
             paused: AtomicU64::new(0),
-            resume_lock: Mutex::new(()),
+            resume_lock: Mutex::new(None),
             last_now: AtomicU64::new(0),
             last_list_time: AtomicU64::new(0),
             test_offset,
@@ -86,8 +89,11 @@ impl Clock {
         let inner = &*self.0;
         let pause = || elapsed.saturating_sub(inner.last_read.load(Ordering::Acquire));
         // All threads resume at once: the first records the pause while the others wait.
-        let _waking = (pause() > PAUSE_THRESHOLD_MS).then(|| inner.resume_lock.lock());
-        if pause() > PAUSE_THRESHOLD_MS {
+        let mut waking = (pause() > PAUSE_THRESHOLD_MS).then(|| inner.resume_lock.lock());
+        if let Some(last_stall) = waking.as_deref_mut().filter(|_| pause() > PAUSE_THRESHOLD_MS) {
+            if pause() > STALL_THRESHOLD_MS {
+                *last_stall = Some(Millis(inner.last_now.load(Ordering::Acquire)));
+            }
             inner.paused.fetch_add(pause(), Ordering::Release);
         }
         store_max(&inner.last_read, elapsed);
@@ -99,6 +105,11 @@ impl Clock {
     /// Returns the total time the process has been paused.
     pub fn paused_time(&self) -> Millis {
         Millis(self.0.paused.load(Ordering::Acquire))
+    }
+
+    /// Returns the value of `now` during the latest pause that was long enough for clients to give up.
+    pub fn last_stall(&self) -> Option<Millis> {
+        *self.0.resume_lock.lock()
     }
 
     /// Returns the time since the Unix epoch: that of the system clock, or of the other members' clocks if they
@@ -256,6 +267,17 @@ mod tests {
         assert_eq!(clock.at(2_950), Millis(2_900));
         assert_eq!(clock.at(63_400), Millis(3_400));
         assert_eq!(clock.paused_time(), Millis(60_000));
+    }
+
+    #[test]
+    fn only_a_long_pause_is_a_stall() {
+        let clock = Clock::starting_at(Millis(0));
+        clock.at(500);
+        clock.at(3_500);
+        assert_eq!(clock.last_stall(), None);
+        clock.at(3_600);
+        clock.at(6_601);
+        assert_eq!(clock.last_stall(), Some(Millis(600)));
     }
 
     #[test]

@@ -7,12 +7,56 @@ use crate::common::{
 };
 use muster_tests::grpc::SETUP;
 use muster_tests::wait::{ensure, pause};
-use muster_tests::{Config, Grpc, Node, Stopwatch, addr, assert_timer, eventually, name};
+use muster_tests::{Config, Grpc, Node, Stopwatch, addr, assert_timer, eventually, name, never};
 
 const DETECTION: &str = "ClientDetectionRequest";
 
 fn connect(node: &Node) -> Grpc {
     Grpc::connect(node.grpc()).set_up(SETUP)
+}
+
+/// Asks `client` to reconnect, which then closes its connection.
+fn drain(node: &Node, client: Grpc) {
+    node.post("/nacos/v3/admin/core/loader/reloadCurrent?count=0").data();
+    client.wait_for(secs(30.0), |message| message.kind == "ConnectResetRequest");
+    drop(client);
+}
+
+/// Freezes the node for so long that `client` gives up.
+fn stall(node: &Node, client: Grpc) {
+    node.pause_while(|| {
+        pause(secs(5.0));
+        drop(client);
+    });
+}
+
+#[test]
+fn instances_stay_while_a_client_moves_until_it_deregisters_them() {
+    for cause in [drain, stall] {
+        let node = Node::with(Config::new().text("naming", "reconnect-grace", "180s"));
+        let (client, ip) = (connect(&node), addr());
+        grpc_register(&client, "orders", &ip);
+        cause(&node, client);
+        eventually(secs(30.0), || {
+            let connections = node.get("/nacos/v2/core/loader/current").body;
+            ensure(connections == "{}", || connections.clone())
+        });
+        never(secs(2.0), || ensure(listed_hosts(&node, "orders").len() == 1, || "it is gone".into()));
+        let (client, request) = (connect(&node), instance_body("deregisterInstance", "orders", &ip, ""));
+        client.call("InstanceRequest", &request).ok("InstanceResponse");
+        eventually(SHORT_TIMEOUT, || ensure(listed_hosts(&node, "orders").is_empty(), || "it stays".into()));
+    }
+}
+
+#[test]
+fn instances_of_a_drained_client_that_does_not_return_expire() {
+    let node = Node::with(Config::new().text("naming", "reconnect-grace", "3s"));
+    let client = connect(&node);
+    grpc_register(&client, "orders", &addr());
+    let clock = Stopwatch::start();
+    drain(&node, client);
+    eventually(secs(25.0), || ensure(listed_hosts(&node, "orders").is_empty(), || "it stays".into()));
+    assert!(clock.elapsed() >= secs(2.9), "{:?}", clock.elapsed());
 }
 
 #[test]

@@ -53,7 +53,7 @@ impl Naming {
 
     /// Sets the client's idle timer. This invalidates the previous one, so that a client that reconnects does
     /// not accumulate timers.
-    fn schedule_idle_check(&mut self, due: Millis, id: &ClientId) {
+    pub(super) fn schedule_idle_check(&mut self, due: Millis, id: &ClientId) {
         if let Some(client) = self.registry.clients.get_mut(id) {
             client.idle_due = OptionalDeadline::at(due);
             self.wheel.insert(due, Timer::Idle(id.clone()));
@@ -201,12 +201,15 @@ impl Naming {
         self.wheel.insert(due, Timer::Heartbeat(client.clone(), service.clone()));
     }
 
-    /// Handles an HTTP client's idle timer, and removes the client if it has timed out.
+    /// Handles the idle timer of an HTTP client or a detached connection, and removes the client if it has timed out.
     pub(super) fn idle_due(&mut self, now: Millis, id: &ClientId) {
         let is_due = |client: &&ClientEntry| client.idle_due.time().is_some_and(|due| due <= now);
         let Some(client) = self.registry.clients.get(id).filter(is_due) else {
             return;
         };
+        if matches!(id, ClientId::Connection(_)) {
+            return self.disconnect(now, id);
+        }
         let silent = now.since(client.last_contact.at());
         let (last_seen, publishes) = (client.last_contact.at(), !client.services.is_empty());
         let limit = if publishes { PUBLISHER_IDLE_TIMEOUT } else { SUBSCRIBER_IDLE_TIMEOUT };

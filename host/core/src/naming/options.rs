@@ -35,7 +35,7 @@ pub struct NamingOptions {
     pub started: Millis,
     /// How long after the start last-known instances are served and empty lists are held back.
     pub restart_hold: Millis,
-    /// How long the instances of a member's connections stay listed after it shuts down or restarts.
+    /// How long the instances of a connection stay listed when it was not the client that ended it.
     pub reconnect_grace: Millis,
     /// Seed for first delays and jitter.
     pub seed: u64,

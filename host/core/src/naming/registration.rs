@@ -149,7 +149,7 @@ impl Naming {
         }
         // Record the write even if there was nothing: a registration from another member may be in flight.
         self.record_write(now, client, service, WriteOrigin::Client);
-        if self.distro.is_some() && client.is_ephemeral() {
+        if client.is_ephemeral() {
             let published = previous.iter().flat_map(|previous| previous.instances.iter());
             let addresses: HashSet<_> =
                 published.map(|instance| (&*instance.ip, instance.port)).chain(address).collect();

@@ -26,7 +26,7 @@ pub(super) enum ContactSource {
     Direct = 0,
     /// The client contacted another member.
     Relayed = 1,
-    /// Assumed when this node became the client's owner.
+    /// Assumed when this node became the client's owner, or overrode the expiry of its connection.
     Assumed = 2,
 }
 
@@ -189,7 +189,7 @@ impl ServiceEntry {
 
 #[derive(Debug)]
 pub(super) struct ClientEntry {
-    /// The source is [`ContactSource::Direct`] once the client has ever contacted this node.
+    /// The source is [`ContactSource::Direct`] once the client has contacted this node, unless it was detached.
     pub last_contact: LastContact,
     /// Deadline of the current idle timer; other timers of this client are stale.
     pub idle_due: OptionalDeadline,

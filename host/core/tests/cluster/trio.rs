@@ -113,6 +113,10 @@ impl Trio {
         (1..3).for_each(|node| self.step(node, |naming, now| naming.handle_member_shutdown(now, IDS[0])));
     }
 
+    fn detach_at_first(&mut self) {
+        self.step(0, |naming, now| naming.detach(now, &connection("a", 1)));
+    }
+
     fn restart_first(&mut self) {
         self.nodes[0] = Naming::default();
         self.nodes[0].join(IDS[0]);
@@ -159,7 +163,8 @@ impl Trio {
 type Outage = fn(&mut Trio);
 
 /// Ways in which the first node loses a client, with the seconds until its copy can be removed.
-const OUTAGES: [(Outage, u64); 4] = [
+const OUTAGES: [(Outage, u64); 5] = [
+    (Trio::detach_at_first, 4),
     (Trio::isolate_first, 4),
     (Trio::restart_first, 4),
     (Trio::announce_shutdown_of_first, 0),
@@ -290,6 +295,33 @@ fn copies_of_a_member_that_shut_down_stay_for_the_reconnect_grace() {
     trio.assert_lists(1..3, &[(80, 1)]);
     trio.advance(7);
     trio.assert_lists(1..3, &[]);
+}
+
+#[test]
+fn a_detached_connection_stays_for_its_own_reconnect_grace() {
+    let mut trio = Trio::new();
+    trio.restart_first();
+    trio.advance(20);
+    trio.register(0, &connection("a", 1), &[(80, 1)]);
+    trio.assert_unchanged(&[(80, 1)], |trio| {
+        trio.detach_at_first();
+        trio.advance(29);
+    });
+    trio.advance(2);
+    trio.assert_lists(0..3, &[]);
+}
+
+#[test]
+fn a_member_that_resumes_does_not_keep_what_was_deregistered_meanwhile() {
+    let mut trio = after_outage(Trio::isolate_first, &[(80, 1)]);
+    trio.deregister(1, &connection("a", 2), 80);
+    trio.advance(4);
+    trio.assert_lists(1..3, &[]);
+    trio.broken.clear();
+    trio.advance(10);
+    trio.assert_lists(0..3, &[(80, 1)]);
+    trio.detach_at_first();
+    trio.assert_lists(0..3, &[]);
 }
 
 #[test]

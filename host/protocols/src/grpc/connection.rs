@@ -91,6 +91,7 @@ pub struct Connection {
     streaming: AtomicBool,
     last_active: AtomicU64,
     detecting: AtomicBool,
+    moving: AtomicBool,
     push_failures: AtomicU32,
     outbox: Mutex<Outbox>,
     /// The login of its latest authenticated request.
@@ -115,6 +116,7 @@ impl Connection {
             push_failures: AtomicU32::new(0),
             last_active: AtomicU64::new(now.0),
             detecting: AtomicBool::new(false),
+            moving: AtomicBool::new(false),
             outbox: Mutex::default(),
             session: ConnectionSession::new(ip),
             close: CancellationToken::new(),
@@ -279,6 +281,16 @@ impl Connection {
     /// Returns whether the client has read none of its pending messages for too long.
     pub(super) fn is_stalled(&self, now: Millis) -> bool {
         self.outbox().blocked_since().is_some_and(|since| now.since(since) > STALL_TIMEOUT)
+    }
+
+    /// Records that this node has caused the client to reconnect.
+    pub(super) fn mark_moving(&self) {
+        self.moving.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether the client is expected to reconnect, so that the end of this connection is no sign of its death.
+    pub fn is_moving(&self) -> bool {
+        self.moving.load(Ordering::Relaxed)
     }
 
     /// Returns whether the connection is closed or closing.

@@ -132,6 +132,7 @@ impl GrpcServer {
 
     fn reset(&self, connection: &Arc<Connection>, redirect: Option<&str>) {
         increment(&self.metrics.resets);
+        connection.mark_moving();
         let target = redirect.and_then(RedirectTarget::parse);
         connection.send_request(self.clock.now(), Arc::new(ResetRequest(target)));
     }

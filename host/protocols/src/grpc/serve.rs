@@ -8,6 +8,7 @@ use crate::by_address::ConnectionTicket;
 use crate::tls::MaybeTlsStream;
 use futures_util::FutureExt;
 use muster_base::tasks::{TaskResult, Tasks};
+use muster_core::Millis;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,8 +19,8 @@ use tokio_util::sync::CancellationToken;
 const TLS_HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay after a failed accept, typically for lack of file descriptors.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
-/// Time for an SDK that was asked to reconnect to register again. Source: Nacos redoes registrations every 3 s.
-const RECONNECT_GRACE: Duration = Duration::from_secs(15);
+/// A connection that ends within this time of a stall was probably given up because of it.
+const STALL_AFTERMATH: Millis = Millis::from_secs(10);
 
 impl GrpcServer {
     pub(super) async fn accept(
@@ -108,7 +109,7 @@ impl GrpcServer {
         }
     }
 
-    /// Cleans up a closed connection and removes its client immediately.
+    /// Cleans up a closed connection and notifies the observers.
     async fn close_connection(
         &self,
         connection: &Arc<Connection>,
@@ -118,9 +119,10 @@ impl GrpcServer {
         connection.close.cancel();
         connection.close_outbox();
         self.connections.remove(connection, ticket);
-        if connection.session.is_reconnecting() {
-            // The instances stay listed until the SDK has registered them on its new connection.
-            stop.run_until_cancelled(tokio::time::sleep(RECONNECT_GRACE)).await;
+        let now = self.clock.now();
+        if self.clock.last_stall().is_some_and(|at| connection.since <= at && now.since(at) < STALL_AFTERMATH)
+        {
+            connection.mark_moving();
         }
         self.on_disconnect(connection, stop.is_cancelled()).await;
     }

@@ -19,6 +19,7 @@ use fuzzy::FuzzyWatches;
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
 use muster_core::access::ResourceKind;
+use muster_core::naming::Naming;
 use muster_core::switches::Switches;
 use muster_core::{ClientId, Millis, ServiceKey};
 use muster_protocols::grpc::{ClientInfo, Connection, ConnectionObserver, GrpcRouteTable, GrpcServer};
@@ -165,9 +166,10 @@ impl GrpcNaming {
     }
 
     async fn remove_client(&self, connection: &Connection) {
+        let remove = if connection.is_moving() { Naming::detach } else { Naming::disconnect };
         loop {
             let client = client(connection);
-            match self.naming.step(move |naming, now| naming.disconnect(now, &client)).await {
+            match self.naming.step(move |naming, now| remove(naming, now, &client)).await {
                 Ok(()) => return,
                 Err(NamingError::Stopped) => {
                     tracing::debug!(
@@ -201,8 +203,8 @@ impl ConnectionObserver for GrpcNaming {
         })
     }
 
-    /// Removes the client and its instances at once (N225). Not during shutdown, when the remaining
-    /// subscribers would see every provider disappear.
+    /// Removes the client and its instances at once (N225), unless it is moving. Not during shutdown, when
+    /// the remaining subscribers would see every provider disappear.
     fn on_disconnect<'a>(&'a self, connection: &'a Arc<Connection>, stopping: bool) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             self.watches().remove_connection(&connection.id);

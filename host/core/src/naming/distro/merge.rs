@@ -51,6 +51,11 @@ impl Naming {
         let must_object = reason == RemovalReason::Expired && self.is_alive_locally(now, key);
         self.put_version(now, key, version, Some(reason));
         if must_object {
+            if matches!(key.client, ClientId::Connection(_))
+                && let Some(publication) = self.registry.publication(&key.client, &key.service)
+            {
+                publication.beat = LastContact::new(now, ContactSource::Assumed);
+            }
             return self.override_expiry(now, key);
         }
         if reason == RemovalReason::Withdrawn {

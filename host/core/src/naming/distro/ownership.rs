@@ -184,7 +184,7 @@ impl Naming {
             return;
         }
         let mut keys = distro.ledger.written_by(distro.id);
-        keys.retain(|key| matches!(key.client, ClientId::Connection(_)) && !self.is_local(&key.client));
+        keys.retain(|key| self.is_copy(&key.client) && !self.is_detached(&key.client));
         let budget = self.cleanup_budget();
         keys.iter().take(budget).for_each(|key| self.write_removal(now, key));
         if let Some(distro) = self.distro.as_mut().filter(|_| keys.len() <= budget) {

@@ -1,4 +1,4 @@
-//! Stale copies: publications of connections that ended together with their member.
+//! Stale copies: publications of connections that ended together with their member, or because of it.
 //!
 //! A copy outlives its connection so that lists stay complete while the client reconnects. It is removed when
 //! the client registers or deregisters the same instance elsewhere, or when it expires.
@@ -13,6 +13,7 @@ use crate::cluster::{NodeId, PublicationKey, Version};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Instance, InstanceSortKey};
 use crate::naming::Naming;
+use crate::naming::registry::{ContactSource, LastContact};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -68,6 +69,33 @@ impl Naming {
         let keys = distro.ledger.written_by(member).into_iter();
         let connections = keys.filter(|key| matches!(key.client, ClientId::Connection(_)));
         distro.stale.closed.extend(connections.map(|key| (key, until)));
+    }
+
+    /// Ends a connection whose client is expected to register again, here or elsewhere. Its publications stay as
+    /// copies for the reconnect grace.
+    pub fn detach(&mut self, now: Millis, id: &ClientId) {
+        let grace = self.options.reconnect_grace;
+        let Some(client) = self.registry.clients.get_mut(id) else { return };
+        client.last_contact = LastContact::new(now, ContactSource::Relayed);
+        let published: Vec<_> = client.services.iter().cloned().collect();
+        let subscribed: Vec<_> = client.subscriptions().map(|entry| entry.service.clone()).collect();
+        for service in subscribed {
+            self.unsubscribe(id, &service);
+        }
+        for service in published {
+            // A node that resumes may override a removal before it sees that the connection has closed.
+            let beat = self.registry.publication(id, &service).map(|publication| publication.beat);
+            if beat.is_some_and(|beat| beat.source() == ContactSource::Assumed && now < beat.at() + grace) {
+                self.remove_copy(now, &PublicationKey::new(id, &service), "another member had removed it");
+            }
+        }
+        self.drop_empty_client(id);
+        self.schedule_idle_check(now + grace, id);
+    }
+
+    /// Returns whether the connection `id` waits for the end of its reconnect grace.
+    pub(super) fn is_detached(&self, id: &ClientId) -> bool {
+        self.registry.clients.get(id).is_some_and(|client| client.idle_due.time().is_some())
     }
 
     /// Returns how many copies a timer may handle now. While a serving member lags, it may lack the registrations
@@ -155,7 +183,7 @@ impl Naming {
         service: &ServiceKey,
         addresses: &HashSet<(&str, u16)>,
     ) {
-        let (Some(distro), Some(entry)) = (&self.distro, self.registry.services.get(service)) else { return };
+        let Some(entry) = self.registry.services.get(service) else { return };
         if !addresses.iter().any(|(ip, port)| entry.may_list(ip, *port)) {
             return;
         }
@@ -165,8 +193,10 @@ impl Naming {
                 is_taken(instance) && host(other) == host(client)
             }) && self.is_copy(other)
         });
-        let is_orphan =
-            |key: &PublicationKey| self.is_holder_down(key) || distro.stale.closed.contains_key(key);
+        let is_orphan = |key: &PublicationKey| {
+            self.is_holder_down(key)
+                || self.distro.as_ref().is_none_or(|distro| distro.stale.closed.contains_key(key))
+        };
         let (orphans, others): (BTreeSet<_>, BTreeSet<_>) =
             copies.map(|(other, _)| PublicationKey::new(other, service)).partition(is_orphan);
         orphans.iter().for_each(|key| self.remove_copy(now, key, "it was deregistered at another member"));
@@ -226,8 +256,8 @@ impl Naming {
         self.write_removal(now, key);
     }
 
-    /// Returns whether `client` is a connection to another member, or to this node before its restart.
-    fn is_copy(&self, client: &ClientId) -> bool {
+    /// Returns whether `client` is a connection to another member, or a former one to this node.
+    pub(super) fn is_copy(&self, client: &ClientId) -> bool {
         matches!(client, ClientId::Connection(_)) && !self.is_local(client)
     }
 

@@ -95,11 +95,6 @@ impl ConnectionSession {
             && !self.reconnecting.swap(true, Ordering::Relaxed)
     }
 
-    /// Returns whether [`ConnectionSession::start_reconnect`] returned true.
-    pub(in crate::grpc) fn is_reconnecting(&self) -> bool {
-        self.reconnecting.load(Ordering::Relaxed)
-    }
-
     /// Replaces the lockout reason, and returns whether it changed.
     pub(super) fn set_lockout(&self, lockout: Option<Lockout>) -> bool {
         let current = self.lockout.load();
