@@ -12,6 +12,9 @@ use std::time::Duration;
 /// Environment variable that sets a node's health check target allow-list, overriding its settings file.
 pub const TARGETS: &str = "MUSTER_HEALTH__TARGETS";
 
+/// Lines of each process's output that a failed test shows.
+const LINES_ON_FAILURE: usize = 10;
+
 /// Restricts the health checks of any node that `command` starts to loopback. An existing [`TARGETS`] value
 /// may narrow this further.
 ///
@@ -204,6 +207,13 @@ impl Drop for Process {
         let _ = self.guard.kill();
         let _ = self.guard.wait();
         self.kill();
+        #[allow(clippy::print_stderr, reason = "the test harness shows it with the failure")]
+        if std::thread::panicking() {
+            let log = self.log.text();
+            let lines: Vec<&str> = log.lines().collect();
+            let last = &lines[lines.len().saturating_sub(LINES_ON_FAILURE)..];
+            eprintln!("last output of process {}:\n{}", self.id(), last.join("\n"));
+        }
     }
 }
 
