@@ -9,9 +9,14 @@ use crate::{http1, requests};
 use anyhow::Context;
 use serde_json::json;
 use std::net::{SocketAddr, TcpListener};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::Duration;
 use tempfile::TempDir;
+
+const R_NACOS_STARTS: usize = 8;
+/// r-nacos may acknowledge a write before it can be read.
+const R_NACOS_APPLY_TIME: Duration = Duration::from_millis(500);
 
 /// The binaries of the peers that the user gave.
 #[derive(Debug)]
@@ -50,12 +55,29 @@ impl Peers {
     /// Starts r-nacos, if given. It keeps instances without heartbeats for an hour.
     pub(crate) async fn r_nacos(&self, cores: Cores, dir: &TempDir) -> anyhow::Result<Option<Server>> {
         let Some(binary) = &self.r_nacos else { return Ok(None) };
+        // On one core, a thread of r-nacos 0.8.8 panics in about one start in five. It then discards writes.
+        for attempt in 0..R_NACOS_STARTS {
+            let server = Self::start_r_nacos(binary, cores, dir, attempt).await?;
+            tokio::time::sleep(R_NACOS_APPLY_TIME).await;
+            if http1::fetch(server.http, &requests::read_config("ready")).await.is_ok() {
+                return Ok(Some(server));
+            }
+        }
+        anyhow::bail!("r-nacos lost its first write in each of {R_NACOS_STARTS} starts")
+    }
+
+    async fn start_r_nacos(
+        binary: &Path,
+        cores: Cores,
+        dir: &TempDir,
+        attempt: usize,
+    ) -> anyhow::Result<Server> {
         let [http, grpc, console] = free_addresses()?;
         let mut command = cores.command(binary);
         for (name, address) in [("HTTP", http), ("GRPC", grpc), ("HTTP_CONSOLE", console)] {
             command.env(format!("RNACOS_{name}_PORT"), address.port().to_string());
         }
-        command.env("RNACOS_DATA_DIR", dir.path().join("r-nacos")).envs([
+        command.env("RNACOS_DATA_DIR", dir.path().join(format!("r-nacos-{attempt}"))).envs([
             ("RNACOS_SDK_HOST", "127.0.0.1"),
             ("RNACOS_CONSOLE_HOST", "127.0.0.1"),
             ("RNACOS_NAMING_HEALTH_TIMEOUT_SECOND", "3600"),
@@ -70,7 +92,7 @@ impl Peers {
         })
         .await
         .context("cannot start r-nacos")?;
-        Ok(Some(Server { name: "r-nacos", process, http, grpc }))
+        Ok(Server { name: "r-nacos", process, http, grpc })
     }
 
     /// Starts `count` members of etcd, if given. They have the default settings, so they sync their logs before they
