@@ -381,9 +381,11 @@ impl Store {
         let find_incompatible = || {
             let engine = self.0.engine.load();
             let metrics = engine.metrics.borrow();
-            let voters =
-                metrics.membership_config.membership().voter_ids().filter(|voter| *voter != metrics.id);
-            if level == 0 { None } else { self.0.context.node_state.find_incompatible_voter(level, voters) }
+            let context = &self.0.context;
+            let voters = metrics.membership_config.membership().voter_ids();
+            let unproven =
+                voters.filter(|id| *id != metrics.id && context.identity.claimed_level(*id) < Some(level));
+            context.node_state.find_incompatible_voter(level, unproven)
         };
         let timeout = Instant::now() + timeout;
         loop {

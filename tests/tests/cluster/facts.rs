@@ -83,6 +83,29 @@ fn facts_are_replicated_protected_and_follow_a_takeover() {
 }
 
 #[test]
+fn first_facts_are_published_after_the_leader_is_lost() {
+    let mut cluster = Cluster::start_with(3, quick_checks);
+    wait_all_up(&cluster);
+    cluster.kill(wait_for_leader(&cluster, 3));
+    let target = HttpTarget::open(200);
+    register(cluster.node(wait_for_leader(&cluster, 3)), &target);
+    wait_all_list(&cluster, &json!({"muster.fact.status": "200"}));
+}
+
+#[test]
+fn facts_change_after_only_a_quorum_has_restarted() {
+    let mut cluster = Cluster::start_with(3, quick_checks);
+    wait_all_up(&cluster);
+    let target = HttpTarget::open(200);
+    register(cluster.node(wait_for_leader(&cluster, 3)), &target);
+    wait_all_list(&cluster, &json!({"muster.fact.status": "200"}));
+    (0..3).for_each(|index| cluster.stop(index));
+    target.set_status(404);
+    (0..2).for_each(|index| cluster.revive(index));
+    wait_all_list(&cluster, &json!({"muster.fact.status": "404"}));
+}
+
+#[test]
 fn facts_outlive_a_restart_but_not_the_registration() {
     let (mut node, target) = (Node::with(quick_checks(Config::new())), HttpTarget::open(200));
     let instance = register(&node, &target);

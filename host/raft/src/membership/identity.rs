@@ -25,6 +25,7 @@ use super::group::RaftGroupId;
 use crate::schema::tables::meta;
 use crate::storage::db::{Db, DbError, blocking, get_meta, put_meta};
 use crate::types::NodeId;
+use muster_core::persist::MAX_COMMAND_LEVEL;
 use parking_lot::{Mutex, MutexGuard};
 use redb::{Durability, WriteTransaction};
 use retirement::retired;
@@ -67,6 +68,9 @@ struct PeerRecord {
     /// Incarnations that claimed its id while it was known to be alive.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     copies: Vec<Incarnation>,
+    /// The command level in its claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    level: Option<u32>,
 }
 
 /// The identity of this node and of its peers.
@@ -204,12 +208,18 @@ impl IdentityRegistry {
             previous: incarnations.previous,
             group,
             last_log,
+            level: Some(MAX_COMMAND_LEVEL),
         })
     }
 
     /// Returns whether `node` ever presented a claim. Older releases do not.
     pub(crate) fn has_claim_from(&self, node: NodeId) -> bool {
         self.peers().contains_key(&node)
+    }
+
+    /// Returns the command level in the latest claim of `node`. A new leader cannot ask a member that is down.
+    pub(crate) fn claimed_level(&self, node: NodeId) -> Option<u32> {
+        self.peers().get(&node)?.record.level
     }
 
     /// Returns whether an applied entry removed `node` from the group.
@@ -251,7 +261,13 @@ impl IdentityRegistry {
                     return Err(IdentityError::Refused(IdentityRejection::Outdated));
                 }
                 ClaimVerdict::Copy => return Err(IdentityError::Refused(IdentityRejection::DuplicateId)),
-                ClaimVerdict::Known => return Ok(self.attach(claim)),
+                ClaimVerdict::Known => {
+                    // An older release of this node may have recorded the claim without its level.
+                    self.update_peer(claim.node, |peer| peer.level = claim.level)
+                        .await
+                        .map_err(storage_error)?;
+                    return Ok(self.attach(claim));
+                }
                 ClaimVerdict::New => {}
             }
             let connection =
@@ -300,7 +316,7 @@ impl IdentityRegistry {
         let (node, incarnation) = (claim.node, claim.incarnation);
         let before = self.peers().get(&node).map(|peer| (peer.record.applied, peer.record.copies.clone()));
         let (applied, copies) = before.unwrap_or_default();
-        let record = PeerRecord { incarnation, applied, copies };
+        let record = PeerRecord { incarnation, applied, copies, level: claim.level };
         self.write(node, record.clone()).await?;
         self.peers().insert(node, PeerState { record, persisted: applied, connection: Weak::new() });
         Ok(())
@@ -415,11 +431,17 @@ mod tests {
             previous,
             group: None,
             last_log: Some(last_log),
+            level: None,
         }
     }
 
     fn peer(incarnation: u64, applied: u64) -> PeerRecord {
-        PeerRecord { incarnation: Incarnation(incarnation), applied: Some(applied), copies: Vec::new() }
+        PeerRecord {
+            incarnation: Incarnation(incarnation),
+            applied: Some(applied),
+            copies: Vec::new(),
+            level: None,
+        }
     }
 
     fn open() -> (tempfile::TempDir, Arc<Db>) {
@@ -552,5 +574,17 @@ mod tests {
             next_incarnation(Some(IncarnationRecord { announced: true, ..before }))
         });
         assert_eq!(many.previous.len(), MAX_PREVIOUS_INCARNATIONS);
+    }
+
+    #[tokio::test]
+    async fn level_of_the_latest_claim_outlives_a_restart() {
+        let (_directory, db) = open();
+        let with_level = IdentityClaim { level: Some(9), ..claim(1, &[], 5) };
+        for claim in [claim(1, &[], 5), with_level, claim(2, &[1], 5)] {
+            let identity = IdentityRegistry::begin(db.clone(), 9).await.unwrap();
+            verify(&identity, &claim, false).await.unwrap();
+            let restarted = IdentityRegistry::begin(db.clone(), 9).await.unwrap();
+            assert_eq!(restarted.claimed_level(1), claim.level);
+        }
     }
 }

@@ -30,6 +30,9 @@ pub struct IdentityClaim {
     pub group: Option<RaftGroupId>,
     /// Index of its last log entry.
     pub last_log: Option<u64>,
+    /// Highest supported command level; older releases omit it.
+    #[serde(default)]
+    pub level: Option<u32>,
 }
 
 /// Why a member's identity is rejected. Its data is neither used nor changed.
