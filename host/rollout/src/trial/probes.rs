@@ -10,6 +10,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// Maximum number of concurrent shadow calls per candidate. Further ones are skipped.
 const MAX_SHADOW_CALLS: usize = 64;
+/// Of these, the number that sampling leaves to targets that still need a comparison. Probes are due in the same
+/// order every time, so samples would otherwise crowd out the end of a burst forever.
+const RESERVED_SHADOW_CALLS: usize = MAX_SHADOW_CALLS / 2;
 /// Maximum number of targets that get extra probes at the same time.
 const MAX_REPEATED_TARGETS: usize = 4;
 
@@ -54,6 +57,7 @@ impl ProbeSampler {
     fn should_sample(&self) -> bool {
         let position = self.probes.fetch_add(1, Ordering::Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         position / (u64::MAX / 1000 + 1) < self.shadow_share
+            && self.shadows.available_permits() > RESERVED_SHADOW_CALLS
     }
 }
 
@@ -88,5 +92,19 @@ impl VersionTrial {
         self.missing_runs
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |runs| runs.checked_sub(1))
             .is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn samples_of_a_burst_leave_calls_for_uncompared_targets() {
+        let sampler = ProbeSampler::new(&RolloutLimits::default());
+        let sampled = (0..1_000).filter(|_| sampler.should_sample());
+        let running: Vec<_> = sampled.filter_map(|_| sampler.shadows.try_acquire().ok()).collect();
+        assert!(!running.is_empty());
+        assert_eq!(sampler.shadows.available_permits(), RESERVED_SHADOW_CALLS);
     }
 }
