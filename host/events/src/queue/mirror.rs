@@ -60,6 +60,9 @@ pub(crate) struct UpdateReply {
     pub(super) duplicates: Vec<u64>,
     /// Whether the receiver has taken over the events below `next`.
     pub(super) is_adopted: bool,
+    /// In the receiver's backlog, the duplicates and the adopted events have lower numbers.
+    #[serde(default)]
+    pub(super) backlog_end: u64,
 }
 
 impl UpdateContent {

@@ -13,7 +13,7 @@ use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_settings::{HookSettings, millis};
 use muster_wasm::HookEvent;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +30,15 @@ const JOIN_OVERLAP: Millis = Millis::from_secs(1);
 struct Cursor {
     next: u64,
     version: Option<u64>,
+}
+
+/// An event that another member has taken over. Until that member announces it, no mirror has it.
+#[derive(Debug)]
+struct Transferred {
+    to: NodeId,
+    /// See [`UpdateReply::backlog_end`].
+    backlog_end: u64,
+    event: Arc<HookEvent>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +68,7 @@ pub(crate) struct QueueState {
     /// When events were announced that this node has not derived yet.
     expected: Unpaired<Millis>,
     mirrors: BTreeMap<NodeId, Mirror>,
+    transferred: VecDeque<Transferred>,
     /// One for each other member that is up.
     cursors: BTreeMap<NodeId, Cursor>,
     run: u64,
@@ -81,6 +91,7 @@ impl QueueState {
             standby: Unpaired::default(),
             expected: Unpaired::default(),
             mirrors: BTreeMap::new(),
+            transferred: VecDeque::new(),
             cursors: BTreeMap::new(),
             run,
             serial: 0,
@@ -213,6 +224,9 @@ impl QueueState {
         if self.deliverers.first_other(|id, _| id == gone).is_none() {
             self.adopt(mirror.take_events());
         }
+        let returned: VecDeque<_>;
+        (returned, self.transferred) = self.transferred.drain(..).partition(|one| one.to == gone);
+        self.adopt(returned.into_iter().map(|one| one.event).collect());
         for (member, event) in std::mem::take(&mut self.standby).into_values() {
             if member == gone {
                 self.route(event);
@@ -282,13 +296,25 @@ impl QueueState {
         }
         let duplicates: BTreeSet<_> = reply.duplicates.into_iter().collect();
         if reply.is_adopted || !duplicates.is_empty() {
-            self.backlog
-                .remove(|number| duplicates.contains(&number) || (reply.is_adopted && number < reply.next));
+            let is_taken = |number| duplicates.contains(&number) || (reply.is_adopted && number < reply.next);
+            for entry in self.backlog.entries().filter(|entry| is_taken(entry.number)) {
+                let (backlog_end, event) = (reply.backlog_end, entry.event.clone());
+                self.transferred.push_back(Transferred { to: member, backlog_end, event });
+            }
+            self.backlog.remove(is_taken);
+            self.trim_transferred(member);
         }
         if reply.is_adopted && self.phase == Phase::Stopping && self.backlog.entries().next().is_none() {
             self.phase = Phase::Left;
         }
         reply.is_adopted
+    }
+
+    /// Forgets the transferred events that `member` has announced, and the oldest beyond the size of a queue.
+    fn trim_transferred(&mut self, member: NodeId) {
+        let announced = self.mirrors.get(&member).map_or(0, Mirror::next);
+        self.transferred.retain(|one| one.to != member || one.backlog_end > announced);
+        self.transferred.drain(..self.transferred.len().saturating_sub(self.settings.max_queued));
     }
 
     // Receiving updates.
@@ -322,8 +348,9 @@ impl QueueState {
         if update.intent == Intent::Leave {
             self.left.insert(from);
         }
-        reply.next = mirror.next();
+        (reply.next, reply.backlog_end) = (mirror.next(), self.backlog.next_number());
         self.mirrors.insert(from, mirror);
+        self.trim_transferred(from);
         reply
     }
 

@@ -270,6 +270,24 @@ fn stopping_member_hands_over_and_gets_the_backlog_back() {
 }
 
 #[test]
+fn event_survives_a_crash_right_after_its_hand_over() {
+    for (is_delivered, expected) in [(false, "a1"), (true, "")] {
+        let mut trio = Trio::new();
+        trio.set_state(0, MemberState::Down);
+        trio.derive("a", &[1, 2]);
+        trio.set_state(0, MemberState::Up);
+        trio.announce(1);
+        assert!(trio.send(1, 0, true));
+        trio.announce(1);
+        if is_delivered {
+            trio.deliver(0);
+        }
+        trio.set_state(0, MemberState::Down);
+        assert_eq!(trio.queued()[1..], [expected, ""]);
+    }
+}
+
+#[test]
 fn stopping_member_takes_nothing_over() {
     let mut trio = Trio::new();
     trio.derive("a", &[0, 1, 2]);
