@@ -115,18 +115,24 @@ async fn pitfall_5_failed_instance_is_never_reused() {
 #[tokio::test]
 async fn pitfall_6_long_idle_instance_is_not_interrupted_immediately() {
     let fixture = HostFixture::new().await;
-    let check = fixture
-        .check_with("counts_calls", |manifest| manifest.limits.cpu = Some(Duration::from_millis(2)))
-        .await;
+    let check = fixture.check("counts_calls").await;
+    let charged = || fixture.host.list().iter().find(|info| info.name == "guest").unwrap().counters.cpu_ms;
+    assert_eq!(verdict_message(run(&check, fixture.silent, "").await.result), "1 from public");
     // Keeps the epoch advancing while the other instance is idle.
     let ticker = fixture.host.health_check("good").unwrap();
-    for n in 1..=5 {
-        assert_eq!(verdict_message(run(&check, fixture.silent, "").await.result), format!("{n} from public"));
+    // A tick may fall into any call, but a stale deadline charges every one.
+    for n in 2..=200 {
         let started = Instant::now();
         while started.elapsed() < Duration::from_millis(60) {
             assert_eq!(verdict_message(run(&ticker, fixture.silent, "").await.result), "connected");
         }
+        let before = charged();
+        assert_eq!(verdict_message(run(&check, fixture.silent, "").await.result), format!("{n} from public"));
+        if charged() == before {
+            return;
+        }
     }
+    panic!("every call was charged a tick");
 }
 
 /// QuickJS expects a number where the ABI has 64 bits, and `from` is a WIT keyword.
