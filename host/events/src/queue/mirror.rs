@@ -110,6 +110,10 @@ impl Mirror {
         self.next
     }
 
+    pub(super) fn ids(&self) -> impl Iterator<Item = &str> {
+        self.events.values().map(|event| event.id.as_str())
+    }
+
     /// Returns the events of `update` that are new here, or `None` if it is outdated or leaves a gap.
     pub(super) fn news<'a>(&self, update: &'a QueueUpdate) -> Option<&'a [Entry]> {
         let UpdateContent { numbers, entries, .. } = &update.content;

@@ -32,7 +32,7 @@ struct Cursor {
     version: Option<u64>,
 }
 
-/// An event that another member has taken over. Until that member announces it, no mirror has it.
+/// An event that another member has taken over. That member's successor may have no copy of it.
 #[derive(Debug)]
 struct Transferred {
     to: NodeId,
@@ -310,10 +310,14 @@ impl QueueState {
         reply.is_adopted
     }
 
-    /// Forgets the transferred events that `member` has announced, and the oldest beyond the size of a queue.
+    /// Forgets the transferred events that `member` no longer holds, and the oldest beyond the size of a queue.
     fn trim_transferred(&mut self, member: NodeId) {
-        let announced = self.mirrors.get(&member).map_or(0, Mirror::next);
-        self.transferred.retain(|one| one.to != member || one.backlog_end > announced);
+        if let Some(mirror) = self.mirrors.get(&member).filter(|_| !self.transferred.is_empty()) {
+            let held: BTreeSet<_> = mirror.ids().collect();
+            self.transferred.retain(|one| {
+                one.to != member || one.backlog_end > mirror.next() || held.contains(one.event.id.as_str())
+            });
+        }
         self.transferred.drain(..self.transferred.len().saturating_sub(self.settings.max_queued));
     }
 

@@ -288,6 +288,20 @@ fn event_survives_a_crash_right_after_its_hand_over() {
 }
 
 #[test]
+fn handed_over_event_survives_if_the_successor_missed_its_announcement() {
+    let mut trio = Trio::new();
+    (0..2).for_each(|member| trio.set_state(member, MemberState::Down));
+    trio.derive("a", &[2]);
+    (0..2).for_each(|member| trio.set_state(member, MemberState::Up));
+    trio.announce(2);
+    assert!(trio.send(2, 0, true));
+    trio.announce(2);
+    trio.send(0, 2, false);
+    trio.set_state(0, MemberState::Down);
+    assert_eq!(trio.queued()[1..], ["", "a2"]);
+}
+
+#[test]
 fn stopping_member_takes_nothing_over() {
     let mut trio = Trio::new();
     trio.derive("a", &[0, 1, 2]);
