@@ -36,11 +36,11 @@ def main() -> int:
 def summarise(results: list[SuiteResult], seconds: float) -> int:
     """Prints the time of each suite and the totals, and returns the exit code."""
     totals = Totals()
-    print("\nsuite         time")
+    print("\nsuite           time")
     for result in results:
-        print(f"{result.name:12}{clock_time(result.seconds):>6}  {'FAILED' if result.totals.failed else 'ok'}")
+        print(f"{result.name:14}{clock_time(result.seconds):>6}  {'FAILED' if result.totals.failed else 'ok'}")
         totals.add(result.totals)
-    print(f"{'in all':12}{clock_time(seconds):>6}  with installing and building; suites overlap\n")
+    print(f"{'in all':14}{clock_time(seconds):>6}  with installing and building; suites overlap\n")
     if failed := [result.name for result in results if result.totals.failed]:
         print(f"FAILED: tests/run {' '.join(failed)}")
     print(totals)
@@ -50,7 +50,7 @@ def summarise(results: list[SuiteResult], seconds: float) -> int:
 def parse_arguments() -> tuple[list[Suite], bool]:
     tiers = {"default": suites.DEFAULT, "extended": suites.EXTENDED, "other": suites.ON_REQUEST}
     listing = "\n\n".join(
-        f"{tier} suites:\n" + "\n".join(f"  {suite.name:12}{suite.summary}" for suite in members)
+        f"{tier} suites:\n" + "\n".join(f"  {suite.name:15}{suite.summary}" for suite in members)
         for tier, members in tiers.items()
     )
     parser = argparse.ArgumentParser(
