@@ -67,6 +67,23 @@ pub(crate) fn listen(sdk: &'static Sdk) -> ScenarioResult {
     Ok(())
 }
 
+/// The Go SDK forgets notifications that arrive while it handles another.
+#[test]
+fn go_listener_receives_simultaneous_changes() {
+    let sdk = muster_tests::client::ALL.iter().find(|sdk| sdk.name == "go-grpc").unwrap();
+    let ids: Vec<_> = (0..10).map(|_| name("app.yaml")).collect();
+    ids.iter().for_each(|id| publish(node(), id, "a: 0"));
+    let client = Client::start(sdk, node().port(), "");
+    for id in &ids {
+        assert!(client.call_ok("listen", json!({"config": id})).is_ok());
+    }
+    ids.iter().for_each(|id| wait_notified(&client, id, "a: 0", RESYNC_TIMEOUT));
+    for text in ["a: 1", "a: 2", "a: 3"] {
+        std::thread::scope(|scope| ids.iter().for_each(|id| _ = scope.spawn(|| publish(node(), id, text))));
+        ids.iter().for_each(|id| wait_notified(&client, id, text, SHORT_TIMEOUT));
+    }
+}
+
 /// A listener receives changes made during a disconnect, and changes made after a node restart.
 pub(crate) fn listens_on(sdk: &'static Sdk) -> ScenarioResult {
     let bind = format!("127.0.0.1:{}", free_port());

@@ -129,6 +129,11 @@ fn listen(client: &Grpc, id: &str, tenant: Option<&str>, md5: &str) -> Value {
     request(client, "ConfigBatchListenRequest", &json!({"listen": true, "configListenContexts": [context]}))
 }
 
+/// Unlike a Go client, it gets each notification once.
+fn java_client() -> Grpc {
+    Grpc::connect(node().grpc()).set_up(&SETUP.replace("Nacos-Go-Client", "Nacos-Java-Client"))
+}
+
 fn notifications(client: &Grpc, id: &str) -> Vec<Value> {
     let all = client.received_of("ConfigChangeNotifyRequest").into_iter().map(|message| message.json);
     all.filter(|message| message["dataId"] == *id).collect()
@@ -180,7 +185,7 @@ fn c005_c075_c076_c077_c078_c079_c080_c081_query_publish_and_remove_over_grpc() 
 
 #[test]
 fn c082_c083_c084_c085_c086_c087_c092_notifications_use_the_listeners_namespace_spelling() {
-    let (blank, named, id) = (client(), client(), name("app"));
+    let (blank, named, id) = (java_client(), java_client(), name("app"));
     assert_eq!(
         listen(&blank, &id, None, "")["changedConfigs"],
         json!([]),
@@ -227,7 +232,7 @@ fn c082_c083_c084_c085_c086_c087_c092_notifications_use_the_listeners_namespace_
 
 #[test]
 fn c088_c091_listener_is_notified_of_every_change_without_reregistering() {
-    let (client, id) = (Grpc::connect(node().grpc()).set_up(SETUP), name("app"));
+    let (client, id) = (java_client(), name("app"));
     publish(&id, "", "a");
     listen(&client, &id, None, "0cc175b9c0f1b6a831c399e269772661");
     for (count, text) in [(1, "b"), (2, "a"), (3, "b")] {
@@ -239,6 +244,17 @@ fn c088_c091_listener_is_notified_of_every_change_without_reregistering() {
     assert_eq!(listeners(&id), json!({"127.0.0.1": "0cc175b9c0f1b6a831c399e269772661"}));
     drop(client);
     eventually(secs(10.0), || ensure(listeners(&id) == json!({}), || listeners(&id).to_string()));
+}
+
+#[test]
+fn go_client_is_reminded_of_a_change_until_a_listen_response_names_it() {
+    let (client, id, other) = (client(), name("app"), name("other"));
+    listen(&client, &id, None, "");
+    publish(&id, "", "a");
+    eventually(SHORT_TIMEOUT, || ensure(notifications(&client, &id).len() > 1, || "no reminder".to_owned()));
+    for expected in [json!([{"dataId": id, "group": "G", "tenant": ""}]), json!([])] {
+        assert_eq!(listen(&client, &other, None, "")["changedConfigs"], expected);
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 //!
 //! Source: Nacos `ConfigChangeBatchListenRequestHandler`, `RpcConfigChangeNotifier`.
 
+use super::unconfirmed::UnconfirmedChanges;
 use super::{ConfigGrpcService, MAX_NOTIFY_ATTEMPTS, invalid, reader, validated_key};
 use crate::gauge::{GaugeGuard, ListenerGauges};
 use crate::index::{is_locked, visible_md5};
@@ -139,6 +140,7 @@ pub(super) async fn listen(
     let (reader, owned_tag) = (ConfigReader { tag, ..reader(connection) }, tag.map(ArcStr::from));
     let (mut changed, mut rejection) = (Vec::new(), None);
     for (context, key) in allowed {
+        listener.unconfirmed.lock().remove(&key);
         if !listen {
             listener.unregister(index, &key);
             continue;
@@ -163,7 +165,15 @@ pub(super) async fn listen(
         // The connection closed meanwhile, possibly before this registration, so clean up again.
         ctx.app.on_disconnect(connection, false).await;
     }
-    rejection.map_or_else(|| Ok(ctx.reply(BatchListenResponse { changed_configs: changed })), Err)
+    if let Some(error) = rejection {
+        return Err(error);
+    }
+    let unconfirmed = if listen { listener.unconfirmed.lock().take() } else { HashMap::new() };
+    for (key, tenant) in unconfirmed.iter().filter(|(key, _)| connection.may_read(*key)) {
+        let tenant = tenant.as_deref().unwrap_or_default();
+        changed.push(ChangedConfig { group: key.group(), data_id: key.data_id(), tenant });
+    }
+    Ok(ctx.reply(BatchListenResponse { changed_configs: changed }))
 }
 
 /// The listener registrations of one connection.
@@ -174,6 +184,7 @@ pub(super) struct ConnectionListener {
     registrations: Mutex<HashMap<ConfigKey, Vec<ListenerRegistration>>>,
     /// One lease per key of `registrations`, modified only under its lock.
     leases: Mutex<Vec<ListenerLease>>,
+    unconfirmed: Mutex<UnconfirmedChanges>,
     gauges: Arc<ListenerGauges>,
     _counted: GaugeGuard,
 }
@@ -211,6 +222,7 @@ impl ConnectionListener {
             clock,
             registrations: Mutex::default(),
             leases: Mutex::default(),
+            unconfirmed: Mutex::default(),
             gauges: index.gauges.clone(),
             _counted: index.gauges.connections.guard(),
         })
@@ -268,6 +280,23 @@ impl ConnectionListener {
         }
     }
 
+    fn notify(&self, connection: &Arc<Connection>, key: ConfigKey, tenant: Option<ArcStr>, attempts: u8) {
+        let (clock, counted) = (self.clock.clone(), self.gauges.notifications.guard());
+        let notification = ChangeNotification { key, tenant, attempts, clock, _counted: counted };
+        connection.send_request(self.clock.now(), Arc::new(notification));
+    }
+
+    /// Repeats the notifications that the client may have forgotten. These are not retried.
+    pub(super) fn remind(&self) {
+        let due = self.unconfirmed.lock().next_round();
+        for (key, tenant) in due {
+            if let Some(connection) = self.connection.upgrade().filter(|connection| connection.may_read(&key))
+            {
+                self.notify(&connection, key, tenant, MAX_NOTIFY_ATTEMPTS);
+            }
+        }
+    }
+
     fn unregister(&self, index: &ConfigIndex, key: &ConfigKey) {
         let mut registrations = self.registrations();
         registrations.remove(key);
@@ -309,17 +338,10 @@ impl ConfigListener for ConnectionListener {
                 .version
                 .record_change(visible_md5(before, registration.reader(&connection)), self.clock.date());
             if may_read {
-                let (tenant, clock) = (registration.tenant.clone(), self.clock.clone());
-                connection.send_request(
-                    self.clock.now(),
-                    Arc::new(ChangeNotification {
-                        key: key.clone(),
-                        tenant,
-                        attempts: 1,
-                        clock,
-                        _counted: self.gauges.notifications.guard(),
-                    }),
-                );
+                if connection.setup().is_some_and(|setup| UnconfirmedChanges::are_needed_by(&setup.agent)) {
+                    self.unconfirmed.lock().insert(key.clone(), registration.tenant.clone());
+                }
+                self.notify(&connection, key.clone(), registration.tenant.clone(), 1);
             }
         }
     }

@@ -3,6 +3,7 @@
 //! Source: Nacos `com.alibaba.nacos.config.server.remote`.
 
 mod listen;
+mod unconfirmed;
 mod watch;
 
 use crate::guards::{GuardError, WriteGuards};
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 use watch::FuzzyWatches;
 
 /// Maximum size of the `additionMap` of a publish request, well above the limits of its fields together.
@@ -37,6 +39,7 @@ const MAX_ADDITION_BYTES: usize = 1 << 20;
 /// Maximum attempts for an unacknowledged notification. The client then stays connected and catches up by
 /// polling.
 const MAX_NOTIFY_ATTEMPTS: u8 = 5;
+const REMINDER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// State of the gRPC configuration handlers, including each connection's listeners.
 pub struct ConfigGrpcService {
@@ -51,6 +54,14 @@ impl ConfigGrpcService {
     pub fn new(configs: ConfigService, clock: Clock) -> Arc<Self> {
         let watches = FuzzyWatches::new(configs.index(), &clock);
         Arc::new(Self { configs, clock, listeners: DashMap::new(), watches })
+    }
+
+    /// Repeats notifications that clients may have forgotten, until it is dropped.
+    pub async fn remind_listeners(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(REMINDER_INTERVAL).await;
+            self.listeners.iter().for_each(|listener| listener.remind());
+        }
     }
 
     /// Registers all configuration handlers.

@@ -361,6 +361,11 @@ fn serve_grpc(
     context: &StartContext<'_>,
 ) {
     let listeners = ConfigGrpcService::new(configs.clone(), context.clock.clone());
+    let reminders = listeners.clone().remind_listeners();
+    context.stages.push.spawn("config-reminders", |stop| async move {
+        stop.run_until_cancelled(reminders).await;
+        Ok(())
+    });
     let mut table = GrpcRouteTable::new();
     services.register_routes(&mut table);
     listeners.register_handlers(&mut table);
