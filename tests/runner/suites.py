@@ -53,7 +53,10 @@ class Suite:
 
 
 SDKS = ("java-http", "java-2", "java-3", "go-grpc", "rust-grpc", "python-http", "python-2", "python-3", "node-http")
-SHARED_SDK_MODULES = ("approval", "configs", "fuzzy", "grpc_health", "java_maintainer", "login", "redo", "secrets", "tls", "validators")
+SHARED_SDK_MODULES = (
+    *("approval", "configs", "fuzzy", "grpc_health", "java_maintainer"),
+    *("login", "redo", "secrets", "tls", "validators"),
+)
 SDK_TOOLS = (*SDKS, "java-2.3", "java-maintainer")
 # Scenarios that need neither other SDKs nor Nacos's default timers.
 QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", "persistent", "namespaces", "configure", "listen")
