@@ -334,7 +334,7 @@ fn c074_beta_release_ends_polls_of_listed_addresses() {
 
 #[test]
 fn c089_c112_ack_of_another_type_is_accepted_and_same_content_does_not_notify() {
-    let (client, id) = (client(), name("app"));
+    let (client, id) = (java_client(), name("app"));
     listen(&client, &id, None, "");
     client.stop_replying();
     publish(&id, "", "a");
