@@ -140,11 +140,11 @@ pub(super) async fn listen(
     let (reader, owned_tag) = (ConfigReader { tag, ..reader(connection) }, tag.map(ArcStr::from));
     let (mut changed, mut rejection) = (Vec::new(), None);
     for (context, key) in allowed {
-        listener.unconfirmed.lock().remove(&key);
         if !listen {
             listener.unregister(index, &key);
             continue;
         }
+        listener.unconfirmed.lock().remove(&key);
         let version =
             ClientVersion::reported(&context.md5, index.get(&key).as_deref(), reader, ctx.app.clock.date());
         let (tenant, reported_md5) = (context.tenant().map(Into::into), version.md5().clone());
@@ -300,6 +300,7 @@ impl ConnectionListener {
     fn unregister(&self, index: &ConfigIndex, key: &ConfigKey) {
         let mut registrations = self.registrations();
         registrations.remove(key);
+        self.unconfirmed.lock().remove(key);
         self.leases().truncate(registrations.len());
         drop(registrations);
         index.unlisten(key, self.id);
