@@ -300,11 +300,11 @@ impl Store {
     }
 
     /// Transfers leadership, so that writes need not wait for an election timeout. Call before closing peer
-    /// connections. Returns whether this node leads no other members.
+    /// connections. Returns whether this node was the leader and has stepped down.
     pub fn transfer_leadership(&self) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let engine = self.0.engine.load_full();
-            !engine.elections.can_transfer_leadership() || engine.elections.transfer_leadership().await
+            engine.elections.can_transfer_leadership() && engine.elections.transfer_leadership().await
         })
     }
 

@@ -7,7 +7,8 @@ use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Grpc, Node, eventually, grpc};
 use serde_json::json;
 use std::process::Command;
-use std::sync::Barrier;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
 const WRITES: usize = 1_000;
@@ -83,4 +84,34 @@ fn import_through_a_follower_succeeds() {
     import.arg("import").arg(dump).args(["--apply", "--server", &format!("http://{}/nacos", follower.addr)]);
     run(import.env("TZ", "UTC"), Duration::from_secs(120));
     assert_eq!(count_configs(follower), WRITES);
+}
+
+#[test]
+fn no_forwarded_write_fails_while_the_leader_shuts_down() {
+    let mut cluster = Cluster::start_direct(3);
+    for round in 0..6 {
+        let leader = wait_for_leader(&cluster, 3);
+        let followers = [1, 2].map(|offset| cluster.node((leader + offset) % 3).http());
+        let (written, is_stopped) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
+        let start_writer = |index: usize| {
+            let (http, written, is_stopped) = (followers[index % 2], written.clone(), is_stopped.clone());
+            std::thread::spawn(move || {
+                while !is_stopped.load(Ordering::Relaxed) {
+                    let id = written.fetch_add(1, Ordering::Relaxed);
+                    http.post(format!("/nacos/v1/cs/configs?dataId={round}-{id}&group=G&content=a"))
+                        .has(200, "true");
+                }
+            })
+        };
+        let writers: Vec<_> = (0..32).map(start_writer).collect();
+        eventually(Duration::from_secs(30), || {
+            ensure(written.load(Ordering::Relaxed) > 100, || "the writers make no progress".to_owned())
+        });
+        cluster.stop(leader);
+        is_stopped.store(true, Ordering::Relaxed);
+        for writer in writers {
+            writer.join().expect("every write succeeds");
+        }
+        cluster.revive(leader);
+    }
 }

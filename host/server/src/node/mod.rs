@@ -52,6 +52,9 @@ const REQUESTS_SHARE: f64 = 0.7;
 const FRONT_SHARE: f64 = 0.8;
 /// Fraction of the shutdown timeout for writing the last-known instances, before connections are closed.
 const LAST_KNOWN_SHARE: f64 = 0.1;
+/// Time for which a former leader stays connected. Members forward writes to it until they learn of its
+/// successor. They retry a write that is refused, but cannot retry one that gets no response.
+const FORMER_LEADER_LINGER: Duration = Duration::from_millis(500);
 /// Minimum time for the store to close, even if the shutdown timeout has passed.
 const MIN_STORE_SHUTDOWN: Duration = Duration::from_secs(1);
 
@@ -207,7 +210,10 @@ impl Node {
         }
         let requests = stages.front.drain(started_at + self.shutdown_timeout.mul_f64(FRONT_SHARE)).await;
         // Transfer leadership while the other members are still connected.
-        self.store.transfer_leadership().await;
+        if self.store.transfer_leadership().await {
+            let remaining = deadline.saturating_duration_since(Instant::now());
+            tokio::time::sleep(FORMER_LEADER_LINGER.min(remaining / 2)).await;
+        }
         self.store.begin_disconnect();
         let results = [
             ("requests", requests),
