@@ -105,6 +105,25 @@ pub(crate) fn cut(sdk: &'static Sdk) -> ScenarioResult {
     fixture.check_subscription(&node)
 }
 
+#[test]
+fn n230_every_grpc_sdk_leaves_a_drained_connection() {
+    let node = Node::start();
+    let sdks = ALL.iter().filter(|sdk| sdk.transport == Transport::Grpc);
+    let clients = Client::start_each(sdks.map(|sdk| (*sdk, node.port(), "")).collect());
+    for client in &clients {
+        assert_eq!(client.register(&name(client.sdk.name), &addr(), 8080), Ok(()));
+    }
+    let connections = || node.get("/nacos/v3/admin/core/loader/current").data().as_object().unwrap().clone();
+    let before = connections();
+    assert!(before.len() >= clients.len(), "{before:?}");
+    node.post("/nacos/v3/admin/core/loader/reloadCurrent?count=0").data();
+    eventually(REDO_TIMEOUT, || {
+        let (old, new): (Vec<_>, Vec<_>) =
+            connections().into_iter().partition(|(id, _)| before.contains_key(id));
+        ensure(old.is_empty() && new.len() >= before.len(), || format!("old: {old:?}, new: {new:?}"))
+    });
+}
+
 /// A silent connection is probed after 20 s and has 5 s to respond, or is closed at 26 s if it cannot be
 /// probed. The client's last message may precede the silence by 5 s. Its instances are then removed, and it
 /// registers them again when the network recovers. N222, N223.

@@ -45,17 +45,24 @@ impl GrpcRouteTable {
     pub fn new() -> Self {
         let mut table = Self::default();
         let mut requests = table.scope(&Arc::new(()), muster_core::access::ResourceKind::Node);
-        let alive = |ctx: super::GrpcContext<'_, ()>, _: IgnoredBody| -> super::GrpcFuture<'_> {
-            let alive = ctx.reply(EmptyBody {});
-            Box::pin(std::future::ready(Ok(alive)))
-        };
-        requests.public(HEALTH_CHECK, "HealthCheckResponse", alive);
+        requests.public(HEALTH_CHECK, "HealthCheckResponse", health_check);
         table
     }
 }
 
 #[derive(serde::Deserialize)]
 struct IgnoredBody {}
+
+/// Fails once the client has been asked to reconnect. After a reset request without a target, the Go SDK stays
+/// if this check passes or fails with a 3xx code.
+fn health_check(ctx: super::GrpcContext<'_, ()>, _: IgnoredBody) -> super::GrpcFuture<'_> {
+    let result = if ctx.connection.is_moving() {
+        Err(GrpcFailure::with_error_code(codes::FAIL, "this client was asked to reconnect").into())
+    } else {
+        Ok(ctx.reply(EmptyBody {}))
+    };
+    Box::pin(std::future::ready(result))
+}
 
 /// Handles a unary call and records its outcome. Returns the response and its `errorCode`, or [`codes::SUCCESS`].
 pub(super) async fn handle_unary(
