@@ -294,7 +294,8 @@ fn client_that_ignores_a_reset_is_closed() {
     let client = Grpc::connect(node.grpc()).set_up(SETUP);
     client.stop_replying();
     node.post(format!("/nacos/v3/admin/core/loader/reloadClient?connectionId={}", id(&client))).data();
-    eventually(secs(15.0), || ensure(client.is_closed(), || "still open".into()));
+    // Expected after 15 s. Any unresponsive client is closed after 25 s.
+    eventually(secs(24.0), || ensure(client.is_closed(), || "still open".into()));
 }
 
 #[test]

@@ -92,6 +92,8 @@ pub struct Connection {
     last_active: AtomicU64,
     detecting: AtomicBool,
     moving: AtomicBool,
+    /// Time of the first reset request that the client did not acknowledge, or `u64::MAX`.
+    ignored_reset: AtomicU64,
     push_failures: AtomicU32,
     outbox: Mutex<Outbox>,
     /// The login of its latest authenticated request.
@@ -117,6 +119,7 @@ impl Connection {
             last_active: AtomicU64::new(now.0),
             detecting: AtomicBool::new(false),
             moving: AtomicBool::new(false),
+            ignored_reset: AtomicU64::new(u64::MAX),
             outbox: Mutex::default(),
             session: ConnectionSession::new(ip),
             close: CancellationToken::new(),
@@ -291,6 +294,16 @@ impl Connection {
     /// Returns whether the client is expected to reconnect, so that the end of this connection is no sign of its death.
     pub fn is_moving(&self) -> bool {
         self.moving.load(Ordering::Relaxed)
+    }
+
+    /// Records that the client did not acknowledge the reset request queued at `time`.
+    pub(super) fn record_ignored_reset(&self, time: Millis) {
+        self.ignored_reset.fetch_min(time.0, Ordering::Relaxed);
+    }
+
+    /// Returns how long the client has ignored a reset request, or zero.
+    pub(super) fn reset_ignored_for(&self, now: Millis) -> Millis {
+        now.since(Millis(self.ignored_reset.load(Ordering::Relaxed)))
     }
 
     /// Returns whether the connection is closed or closing.

@@ -9,6 +9,7 @@ use super::payload::encode_server_request;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_api::members::{GrpcConnection, GrpcConnectionInfo, GrpcConnectionLabels};
+use muster_core::Millis;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,7 +33,10 @@ impl RedirectTarget {
 
 /// `ConnectResetRequest`: asks a client to reconnect to the given server, or to any other.
 #[derive(Debug)]
-struct ResetRequest(Option<RedirectTarget>);
+struct ResetRequest {
+    target: Option<RedirectTarget>,
+    queued_at: Millis,
+}
 
 /// The fields specific to a reset request.
 #[derive(Serialize)]
@@ -52,17 +56,13 @@ impl ServerRequest for ResetRequest {
 
     fn encode(&self, id: u64, connection: &Connection) -> (Bytes, Bytes) {
         let (server_ip, server_port) =
-            self.0.as_ref().map(|connection| (&*connection.ip, &*connection.port)).unzip();
+            self.target.as_ref().map(|target| (&*target.ip, &*target.port)).unzip();
         let body = ResetBody { server_ip, server_port, connection_id: &connection.id };
         (encode_server_request("ConnectResetRequest", "internal", id, &body), Bytes::new())
     }
 
     fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
-        tracing::info!(
-            connection = &*connection.id,
-            "closing connection: the reset request was not acknowledged"
-        );
-        connection.close.cancel();
+        connection.record_ignored_reset(self.queued_at);
         Box::pin(std::future::ready(()))
     }
 }
@@ -134,7 +134,8 @@ impl GrpcServer {
         increment(&self.metrics.resets);
         connection.mark_moving();
         let target = redirect.and_then(RedirectTarget::parse);
-        connection.send_request(self.clock.now(), Arc::new(ResetRequest(target)));
+        let now = self.clock.now();
+        connection.send_request(now, Arc::new(ResetRequest { target, queued_at: now }));
     }
 }
 
