@@ -110,17 +110,26 @@ fn n230_every_grpc_sdk_leaves_a_drained_connection() {
     let node = Node::start();
     let sdks = ALL.iter().filter(|sdk| sdk.transport == Transport::Grpc);
     let clients = Client::start_each(sdks.map(|sdk| (*sdk, node.port(), "")).collect());
-    for client in &clients {
-        assert_eq!(client.register(&name(client.sdk.name), &addr(), 8080), Ok(()));
+    let services: Vec<_> = clients.iter().map(|client| name(client.sdk.name)).collect();
+    for (client, service) in clients.iter().zip(&services) {
+        assert_eq!(client.register(service, &addr(), 8080), Ok(()));
     }
     let connections = || node.get("/nacos/v3/admin/core/loader/current").data().as_object().unwrap().clone();
     let before = connections();
     assert!(before.len() >= clients.len(), "{before:?}");
     node.post("/nacos/v3/admin/core/loader/reloadCurrent?count=0").data();
     eventually(REDO_TIMEOUT, || {
-        let (old, new): (Vec<_>, Vec<_>) =
-            connections().into_iter().partition(|(id, _)| before.contains_key(id));
-        ensure(old.is_empty() && new.len() >= before.len(), || format!("old: {old:?}, new: {new:?}"))
+        for service in &services {
+            assert_eq!(listed(&node, service).len(), 1, "a gap in {service}");
+        }
+        let current = connections();
+        ensure(current.keys().all(|id| !before.contains_key(id)), || format!("not drained: {current:?}"))?;
+        services.iter().try_for_each(|service| {
+            let publishers =
+                node.get(format!("/nacos/v2/ns/client/service/publisher/list?serviceName={service}")).data();
+            let has_moved = publishers[0]["clientId"].as_str().is_some_and(|id| current.contains_key(id));
+            ensure(has_moved, || format!("{service} is not registered again: {publishers}"))
+        })
     });
 }
 
