@@ -22,7 +22,7 @@ test.use({
   user: null,
   expectedErrors: /403|413/,
   launchOptions: {
-    executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium',
+    executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium-headless-shell',
     args: ['--host-resolver-rules=MAP console.test 127.0.0.1', '--no-proxy-server'],
   },
 });
