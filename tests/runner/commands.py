@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -10,6 +11,8 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 MUSTER = TARGET / "debug" / "muster"
 ENVIRONMENT = {
     "PROPTEST_RNG_SEED": "1",
+    # rustc is faster when its allocator uses huge pages.
+    **({"MALLOC_CONF": "thp:always,metadata_thp:always"} if sys.platform == "linux" else {}),
     **os.environ,
     "PATH": f"{TARGET / 'tools' / 'bin'}:{os.environ['PATH']}:/usr/sbin",
 }
