@@ -289,6 +289,20 @@ fn n230_connect_reset_redirects_a_client() {
 }
 
 #[test]
+fn invalid_redirect_address_is_refused_and_moves_no_client() {
+    let node = Node::start();
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
+    for route in ["reloadCurrent?count=0".into(), format!("reloadClient?connectionId={}", id(&client))] {
+        for address in ["127.0.0.2", "127.0.0.2:0", "127.0.0.2:99999", "http://a:8848", "a:8848,b:8848"] {
+            let request = format!("core/loader/{route}&redirectAddress={address}");
+            node.get(format!("/nacos/v2/{request}")).has(400, "redirectAddress");
+            node.post(format!("/nacos/v3/admin/{request}")).has(400, "redirectAddress");
+        }
+    }
+    assert_eq!(client.call("HealthCheckRequest", "{}").kind, "HealthCheckResponse");
+}
+
+#[test]
 fn client_that_ignores_a_reset_is_closed() {
     let node = Node::start();
     let client = Grpc::connect(node.grpc()).set_up(SETUP);

@@ -65,14 +65,14 @@ types! {
     /// Ask one client of this member to reconnect elsewhere.
     pub struct ReloadConnection {
         pub connection_id: String,
-        /// `ip:port`. Default: any other member.
+        /// `ip:port`. Default: the client chooses from its server list.
         pub redirect_address: Option<String>,
     }
 
     /// Ask the clients in excess of a count to reconnect elsewhere.
     pub struct ReloadConnections {
         pub count: u32,
-        /// `ip:port`. Default: any other member.
+        /// `ip:port`. Default: the client chooses from its server list.
         pub redirect_address: Option<String>,
     }
 

@@ -30,7 +30,7 @@ pub use counters::{GrpcCounters, GrpcRequestStats, OUTCOMES};
 pub use error::HandlerError;
 pub use messages::{EmptyBody, GrpcFailure, codes};
 pub use payload::{Payload, encode_prefix, encode_server_request};
-pub use rebalance::ConnectionCounts;
+pub use rebalance::{ConnectionCounts, RedirectTarget};
 pub use response::UnaryResponse;
 pub use table::{GrpcContext, GrpcFuture, GrpcResult, GrpcRouteTable, GrpcRoutes};
 

@@ -12,22 +12,24 @@ use muster_api::members::{GrpcConnection, GrpcConnectionInfo, GrpcConnectionLabe
 use muster_core::Millis;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// The server to which a client is redirected.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct RedirectTarget {
+pub struct RedirectTarget {
     ip: String,
     port: String,
 }
 
 impl RedirectTarget {
     /// Parses `ip:port`.
-    fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let (ip, port) = text.trim().rsplit_once(':')?;
-        let _: u16 = port.parse().ok()?;
-        (!ip.is_empty()).then(|| Self { ip: ip.into(), port: port.into() })
+        let _: NonZeroU16 = port.parse().ok()?;
+        let is_host = !ip.is_empty() && !ip.contains(['/', ',', ' ']);
+        is_host.then(|| Self { ip: ip.into(), port: port.into() })
     }
 }
 
@@ -93,9 +95,8 @@ impl GrpcServer {
         clients.map(|connection| (connection.id.to_string(), connection_view(connection))).collect()
     }
 
-    /// Asks one client to reconnect to `redirect` (`ip:port`) or to any other server. Returns whether the
-    /// client exists.
-    pub fn reload_client(&self, id: &str, redirect: Option<&str>) -> bool {
+    /// Asks one client to reconnect to `redirect` or to any other server. Returns whether the client exists.
+    pub fn reload_client(&self, id: &str, redirect: Option<&RedirectTarget>) -> bool {
         let connection = self.connections.get(id).filter(|connection| is_client(connection));
         connection.is_some_and(|connection| {
             self.reset(&connection, redirect);
@@ -104,7 +105,7 @@ impl GrpcServer {
     }
 
     /// Asks the clients in excess of `keep` to reconnect elsewhere, and returns their number.
-    pub fn reload(&self, keep: usize, redirect: Option<&str>) -> usize {
+    pub fn reload(&self, keep: usize, redirect: Option<&RedirectTarget>) -> usize {
         let clients = self.clients_newest_first();
         let surplus = clients.len().saturating_sub(keep);
         clients.iter().take(surplus).for_each(|connection| self.reset(connection, redirect));
@@ -115,7 +116,7 @@ impl GrpcServer {
     pub fn redirect<'a>(&self, targets: impl Iterator<Item = &'a str>) -> usize {
         let mut redirected = 0;
         for (connection, target) in self.clients_newest_first().iter().zip(targets) {
-            self.reset(connection, Some(target));
+            self.reset(connection, RedirectTarget::parse(target).as_ref());
             redirected += 1;
         }
         redirected
@@ -130,10 +131,10 @@ impl GrpcServer {
         clients
     }
 
-    fn reset(&self, connection: &Arc<Connection>, redirect: Option<&str>) {
+    fn reset(&self, connection: &Arc<Connection>, redirect: Option<&RedirectTarget>) {
         increment(&self.metrics.resets);
         connection.mark_moving();
-        let target = redirect.and_then(RedirectTarget::parse);
+        let target = redirect.cloned();
         let now = self.clock.now();
         connection.send_request(now, Arc::new(ResetRequest { target, queued_at: now }));
     }

@@ -17,7 +17,7 @@ use muster_cluster::{
 use muster_core::cluster::NodeId;
 use muster_core::cluster::rebalance::{self, Transfer};
 use muster_protocols::async_handler;
-use muster_protocols::grpc::{ConnectionCounts, GrpcServer};
+use muster_protocols::grpc::{ConnectionCounts, GrpcServer, RedirectTarget};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
@@ -158,22 +158,26 @@ fn current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     if call.version == ApiVersion::V2 { reply::json(&connections) } else { reply::data(&connections) }
 }
 
-fn redirect<'a>(call: &'a HttpCall<'_, LoaderApi>) -> Option<&'a str> {
-    call.params.get("redirectAddress")
+fn redirect(call: &HttpCall<'_, LoaderApi>) -> Result<Option<RedirectTarget>, ApiError> {
+    let Some(address) = call.params.get("redirectAddress") else { return Ok(None) };
+    RedirectTarget::parse(address).map(Some).ok_or_else(|| {
+        let text = "'redirectAddress' must be one host and its HTTP port, such as 10.0.0.2:8848";
+        ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, text)
+    })
 }
 
 fn reload_current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let keep: usize = call.params.required("count")?.trim().parse().map_err(|_| {
         ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, "'count' must be a non-negative integer")
     })?;
-    let moved = call.app.grpc.reload(keep, redirect(call));
+    let moved = call.app.grpc.reload(keep, redirect(call)?.as_ref());
     tracing::info!(keep, moved, "asked connections to reconnect elsewhere");
     done_response(call, "success")
 }
 
 fn reload_client(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let id = call.params.required("connectionId")?;
-    let found = call.app.grpc.reload_client(id, redirect(call));
+    let found = call.app.grpc.reload_client(id, redirect(call)?.as_ref());
     tracing::info!(connection = id, found, "asked a connection to reconnect elsewhere");
     done_response(call, "success")
 }
