@@ -233,6 +233,9 @@ pub enum MembershipError {
         /// Node id.
         id: u64,
     },
+    /// An earlier change is not complete, so this one was not made.
+    #[error("another membership change is in progress; check that a quorum is reachable, then try again")]
+    InProgress,
     /// It was not committed in time, but may still be.
     #[error("not committed within {after:?}: a quorum of the voters must be reachable")]
     Timeout {

@@ -12,6 +12,7 @@ mod history_scan;
 mod lag;
 mod load_state;
 pub(crate) mod members;
+mod membership_lock;
 mod participation;
 pub(crate) mod peer_requests;
 pub(crate) mod read;
@@ -78,6 +79,8 @@ pub(crate) struct StoreInner {
     /// See [`Store::set_ready`].
     is_ready: AtomicBool,
     pub(crate) install_space: InstallSpace,
+    /// See [`membership_lock`].
+    membership_mutex: tokio::sync::Mutex<()>,
     /// Background tasks; empty once shutting down.
     tasks: Mutex<Vec<JoinHandle<()>>>,
 }
@@ -147,6 +150,7 @@ impl Store {
                 stall: ArcSwapOption::empty(),
                 is_ready: AtomicBool::new(false),
                 install_space: InstallSpace::default(),
+                membership_mutex: tokio::sync::Mutex::default(),
                 tasks: Mutex::default(),
             }));
             let started = async {
@@ -170,6 +174,7 @@ impl Store {
                 tokio::spawn(supervisor::maintain(Arc::downgrade(&store.0))),
                 tokio::spawn(lag::watch(Arc::downgrade(&store.0), store.0.context.options.stall_timeout)),
                 tokio::spawn(abandoned_uploads::collect(Arc::downgrade(&store.0))),
+                tokio::spawn(membership_lock::complete_interrupted_changes(Arc::downgrade(&store.0))),
                 tokio::spawn(cleanup::run(Arc::downgrade(&store.0))),
                 tokio::spawn(audit_budget::run(Arc::downgrade(&store.0))),
             ];

@@ -3,16 +3,16 @@
 use crate::error::MembershipError;
 use crate::membership::group::RaftGroupId;
 use crate::store::Store;
-use crate::types::{Fatal, Node, NodeId};
+use crate::store::membership_lock::MembershipLock;
+use crate::types::{Node, NodeId};
 use futures_util::future::BoxFuture;
-use openraft::error::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ServerState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Timeout of a membership change, and of one wait for a learner to catch up.
-const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
+/// Timeout of one wait for a learner to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const HEARTBEAT_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -58,27 +58,19 @@ impl Store {
     ) -> BoxFuture<'a, Result<Option<u64>, MembershipError>> {
         Box::pin(async move {
             let existing = self.status().members.into_iter().find(|member| member.id == id);
-            let node = Node::new(address);
-            match &existing {
-                Some(member) if member.address != address => {
-                    self.change_membership(ChangeMembers::SetNodes(BTreeMap::from([(id, node)]))).await?;
+            if existing.as_ref().is_none_or(|member| member.address != address) {
+                let lock = MembershipLock::acquire(self).await?;
+                if existing.is_some() {
+                    self.ensure_member(id)?;
                 }
-                Some(_) => {}
-                None => {
-                    let engine = self.0.engine.load_full();
-                    let added = tokio::time::timeout(
-                        MEMBERSHIP_CHANGE_TIMEOUT,
-                        engine.raft.add_learner(id, node, false),
-                    )
-                    .await;
-                    added
-                        .map_err(|_| MembershipError::Timeout { after: MEMBERSHIP_CHANGE_TIMEOUT })?
-                        .map_err(membership_error)?;
-                }
+                lock.change(ChangeMembers::SetNodes(BTreeMap::from([(id, Node::new(address))]))).await?;
             }
+            // Catching up can take minutes, so other changes may happen meanwhile.
             if !existing.is_some_and(|member| member.voter) {
                 self.wait_for_catch_up(id).await?;
             }
+            let lock = MembershipLock::acquire(self).await?;
+            self.ensure_member(id)?;
             let members = self.status().members;
             let replaced = members.iter().find(|member| member.id != id && member.address == address);
             let mut voters: BTreeSet<NodeId> =
@@ -86,11 +78,11 @@ impl Store {
             let mut voters_changed = voters.insert(id);
             voters_changed |= replaced.is_some_and(|replaced| voters.remove(&replaced.id));
             if voters_changed {
-                self.change_membership(ChangeMembers::ReplaceAllVoters(voters)).await?;
+                lock.change(ChangeMembers::ReplaceAllVoters(voters)).await?;
             }
             let replaced = replaced.map(|replaced| replaced.id);
             if let Some(replaced) = replaced.filter(|replaced| self.has_member(*replaced)) {
-                self.change_membership(ChangeMembers::RemoveNodes(BTreeSet::from([replaced]))).await?;
+                lock.change(ChangeMembers::RemoveNodes(BTreeSet::from([replaced]))).await?;
             }
             Ok(replaced)
         })
@@ -104,8 +96,17 @@ impl Store {
         &self,
         addresses: BTreeMap<u64, String>,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
-        let nodes = addresses.into_iter().map(|(id, address)| (id, Node::new(address))).collect();
-        Box::pin(self.change_membership(ChangeMembers::SetNodes(nodes)))
+        Box::pin(async move {
+            let lock = MembershipLock::acquire(self).await?;
+            addresses.keys().try_for_each(|id| self.ensure_member(*id))?;
+            let nodes = addresses.into_iter().map(|(id, address)| (id, Node::new(address))).collect();
+            lock.change(ChangeMembers::SetNodes(nodes)).await
+        })
+    }
+
+    /// Keeps a change that waited for the lock from undoing a removal.
+    fn ensure_member(&self, id: u64) -> Result<(), MembershipError> {
+        if self.has_member(id) { Ok(()) } else { Err(MembershipError::Unknown { id }) }
     }
 
     fn has_member(&self, id: u64) -> bool {
@@ -119,9 +120,10 @@ impl Store {
         let mut metrics = self.0.engine.load().metrics.clone();
         let caught_up = metrics.wait_for(|metrics| {
             let matched = metrics.replication.as_ref().and_then(|replication| *replication.get(&id)?);
-            matched.map(|log| log.index) >= target_index || metrics.state != ServerState::Leader
+            let is_removed = metrics.membership_config.membership().get_node(&id).is_none();
+            matched.map(|log| log.index) >= target_index || is_removed || metrics.state != ServerState::Leader
         });
-        let waited = tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, caught_up).await;
+        let waited = tokio::time::timeout(CATCH_UP_TIMEOUT, caught_up).await;
         let metrics = waited.map_err(|_| MembershipError::CatchingUp { id })?;
         match metrics.map(|metrics| metrics.state) {
             Ok(ServerState::Leader) => Ok(()),
@@ -137,6 +139,7 @@ impl Store {
     /// Returns [`MembershipError::NoQuorum`] if no reachable quorum would remain, unless `force` is set.
     pub fn remove_member(&self, id: u64, force: bool) -> BoxFuture<'_, Result<usize, MembershipError>> {
         Box::pin(async move {
+            let lock = MembershipLock::acquire(self).await?;
             let members = self.status().members;
             let existing =
                 members.iter().find(|member| member.id == id).ok_or(MembershipError::Unknown { id })?;
@@ -145,19 +148,15 @@ impl Store {
                 .filter(|member| member.voter && member.id != id)
                 .map(|member| member.id)
                 .collect();
-            let leader = self.status().leader.map(|leader| leader.id);
-            if leader != Some(self.node_id()) {
-                return Err(MembershipError::NotLeader { leader });
-            }
             if existing.voter && !force {
                 self.ensure_remaining_quorum(id, &remaining).await?;
             }
             let ids = BTreeSet::from([id]);
             if existing.voter {
-                self.change_membership(ChangeMembers::RemoveVoters(ids.clone())).await?;
+                lock.change(ChangeMembers::RemoveVoters(ids.clone())).await?;
             }
             if self.has_member(id) {
-                self.change_membership(ChangeMembers::RemoveNodes(ids)).await?;
+                lock.change(ChangeMembers::RemoveNodes(ids)).await?;
             }
             Ok(remaining.len())
         })
@@ -183,27 +182,5 @@ impl Store {
         id == self.node_id()
             || context.node_state.recent_report(id).is_some()
             || !context.identity.has_claim_from(id)
-    }
-
-    async fn change_membership(&self, change: ChangeMembers<NodeId, Node>) -> Result<(), MembershipError> {
-        let engine = self.0.engine.load_full();
-        let changed =
-            tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, engine.raft.change_membership(change, false))
-                .await;
-        changed
-            .map_err(|_| MembershipError::Timeout { after: MEMBERSHIP_CHANGE_TIMEOUT })?
-            .map_err(membership_error)?;
-        Ok(())
-    }
-}
-
-fn membership_error(error: RaftError<NodeId, ClientWriteError<NodeId, Node>>) -> MembershipError {
-    match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(leader)) => {
-            MembershipError::NotLeader { leader: leader.leader_id }
-        }
-        RaftError::APIError(error) => MembershipError::Refused { reason: error.to_string() },
-        RaftError::Fatal(Fatal::Stopped) => MembershipError::Refused { reason: "shutting down".into() },
-        RaftError::Fatal(error) => MembershipError::Refused { reason: error.to_string() },
     }
 }

@@ -5,6 +5,7 @@ mod corruption;
 mod damage;
 mod incarnations;
 mod install;
+mod membership;
 mod migration;
 mod mock_network;
 mod quarantine;

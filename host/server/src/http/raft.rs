@@ -107,6 +107,7 @@ async fn remove(store: &Store, request: &RunRaftCommand) -> Result<usize, ApiErr
             MembershipError::Unknown { .. } | MembershipError::NotLeader { .. } => {
                 ApiError::illegal(error.to_string())
             }
+            MembershipError::InProgress => ApiError::unavailable(&error),
             MembershipError::AlreadyBootstrapped { .. }
             | MembershipError::CatchingUp { .. }
             | MembershipError::Timeout { .. }

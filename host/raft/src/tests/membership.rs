@@ -1,0 +1,112 @@
+//! Membership changes that overlap or are interrupted.
+
+use super::cluster::{Member, MemoryNetwork, write};
+use crate::types::Metrics;
+use crate::{MembershipError, Store};
+use futures_util::FutureExt;
+use muster_core::persist::MemoryRows;
+use openraft::ChangeMembers;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::Duration;
+
+/// Starts a group of `N` voters, led by the first.
+async fn start_group<const N: usize>(network: &MemoryNetwork, directory: &Path) -> [Member; N] {
+    let mut members = vec![Member::start(network, directory, 1).await];
+    for id in (2..).take(N - 1) {
+        members.push(Member::start(network, directory, id).await);
+        members[0].store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
+    }
+    members.try_into().ok().unwrap()
+}
+
+async fn wait_for_voters(store: &Store, voters: &[u64]) {
+    let expected = [BTreeSet::from_iter(voters.iter().copied())];
+    let is_applied = |metrics: &Metrics| {
+        *metrics.membership_config.membership().get_joint_config() == expected
+            && metrics.last_applied >= *metrics.membership_config.log_id()
+    };
+    let wait = store.0.engine.load().raft.wait(Some(Duration::from_secs(20)));
+    wait.metrics(is_applied, "the expected voters").await.unwrap();
+}
+
+/// Submits only the first step of a removal, like a leader that dies or a request that is cancelled.
+fn abandon_removal(leader: &Store, id: u64) {
+    let change = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
+    assert!(leader.0.engine.load().raft.change_membership(change, false).now_or_never().is_none());
+}
+
+#[tokio::test]
+async fn concurrent_changes_all_take_effect() {
+    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let [first, _second, _third] = start_group(&network, directory.path()).await;
+    let _fourth = Member::start(&network, directory.path(), 4).await;
+    let leader = &first.store;
+    tokio::try_join!(
+        leader.add_member(4, "10.0.0.4:7848"),
+        leader.remove_member(3, false),
+        leader.move_members([(2, "10.0.1.2:7848".to_owned())].into()),
+    )
+    .unwrap();
+    wait_for_voters(leader, &[1, 2, 4]).await;
+    let addresses: Vec<_> = leader.status().members.into_iter().map(|member| member.address).collect();
+    assert_eq!(addresses, ["10.0.0.1:7848", "10.0.1.2:7848", "10.0.0.4:7848"]);
+}
+
+#[tokio::test]
+async fn concurrent_removals_see_each_other() {
+    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let [first, _second, _third] = start_group(&network, directory.path()).await;
+    let remove = |id| first.store.remove_member(id, false);
+    let results = tokio::join!(remove(3), remove(3), remove(2));
+    assert_eq!(results, (Ok(2), Err(MembershipError::Unknown { id: 3 }), Ok(1)));
+}
+
+#[tokio::test]
+async fn leader_completes_an_interrupted_change() {
+    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let [first, second] = start_group(&network, directory.path()).await;
+    abandon_removal(&first.store, 2);
+    wait_for_voters(&first.store, &[1]).await;
+    second.stop(&network).await;
+    write(&first.store, &mut MemoryRows::default(), "alone").await;
+}
+
+#[tokio::test]
+async fn change_waits_for_an_interrupted_one() {
+    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let [first, _second, _third] = start_group(&network, directory.path()).await;
+    abandon_removal(&first.store, 3);
+    assert_eq!(first.store.remove_member(2, false).await, Ok(1));
+    wait_for_voters(&first.store, &[1]).await;
+    assert_eq!(first.store.status().members.len(), 1);
+}
+
+#[tokio::test]
+async fn waiting_changes_do_not_undo_a_removal() {
+    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let [first, _second, _third] = start_group(&network, directory.path()).await;
+    let leader = &first.store;
+    let (removed, admitted, readdressed, moved) = tokio::join!(
+        leader.remove_member(3, false),
+        leader.add_member(3, "10.0.0.3:7848"),
+        leader.add_member(3, "10.0.1.3:7848"),
+        leader.move_members([(3, "10.0.1.3:7848".to_owned())].into()),
+    );
+    assert_eq!(removed, Ok(2));
+    for error in [admitted.err(), readdressed.err(), moved.err()] {
+        assert_eq!(error, Some(MembershipError::Unknown { id: 3 }));
+    }
+    assert_eq!(leader.status().members.len(), 2);
+}
+
+#[tokio::test]
+async fn change_is_refused_behind_one_without_a_quorum() {
+    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let [first, second, _third] = start_group(&network, directory.path()).await;
+    second.stop(&network).await;
+    abandon_removal(&first.store, 3);
+    assert_eq!(first.store.remove_member(2, false).await, Err(MembershipError::InProgress));
+    let _second = Member::start(&network, directory.path(), 2).await;
+    wait_for_voters(&first.store, &[1, 2]).await;
+}
