@@ -142,6 +142,10 @@ impl NodeState {
         self.reports().get(&member).filter(|(_, at)| at.elapsed() < REPORT_TTL).map(|(report, _)| *report)
     }
 
+    pub(crate) fn has_reported_since(&self, member: NodeId, since: Instant) -> bool {
+        self.reports().get(&member).is_some_and(|(_, at)| *at > since)
+    }
+
     /// Records that a command of `level` was applied.
     pub(crate) fn raise_level(&self, level: u32) {
         self.level.fetch_max(level, Ordering::AcqRel);

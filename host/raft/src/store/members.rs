@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 /// Timeout of one wait for a learner to catch up.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
-const HEARTBEAT_WAIT_TIMEOUT: Duration = Duration::from_secs(1);
+const HEARTBEAT_WAIT_TIMEOUT: Duration = Duration::from_secs(2);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Store {
@@ -163,24 +163,25 @@ impl Store {
     }
 
     async fn ensure_remaining_quorum(&self, id: u64, remaining: &[u64]) -> Result<(), MembershipError> {
-        let deadline = Instant::now() + HEARTBEAT_WAIT_TIMEOUT;
+        // Earlier responses do not count: the member may have stopped since.
+        let started_at = Instant::now();
         loop {
-            let reachable = remaining.iter().filter(|id| self.is_reachable(**id)).count();
+            let reachable = remaining.iter().filter(|id| self.is_reachable(**id, started_at)).count();
             if reachable * 2 > remaining.len() {
                 return Ok(());
             }
-            if Instant::now() > deadline {
+            if started_at.elapsed() > HEARTBEAT_WAIT_TIMEOUT {
                 return Err(MembershipError::NoQuorum { id, left: remaining.len(), reachable });
             }
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Returns whether a member recently responded to a heartbeat. Older releases count as reachable.
-    fn is_reachable(&self, id: u64) -> bool {
+    /// Returns whether a member responded to a heartbeat after `since`. Older releases count as reachable.
+    fn is_reachable(&self, id: u64, since: Instant) -> bool {
         let context = &self.0.context;
         id == self.node_id()
-            || context.node_state.recent_report(id).is_some()
+            || context.node_state.has_reported_since(id, since)
             || !context.identity.has_claim_from(id)
     }
 }

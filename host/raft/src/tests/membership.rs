@@ -110,3 +110,19 @@ async fn change_is_refused_behind_one_without_a_quorum() {
     let _second = Member::start(&network, directory.path(), 2).await;
     wait_for_voters(&first.store, &[1, 2]).await;
 }
+
+#[tokio::test]
+async fn member_that_just_stopped_does_not_count_towards_the_remaining_quorum() {
+    let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
+    let [first, second, _third] = start_group(&network, directory.path()).await;
+    let reported = async {
+        while first.store.0.context.node_state.recent_report(2).is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(20), reported).await.unwrap();
+    second.stop(&network).await;
+    let result = first.store.remove_member(3, false).await;
+    assert_eq!(result, Err(MembershipError::NoQuorum { id: 3, left: 2, reachable: 1 }));
+    write(&first.store, &mut MemoryRows::default(), "still writable").await;
+}
