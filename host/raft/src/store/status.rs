@@ -223,8 +223,9 @@ fn role(metrics: &Metrics) -> RaftRole {
 
 fn members(metrics: &Metrics) -> Vec<Member> {
     let membership = metrics.membership_config.membership();
-    // During a membership change, show the new set of voters.
-    let voters = membership.get_joint_config().last().cloned().unwrap_or_default();
+    // During a membership change, show the set that needs the larger quorum; for a replacement, the new one.
+    let voters =
+        membership.get_joint_config().iter().max_by_key(|voters| voters.len()).cloned().unwrap_or_default();
     let member = |(id, node): (&NodeId, &crate::types::Node)| Member {
         id: *id,
         address: node.addr.clone(),

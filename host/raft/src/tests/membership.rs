@@ -107,6 +107,7 @@ async fn change_is_refused_behind_one_without_a_quorum() {
     second.stop(&network).await;
     abandon_removal(&first.store, 3);
     assert_eq!(first.store.remove_member(2, false).await, Err(MembershipError::InProgress));
+    assert_eq!(first.store.status().members.iter().filter(|member| member.voter).count(), 3);
     let _second = Member::start(&network, directory.path(), 2).await;
     wait_for_voters(&first.store, &[1, 2]).await;
 }
