@@ -215,6 +215,9 @@ class Release:
         pod.wait_for(*self.probe("startupProbe"))
         eventually(lambda: (pod.attempt(*probe).returncode == 0) == is_ready, pod.log)
         pod.run(*self.probe("livenessProbe"))
+        self.report_ready(ordinal, is_ready=is_ready)
+
+    def report_ready(self, ordinal: int, *, is_ready: bool) -> None:
         status = {"status": {"conditions": [{"type": "Ready", "status": str(is_ready)}]}}
         self.api.call("PATCH", f"{CORE}/pods/{self.pod(ordinal)['metadata']['name']}/status", status)
 

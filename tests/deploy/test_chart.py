@@ -158,6 +158,27 @@ class Installed(unittest.TestCase):
         release.reconcile()
         self.assertEqual(len(settings_maps(self.api, "typo")), 1)
 
+    def test_an_upgrade_restarts_no_member_while_another_is_not_ready(self):
+        release = Release(self.api, "down")
+        run(*release.helm_upgrade())
+        for ordinal in range(3):
+            self.api.call("POST", f"{CORE}/pods", release.pod(ordinal))
+
+        def report(*ready):
+            for ordinal in range(3):
+                release.report_ready(ordinal, is_ready=ordinal in ready)
+
+        report(1, 2)
+        template = release.stateful_set()["spec"]["template"]
+        self.assertIn("not ready (down-muster-0)", refusal(*release.helm_upgrade("settings=# first")))
+        run(*release.helm_upgrade("nacosService.name=restarts-no-pod"))
+        self.assertEqual(release.stateful_set()["spec"]["template"], template)
+        run(*release.helm_upgrade("settings=# first", "forceUpdate=true"))
+        # The pod that is replaced first may be down, and a cluster without a quorum can be repaired.
+        for ready in [(0, 1), (1,)]:
+            report(*ready)
+            run(*release.helm_upgrade(f"settings=# with {len(ready)} members"))
+
     def test_a_pod_of_chart_0_3_keeps_its_settings(self):
         release = Release(self.api, "old")
         run(*release.helm_upgrade("settings=# first"))

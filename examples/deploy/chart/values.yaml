@@ -131,6 +131,8 @@ readinessProbe:
 
 # The pause between members in a rolling update, in which clients reconnect and register again.
 minReadySeconds: 15
+# Allows an upgrade that restarts members while another is not ready, which can cost the quorum. Set it for one upgrade only.
+forceUpdate: false
 # Longer than http.shutdown-timeout.
 terminationGracePeriodSeconds: 30
 

@@ -26,18 +26,44 @@
 {{- fail "two members without persistence lose their quorum for good when one pod is replaced: run one or three" }}
 {{- end }}
 
+{{- $existing := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $running := dig "spec" "replicas" 0 $existing | int }}
+{{- $ready := list }}
+{{- range $ordinal := until $running }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name $ordinal) }}
+{{- range dig "status" "conditions" list $pod }}
+{{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}
+{{- $ready = append $ready $ordinal }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- /*
+With the policy Parallel, an update replaces the highest ordinal at once, whatever the state of the others. That pod
+itself may be down, as after invalid settings. Without a ready majority there is no quorum to protect.
+*/}}
+{{- $kept := min $count $running | int }}
+{{- $down := list }}
+{{- range $ordinal := until $kept }}
+{{- if not (has $ordinal $ready) }}
+{{- $down = append $down (printf "%s-%d" $name $ordinal) }}
+{{- end }}
+{{- end }}
+{{- $others := without $down (printf "%s-%d" $name (sub $kept 1)) }}
+{{- $checksum := dig "metadata" "annotations" "checksum/pod-template" "" $existing }}
+{{- $replacesPods := ne $checksum (include "muster.podTemplate" . | sha256sum) }}
+{{- if and $replacesPods $others (lt (mul 2 (len $down)) $kept) (not .Values.forceUpdate) }}
+{{- fail (printf "this upgrade would restart members while others are not ready (%s), which can cost the quorum. Repair those first. If the upgrade is the repair, set forceUpdate=true for it" (join ", " $others)) }}
+{{- end }}
+
 {{- /*
 The Raft group never shrinks by itself, so a member must be removed from it before its pod is deleted.
 A removed member is not ready, which is how the chart can tell.
 */}}
 {{- $serving := list }}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
-{{- range $ordinal := untilStep $count $running 1 }}
-{{- $pod := printf "%s-%d" $name $ordinal }}
-{{- range lookup "v1" "Pod" $.Release.Namespace $pod | dig "status" "conditions" list }}
-{{- if and (eq .type "Ready") (eq .status "True") }}
-{{- $serving = prepend $serving $pod }}
-{{- end }}
+{{- range $ordinal := $ready }}
+{{- if ge $ordinal $count }}
+{{- $serving = prepend $serving (printf "%s-%d" $name $ordinal) }}
 {{- end }}
 {{- end }}
 {{- if $serving }}

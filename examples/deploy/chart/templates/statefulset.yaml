@@ -4,6 +4,9 @@ metadata:
   name: {{ include "muster.fullname" . }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "muster.labels" . | nindent 4 }}
+  annotations:
+    {{- /* Tells checks.yaml whether an upgrade replaces the pods. */}}
+    checksum/pod-template: {{ include "muster.podTemplate" . | sha256sum | quote }}
 spec:
   replicas: {{ int .Values.replicaCount }}
   serviceName: {{ include "muster.fullname" . }}-headless
@@ -12,8 +15,19 @@ spec:
   minReadySeconds: {{ int .Values.minReadySeconds }}
   selector:
     matchLabels: {{- include "muster.selectorLabels" . | nindent 6 }}
-  {{- /* Nothing below may depend on replicaCount, so that scaling restarts no member. */}}
   template:
+    {{- include "muster.podTemplate" . }}
+  {{- if .Values.persistence.enabled }}
+  volumeClaimTemplates:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
+        name: data
+      spec: {{- include "muster.claimSpec" . | nindent 8 }}
+  {{- end }}
+
+{{- /* Must not depend on replicaCount, so that scaling restarts no member. */}}
+{{- define "muster.podTemplate" }}
     metadata:
       labels: {{- merge (include "muster.labels" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
       {{- with .Values.podAnnotations }}
@@ -121,11 +135,4 @@ spec:
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
-  {{- if .Values.persistence.enabled }}
-  volumeClaimTemplates:
-    - apiVersion: v1
-      kind: PersistentVolumeClaim
-      metadata:
-        name: data
-      spec: {{- include "muster.claimSpec" . | nindent 8 }}
-  {{- end }}
+{{- end }}
