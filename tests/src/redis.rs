@@ -35,8 +35,18 @@ impl Redis {
     /// If it fails to start.
     #[track_caller]
     pub fn start(options: &[&str]) -> Self {
+        Self::start_on(free_port(), options)
+    }
+
+    /// Starts a killed server again, as an empty primary.
+    #[track_caller]
+    pub fn restart(&mut self) {
+        *self = Self::start_on(self.port, &[]);
+    }
+
+    #[track_caller]
+    fn start_on(port: u16, options: &[&str]) -> Self {
         let directory = TempDir::with_prefix("muster-redis-").expect("a temporary directory");
-        let port = free_port();
         let mut command = Command::new("redis-server");
         command
             .current_dir(directory.path())

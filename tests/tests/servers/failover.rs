@@ -194,6 +194,20 @@ fn clients_and_alerts_follow_a_redis_switchover_and_failover() {
     observers.step(&[second.port], || first.replicate_from(&second));
     observers.step(&[], || second.kill());
     observers.step(&[first.port], || first.promote());
+
+    // The crashed primary returns, and nobody has demoted it yet.
+    second.restart();
+    let explain = format!("/nacos/v3/admin/muster/explain?serviceName=db&ip=127.0.0.1&port={}", second.port);
+    eventually(DEADLINE, || {
+        let verdict = observers.node.get(&explain).data()["probe"]["last"].take();
+        ensure(verdict["code"] == "host.second-primary", || verdict.to_string())
+    });
+    second.replicate_from(&first);
+    eventually(DEADLINE, || {
+        let list = observers.client.changes("db").pop().expect("a list");
+        ensure(list.hosts.contains(&format!("127.0.0.1:{}=true", second.port)), || format!("{list:?}"))
+    });
+    observers.wait_for_primaries();
 }
 
 #[test]

@@ -200,9 +200,10 @@ impl Naming {
     }
 
     /// Handles the result of a probe. A health transition is proposed, and takes effect once committed.
-    pub fn complete_probe(&mut self, now: Millis, id: TargetId, report: ProbeReport) {
+    pub fn complete_probe(&mut self, now: Millis, id: TargetId, mut report: ProbeReport) {
         let Some((instance, service)) = self.instance_of(id) else { return };
         let check = self.resolve_check(&service, &instance.cluster);
+        self.hold_returning_primary(&service, &instance, &mut report.verdict);
         let verdict = report.verdict.clone();
         let mut has_new_role = false;
         if self.checks_here(id) {

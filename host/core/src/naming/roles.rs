@@ -11,6 +11,33 @@ use crate::roles;
 const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
 impl Naming {
+    /// Fails a primary that returns while another is healthy, in a service that declares a single one: it has probably
+    /// been replaced, and would lose the writes that it accepts. The verdict has no role, so no client selects it by that.
+    ///
+    /// An instance that was last seen in another role has been promoted, and is not held back.
+    pub(super) fn hold_returning_primary(
+        &self,
+        service: &ServiceKey,
+        instance: &Instance,
+        verdict: &mut Verdict,
+    ) {
+        let was_promoted = || {
+            let published = self.published_facts(service, instance);
+            let mut known = [KEY_ROLE, KEY_REJECTED_ROLE].into_iter().filter_map(|key| published.get(key));
+            known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
+        };
+        if matches!(verdict.outcome, Outcome::Passed | Outcome::Warning)
+            && roles::reported(verdict) == Some(PRIMARY)
+            && self.declares_single_primary(service)
+            && !self.is_healthy(service, instance)
+            && !was_promoted()
+            && self.has_other_primary(service, instance)
+        {
+            let message = "the server has returned as a primary, but another instance is the primary";
+            *verdict = Verdict::from_host(Outcome::Failed, "host.second-primary", message);
+        }
+    }
+
     /// Records the role in a verdict, and returns whether it has changed. Such a verdict sets the health at
     /// once: thresholds, damping and second opinions guard against noise, which a server's own report is not.
     pub(super) fn track_role(

@@ -103,6 +103,33 @@ fn frozen_single_primary_yields_to_its_successor() {
 }
 
 #[test]
+fn returning_primary_stays_unhealthy_while_another_is_healthy() {
+    let after_return = || {
+        let mut node = pair(SINGLE_PRIMARY);
+        check(&mut node, 1, FailedNow, &[]);
+        check(&mut node, 2, Passed, PRIMARY);
+        for _ in 0..5 {
+            check(&mut node, 1, Passed, PRIMARY);
+            assert_eq!((shown(&node), role(&node, 1)), (vec![2], None));
+        }
+        node
+    };
+    let mut node = after_return();
+    check(&mut node, 1, Passed, REPLICA);
+    assert_eq!(shown(&node), [1, 2], "it was demoted");
+
+    let mut node = after_return();
+    check(&mut node, 1, Failed, REPLICA);
+    check(&mut node, 1, Passed, PRIMARY);
+    assert_eq!(shown(&node), [1, 2], "it was demoted and promoted");
+
+    let mut node = after_return();
+    check(&mut node, 2, FailedNow, &[]);
+    (0..3).for_each(|_| check(&mut node, 1, Passed, PRIMARY));
+    assert_eq!(shown(&node), [1], "its successor has died");
+}
+
+#[test]
 fn new_instance_of_a_single_primary_service_is_checked_at_once() {
     let mut node = node(SINGLE_PRIMARY, &[1]);
     node.run_to(100);
