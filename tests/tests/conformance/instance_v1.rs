@@ -1,10 +1,11 @@
 //! The v1 instance API.
 
 use crate::common::{
-    LONG_LIVED, SHORT_TIMEOUT, admin_list, deregister, grpc_subscribe, host, list, listed_hosts, node,
-    register, secs, set_switch, wait_listed,
+    LONG_LIVED, SHORT_TIMEOUT, admin_list, deregister, grpc_register, grpc_subscribe, host, list,
+    listed_hosts, node, register, secs, set_switch, wait_listed,
 };
-use muster_tests::{Config, Node, Request, Stopwatch, addr, encode, name};
+use muster_tests::grpc::SETUP;
+use muster_tests::{Config, Grpc, Node, Request, Stopwatch, addr, encode, name};
 use serde_json::json;
 
 #[test]
@@ -261,6 +262,13 @@ fn n085_statuses() {
     assert_eq!(reply.json(), json!({"ips": [format!("{ip}:8080_true")]}));
 }
 
+/// Registers an instance over gRPC, sets `overrides`, and loses the connection. Unlike in Nacos, a deregistration would end them.
+fn override_and_lose(node: &Node, service: &str, ip: &str, overrides: &str) {
+    let client = Grpc::connect(node.grpc()).set_up(SETUP);
+    grpc_register(&client, service, ip);
+    node.put(format!("/nacos/v1/ns/instance?serviceName={service}&ip={ip}&port=8080&{overrides}")).ok();
+}
+
 /// Uses Nacos's default of 60 s. A second instance keeps the service from becoming empty.
 #[test]
 fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
@@ -268,9 +276,7 @@ fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
     let (quick, late, permanent) = (addr(), addr(), addr());
     register(node(), &s, &permanent, LONG_LIVED);
     for ip in [&quick, &late] {
-        register(node(), &s, ip, LONG_LIVED);
-        node().put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&weight=5")).ok();
-        deregister(node(), &s, ip, "");
+        override_and_lose(node(), &s, ip, "weight=5");
     }
     let clock = Stopwatch::start();
     wait_listed(node(), &s, SHORT_TIMEOUT, &[&format!("{permanent}:8080=true")]);
@@ -292,9 +298,7 @@ fn n086_n087_an_overlay_outlives_its_instance_by_60_seconds() {
 #[test]
 fn n087_restarted_instance_with_a_subscriber_stays_disabled() {
     let (s, ip) = (name("orders"), addr());
-    register(node(), &s, &ip, LONG_LIVED);
-    node().put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&enabled=false")).ok();
-    deregister(node(), &s, &ip, "");
+    override_and_lose(node(), &s, &ip, "enabled=false");
     let (clock, subscriber) = (Stopwatch::start(), crate::common::client());
     grpc_subscribe(&subscriber, &s);
     register(node(), &s, &ip, LONG_LIVED);
@@ -309,9 +313,7 @@ fn n086_overlay_expiry_is_configurable() {
     let node = Node::with(Config::new().text("naming", "metadata-expiry", "1s"));
     let (s, ip, permanent) = (name("orders"), addr(), addr());
     register(&node, &s, &permanent, LONG_LIVED);
-    register(&node, &s, &ip, LONG_LIVED);
-    node.put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&weight=5")).ok();
-    deregister(&node, &s, &ip, "");
+    override_and_lose(&node, &s, &ip, "weight=5");
     Stopwatch::start().sleep_until(secs(8.0));
     register(&node, &s, &ip, LONG_LIVED);
     let list = list(&node, &s, "");

@@ -1,9 +1,10 @@
 //! Operators' overrides: the part of an overlay that health checks did not write.
 
-use super::Naming;
+use super::{Effect, Naming};
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, KEY_CHECKED, KEY_WARNING, Metadata, Overlay};
-use std::collections::BTreeMap;
+use crate::persist::Command;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 /// An instance as its client registered it, and the values that operators set instead.
@@ -74,6 +75,30 @@ impl Naming {
             Some((id, OverriddenInstance { registered: instance.clone(), overrides }))
         };
         published.chain(self.registry.last_known.instances(service)).filter_map(with_overrides).collect()
+    }
+
+    /// Proposes to remove the overrides of `instances`, which their client has deregistered, so that they do not apply to
+    /// the next process at that address. Those of an instance that is still published stay. If the proposal fails, they
+    /// expire like those of a lost instance.
+    pub(super) fn end_overrides(&mut self, service: &ServiceKey, instances: &[Arc<Instance>]) {
+        if !self.registry.overlays.contains_key(service) {
+            return;
+        }
+        let mut ended = HashMap::new();
+        for instance in instances {
+            let metadata_id = instance.metadata_id();
+            if let overlay @ Some(_) = self.overlay_without(service, &metadata_id, &OverrideField::ALL) {
+                let command = Command::SetOverlay { service: service.clone(), metadata_id, overlay };
+                ended.insert(instance.sort_key(), command);
+            }
+        }
+        if let Some(entry) = self.registry.services.get(service).filter(|_| !ended.is_empty()) {
+            for instance in entry.publications.values().flat_map(|publication| publication.instances.iter()) {
+                ended.remove(&instance.sort_key());
+            }
+        }
+        let commands = instances.iter().filter_map(|instance| ended.remove(&instance.sort_key()));
+        self.effects.extend(commands.map(|command| Effect::Propose { command, transitions: Vec::new() }));
     }
 
     /// Returns an instance's overlay without the overrides of `fields`, or `None` if it has none of them.

@@ -101,18 +101,20 @@ impl Naming {
         self.touch_client(now, client);
         let heartbeat_state = if with_ids == current {
             self.registry.publication(client, service).and_then(|unchanged| {
-                unchanged.touch(now);
+                unchanged.touch(now, Millis(self.switches.client_beat_interval));
                 unchanged.heartbeat_state()
             })
         } else {
             self.inherit_overrides(service, &with_ids, true);
             let (beat_due, target) =
-                previous.map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();
+                previous.as_ref().map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();
             let publication = Publication { beat_due, target, usage, ..Publication::new(now, with_ids) };
             let heartbeat_state = self.registry.publish(now, client, service, true, publication);
             if target.is_some() || self.may_have_check(service) {
                 self.sync_target(now, client, service);
             }
+            // An SDK deregisters part of a batch by registering the rest.
+            self.end_overrides(service, current);
             self.mark_changed(now, service);
             heartbeat_state
         };
@@ -154,7 +156,21 @@ impl Naming {
             let addresses: HashSet<_> =
                 published.map(|instance| (&*instance.ip, instance.port)).chain(address).collect();
             self.remove_deregistered_copies(now, client, service, &addresses);
+            if let Some(previous) = &previous {
+                self.end_overrides(service, &previous.instances);
+            }
         }
+    }
+
+    /// Returns the connections that publish an instance at `ip:port`, including those that have ended.
+    pub fn connections_at(&self, service: &ServiceKey, ip: &str, port: u16) -> Vec<ClientId> {
+        let entry = self.registry.services.get(service).filter(|entry| entry.may_list(ip, port));
+        let publications = entry.into_iter().flat_map(|entry| &entry.publications);
+        let found = publications.filter(|(client, publication)| {
+            matches!(client, ClientId::Connection(_))
+                && publication.instances.iter().any(|instance| instance.ip == ip && instance.port == port)
+        });
+        found.map(|(client, _)| client.clone()).collect()
     }
 
     /// Adds the client of a new connection.

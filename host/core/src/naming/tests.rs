@@ -1,6 +1,7 @@
 //! Tests of the naming state in virtual time.
 
 use super::*;
+use crate::cluster::fitness::{Defect, Fitness};
 use crate::cluster::{MemberView, NodeId};
 use crate::health::{CheckOverrides, CheckRule, CheckRules};
 use crate::instance::{Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, KEY_ID_GENERATOR, Metadata, Overlay};
@@ -13,6 +14,7 @@ mod check_rules;
 mod denied_targets;
 mod ephemeral_checks;
 mod facts;
+mod fitness;
 mod flapping;
 mod last_known;
 mod parked;
@@ -492,16 +494,50 @@ fn n107_client_and_publications_expire_after_180_s_idle() {
 }
 
 #[test]
-fn n068_n069_an_overlay_survives_registration_and_deregistration() {
+fn n068_n069_an_overlay_survives_registration_and_the_loss_of_its_client() {
     let mut node = node();
     node.register(at(80));
     let overlay = Some(Overlay { weight: Some(5.0), enabled: Some(false), ..Overlay::default() });
     node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
-    node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 80, true), &web()));
+    node.step(|naming, now| naming.disconnect(now, &ClientId::address(IP, 80, true)));
     node.run_to(30_000);
     node.register(at(80));
     let listed = node.published[&web()].instances[0].clone();
     assert_eq!((listed.weight, listed.enabled), (5.0, false));
+}
+
+#[test]
+fn overrides_end_when_the_last_client_of_their_instance_deregisters() {
+    type Ending = fn(&mut Naming, Millis, [&ClientId; 2]);
+    let endings: [(Ending, bool); 4] = [
+        (|naming, now, [first, _]| naming.deregister(now, first, &web()), true),
+        (|naming, now, [first, _]| naming.register(now, first, &web(), at(81)).unwrap(), true),
+        (
+            |naming, now, [first, second]| {
+                naming.detach(now, first);
+                naming.deregister_at(now, second, &web(), Some((IP, 80)));
+            },
+            true,
+        ),
+        (
+            |naming, now, [first, second]| {
+                naming.register(now, second, &web(), at(80)).unwrap();
+                naming.deregister(now, first, &web());
+            },
+            false,
+        ),
+    ];
+    for (index, (ending, is_enabled)) in endings.into_iter().enumerate() {
+        let (mut node, clients) = (node(), ["1_x_1", "2_x_2"].map(|id| ClientId::Connection(id.into())));
+        node.step(|naming, now| {
+            naming.batch_register(now, &clients[0], &web(), vec![at(80), at(81)]).unwrap()
+        });
+        let overlay = Some(Overlay { enabled: Some(false), ..Overlay::default() });
+        node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
+        node.step(|naming, now| ending(naming, now, clients.each_ref()));
+        node.register(at(80));
+        assert_eq!(node.published[&web()].instances[0].enabled, is_enabled, "ending {index}");
+    }
 }
 
 #[test]
@@ -510,7 +546,7 @@ fn n086_n087_overlay_expires_60_s_after_its_instance() {
     node.register(at(80));
     let overlay = Some(Overlay { weight: Some(5.0), ..Overlay::default() });
     node.propose(Command::SetOverlay { service: web(), metadata_id: at(80).metadata_id(), overlay });
-    node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 80, true), &web()));
+    node.step(|naming, now| naming.disconnect(now, &ClientId::address(IP, 80, true)));
     node.run_to(59_000);
     assert_eq!(node.rows.0.len(), 1);
     node.run_to(66_000);
@@ -654,7 +690,7 @@ fn node_with_second_opinions() -> TestNode {
 }
 
 fn node_with_second_opinions_and(overrides: CheckOverrides) -> TestNode {
-    let overrides = CheckOverrides { fall: Some(2), second_opinions: Some(2), ..overrides };
+    let overrides = CheckOverrides { fall: Some(2), ..overrides };
     let rules = CheckRules::new(vec![CheckRule { overrides, ..CheckRule::default() }]);
     let mut node = TestNode::new(NamingOptions { rules, ..NamingOptions::default() });
     node.naming.join(NodeId(1));
@@ -703,7 +739,7 @@ fn second_opinions_can_overrule_a_failure() {
 }
 
 #[test]
-fn lost_opinion_request_is_retried_and_isolated_node_decides_alone() {
+fn lost_opinion_request_is_retried_and_node_without_serving_peers_decides_alone() {
     let mut node = node_with_second_opinions();
     fail_twice(&mut node);
     let (lost, _) = node.opinion_requests.pop().unwrap();

@@ -199,6 +199,29 @@ fn a_registration_after_a_failover_replaces_the_stale_copy() {
 }
 
 #[test]
+fn a_second_reconnect_keeps_the_stale_copy() {
+    for (outage, _) in OUTAGES {
+        let mut trio = after_outage(outage, &[(80, 1)]);
+        trio.assert_unchanged(&[(80, 1)], |trio| {
+            trio.register(1, &connection("a", 2), &[(80, 1)]);
+            trio.advance(1);
+            trio.step(1, |naming, now| naming.disconnect(now, &connection("a", 2)));
+            trio.advance(20);
+        });
+    }
+}
+
+#[test]
+fn a_deregistration_removes_a_stale_copy_that_was_being_replaced() {
+    let mut trio = after_outage(Trio::detach_at_first, &[(80, 1)]);
+    trio.register(1, &connection("a", 2), &[(80, 1)]);
+    trio.advance(1);
+    trio.deregister(1, &connection("a", 2), 80);
+    trio.advance(3);
+    trio.assert_lists(0..3, &[]);
+}
+
+#[test]
 fn a_lagging_member_gets_new_registrations_before_the_removal_of_their_copies() {
     // Fewer than a message, several messages, and more than a round of cleanup.
     for count in [1, 1_000, 17_000] {

@@ -50,6 +50,18 @@ struct Suspect {
     /// A newer version ends the suspicion.
     version: Version,
     inquiries: u8,
+    reason: Suspicion,
+}
+
+/// Why a copy is a suspect. Of several reasons, the last one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Suspicion {
+    /// A client of this node publishes the same instances. The suspicion ends if that client goes.
+    Replaced,
+    /// Its member has been absent too long.
+    Expired,
+    /// A client has deregistered its address.
+    Deregistered,
 }
 
 impl Naming {
@@ -132,7 +144,7 @@ impl Naming {
     pub(in crate::naming) fn suspect_replaced(&mut self, now: Millis) {
         while let Some(service) = self.distro.as_mut().and_then(|distro| distro.stale.contested.pop_first()) {
             for key in self.duplicates(now, &service) {
-                self.suspect(now, key);
+                self.suspect(now, key, Suspicion::Replaced);
             }
         }
     }
@@ -144,7 +156,7 @@ impl Naming {
         }
         let duplicates = self.registry.services.keys().flat_map(|service| self.duplicates(now, service));
         for key in duplicates.filter(|key| self.is_holder_down(key)).collect::<Vec<_>>() {
-            self.suspect(now, key);
+            self.suspect(now, key, Suspicion::Replaced);
         }
     }
 
@@ -199,15 +211,26 @@ impl Naming {
         };
         let (orphans, others): (BTreeSet<_>, BTreeSet<_>) =
             copies.map(|(other, _)| PublicationKey::new(other, service)).partition(is_orphan);
-        orphans.iter().for_each(|key| self.remove_copy(now, key, "it was deregistered at another member"));
-        others.into_iter().for_each(|key| self.suspect(now, key));
+        orphans.iter().for_each(|key| self.remove_deregistered_copy(now, key));
+        others.into_iter().for_each(|key| self.suspect(now, key, Suspicion::Deregistered));
+    }
+
+    fn remove_deregistered_copy(&mut self, now: Millis, key: &PublicationKey) {
+        let copy = self.registry.publication(&key.client, &key.service).map(|copy| copy.instances.clone());
+        self.remove_copy(now, key, "it was deregistered over another connection");
+        if let Some(instances) = copy {
+            self.end_overrides(&key.service, &instances);
+        }
     }
 
     /// Starts the inquiries about a copy, unless they are under way.
-    pub(super) fn suspect(&mut self, now: Millis, key: PublicationKey) {
+    pub(super) fn suspect(&mut self, now: Millis, key: PublicationKey, reason: Suspicion) {
         let (Some(version), Some(distro)) = (self.live_version(&key), &mut self.distro) else { return };
-        if distro.stale.suspects.get(&key).is_none_or(|suspect| suspect.version != version) {
-            distro.stale.suspects.insert(key, Suspect { version, inquiries: 0 });
+        match distro.stale.suspects.get_mut(&key).filter(|suspect| suspect.version == version) {
+            Some(suspect) => suspect.reason = suspect.reason.max(reason),
+            None => {
+                distro.stale.suspects.insert(key, Suspect { version, inquiries: 0, reason });
+            }
         }
         distro.stale.inquire_at.get_or_insert(now);
     }
@@ -228,7 +251,7 @@ impl Naming {
             return;
         }
         let mut suspects = std::mem::take(&mut distro.stale.suspects);
-        let mut budget = self.cleanup_budget();
+        let (mut budget, mut replaced) = (self.cleanup_budget(), HashMap::new());
         suspects.retain(|key, suspect| {
             if budget == 0 {
                 return true;
@@ -238,7 +261,13 @@ impl Naming {
                 return false;
             }
             if suspect.inquiries == MAX_INQUIRIES {
-                self.remove_copy(now, key, "no member holds its connection");
+                match suspect.reason {
+                    Suspicion::Replaced if !self.is_still_replaced(now, key, &mut replaced) => {}
+                    Suspicion::Replaced | Suspicion::Expired => {
+                        self.remove_copy(now, key, "no member holds its connection");
+                    }
+                    Suspicion::Deregistered => self.remove_deregistered_copy(now, key),
+                }
                 return false;
             }
             suspect.inquiries += 1;
@@ -249,6 +278,23 @@ impl Naming {
             distro.stale.inquire_at = (!suspects.is_empty()).then_some(now + INQUIRY_INTERVAL);
             distro.stale.suspects = suspects;
         }
+    }
+
+    /// Returns whether a live client of this node still replaces a copy. One that reconnects twice in a row does not,
+    /// and needs the copy until it registers again. `cache` has the replaced copies of the services seen in this round.
+    fn is_still_replaced(
+        &mut self,
+        now: Millis,
+        key: &PublicationKey,
+        cache: &mut HashMap<ServiceKey, BTreeSet<PublicationKey>>,
+    ) -> bool {
+        let replaced = cache.entry(key.service.clone()).or_insert_with(|| {
+            if self.dirty.contains(&key.service) {
+                self.refresh(now, &key.service);
+            }
+            self.duplicates(now, &key.service).into_iter().collect()
+        });
+        replaced.contains(key)
     }
 
     fn remove_copy(&mut self, now: Millis, key: &PublicationKey, reason: &str) {
