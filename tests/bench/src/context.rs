@@ -6,7 +6,7 @@ use crate::peers::Peers;
 use crate::report::Report;
 
 /// File descriptors that a process needs besides its client connections.
-const RESERVED_FILES: usize = 500;
+const RESERVED_FILES: usize = 600;
 
 #[derive(Debug)]
 pub(crate) struct Context {
@@ -26,8 +26,8 @@ impl Context {
         if self.quick { quick } else { full }
     }
 
-    /// Returns the number of connections that fit within the open file limit.
+    /// Returns the number of connections that fit within the open file limit, of which a node gives gRPC about three fifths.
     pub(crate) fn max_connections(&self) -> usize {
-        self.open_files.saturating_sub(RESERVED_FILES).max(1)
+        (self.open_files / 5 * 3).saturating_sub(RESERVED_FILES).max(1)
     }
 }

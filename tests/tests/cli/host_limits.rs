@@ -8,13 +8,14 @@ use muster_tests::target::TcpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Http, eventually};
 use std::fs::{self, Permissions};
+use std::net::TcpStream;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// Starts a node in `dir` from a shell that runs `prelude` first.
 fn start_after(prelude: &str, dir: &Path) -> (Process, Http) {
-    let serve = command(&Config::new().with_port(free_port), dir);
+    let serve = command(&Config::new().set("raft", "snapshot-after", "100").with_port(free_port), dir);
     let mut shell = Command::new("bash");
     shell
         .args(["-c", &format!("{prelude} && exec \"$@\""), "bash"])
@@ -65,4 +66,26 @@ fn the_plugin_pool_fits_itself_to_memory_limits() {
         });
         assert!(node.log.text().contains("using a smaller pool"), "{}", node.log.text());
     }
+}
+
+#[test]
+fn more_connections_than_file_descriptors_end_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut node, http) = start_after("ulimit -n 256", dir.path());
+    let connect =
+        |port| (0..300).map(move |_| TcpStream::connect((http.addr.ip(), port)).expect("a connection"));
+    let _flood: Vec<_> = [http.addr.port(), http.addr.port() + 1000].into_iter().flat_map(connect).collect();
+    assert_eq!(http.get("/nacos/actuator/health/liveness").status, 200);
+    // A write needs the place of a connection that has been idle for a second.
+    let publish = |number: u32| http.post(format!("/nacos/v1/cs/configs?dataId=a&group=G&content={number}"));
+    eventually(DEADLINE, || ensure(publish(0).status == 200, || "no connection is idle".into()));
+    for number in 1..=250 {
+        publish(number).is(200, "true");
+    }
+    let log = node.log.text();
+    assert!(
+        log.contains("the limit of open files is too low") && !log.contains("Too many open files"),
+        "{log}"
+    );
+    assert_eq!(node.exit_status(), None, "{log}");
 }

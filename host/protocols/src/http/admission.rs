@@ -14,8 +14,6 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Maximum number of connections beyond the limit. Each serves one request.
-const MAX_RESERVE_CONNECTIONS: usize = 256;
 /// Time without a request after which a connection is idle. Before that, a request is probably in transit.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
 /// Minimum time between two warnings that the limit is reached.
@@ -60,6 +58,7 @@ type Pool = Arc<Mutex<ConnectionsByAddress<Arc<ConnectionActivity>>>>;
 /// The connections of the HTTP port.
 pub(super) struct ConnectionAdmission {
     limit: usize,
+    reserve_limit: usize,
     regular: Pool,
     reserve: Pool,
     last_warning: Option<Instant>,
@@ -81,8 +80,8 @@ impl Drop for AdmissionPermit {
 }
 
 impl ConnectionAdmission {
-    pub(super) fn new(limit: usize) -> Self {
-        Self { limit, regular: Pool::default(), reserve: Pool::default(), last_warning: None }
+    pub(super) fn new(limit: usize, reserve_limit: usize) -> Self {
+        Self { limit, reserve_limit, regular: Pool::default(), reserve: Pool::default(), last_warning: None }
     }
 
     /// Admits a connection from `address`, evicting another one if necessary.
@@ -91,7 +90,7 @@ impl ConnectionAdmission {
         let is_reserve = is_full && !self.try_evict(address, now);
         let pool = if is_reserve { &self.reserve } else { &self.regular };
         let mut connections = lock(pool);
-        if is_reserve && connections.len() >= MAX_RESERVE_CONNECTIONS {
+        if is_reserve && connections.len() >= self.reserve_limit {
             let oldest = connections.heaviest().next().map(|(ticket, _)| ticket);
             evict(&mut connections, oldest);
         }
@@ -141,7 +140,7 @@ mod tests {
 
     #[test]
     fn idle_connection_of_the_heaviest_address_is_evicted_first() {
-        let mut admission = ConnectionAdmission::new(4);
+        let mut admission = ConnectionAdmission::new(4, 256);
         let permits = [2, 1, 1, 1].map(|host| admit(&mut admission, host));
         permits[1].activity.in_flight.fetch_add(1, Ordering::Relaxed);
         let later = Instant::now() + IDLE_AFTER;
@@ -152,7 +151,7 @@ mod tests {
 
     #[test]
     fn busy_connections_are_evicted_only_for_an_address_below_its_share() {
-        let mut admission = ConnectionAdmission::new(4);
+        let mut admission = ConnectionAdmission::new(4, 256);
         let permits = [1; 4].map(|host| admit(&mut admission, host));
         let later = [1, 2, 2, 2].map(|host| admit(&mut admission, host));
         assert_eq!(later.each_ref().map(|permit| permit.is_reserve), [true, false, false, true]);
@@ -161,9 +160,8 @@ mod tests {
 
     #[test]
     fn one_address_may_use_the_whole_limit_and_the_reserve_is_bounded() {
-        let mut admission = ConnectionAdmission::new(5_000);
-        let permits: Vec<_> =
-            (0..5_002 + MAX_RESERVE_CONNECTIONS).map(|_| admit(&mut admission, 1)).collect();
+        let mut admission = ConnectionAdmission::new(5_000, 256);
+        let permits: Vec<_> = (0..5_002 + 256).map(|_| admit(&mut admission, 1)).collect();
         assert_eq!(permits.iter().position(|permit| permit.is_reserve), Some(5_000));
         assert_eq!(evicted(&permits), [5_000, 5_001]);
         drop(permits);

@@ -53,14 +53,16 @@ pub async fn serve(
 ) -> TaskResult {
     let limits = frontend.settings.limits;
     let shared = Arc::new((frontend, builder(limits.head_timeout)));
-    let mut admission = ConnectionAdmission::new(limits.max_connections);
+    let mut admission = ConnectionAdmission::new(limits.max_connections, limits.reserve_connections);
+    let max_sockets = limits.max_connections.saturating_add(limits.reserve_connections);
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
             biased;
             () = stop.cancelled() => break,
             Some(ended) = connections.join_next() => log_panic(ended),
-            accepted = listener.accept() => match accepted {
+            // An evicted connection keeps its file descriptor until its task has ended.
+            accepted = listener.accept(), if connections.len() <= max_sockets => match accepted {
                 Ok((stream, peer)) => {
                     let accepted = AcceptedConnection { stream, peer, permit: admission.admit(peer.ip(), tokio::time::Instant::now()) };
                     connections.spawn(connection(shared.clone(), accepted, tls.clone(), stop.clone()));

@@ -45,6 +45,8 @@ pub struct HttpLimits {
     pub max_body_bytes: usize,
     /// Maximum number of connections. At the limit, one of the address with the most is evicted.
     pub max_connections: usize,
+    /// Maximum number of connections beyond that limit. Each serves one request.
+    pub reserve_connections: usize,
     /// Timeout for the first request head of a connection. Later requests have the idle timeout.
     pub head_timeout: Duration,
     /// Timeout from a request's head to its response.
@@ -60,6 +62,7 @@ impl Default for HttpLimits {
         Self {
             max_body_bytes: 32 << 20,
             max_connections: 10_000,
+            reserve_connections: 256,
             head_timeout: Duration::from_secs(10),
             request_timeout: Duration::from_secs(30),
             upload_timeout: Duration::from_secs(600),

@@ -10,11 +10,12 @@ use std::{
     collections::HashMap,
     net::SocketAddr,
     sync::{
-        Arc,
+        Arc, LazyLock,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
 /// Age from which a connection is not pooled again. Until then it hides a target that rejects new logins, and
@@ -26,8 +27,13 @@ const MAX_IDLE: Duration = Duration::from_secs(60);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of pooled connections per plugin. Further ones are closed.
 const MAX_POOLED: usize = 4_096;
-/// A pool may use the process's file descriptor limit divided by this.
+/// All pools together may use the process's file descriptor limit divided by this.
 const FD_LIMIT_DIVISOR: u64 = 8;
+/// One permit for each connection that the pools may still take.
+static FD_BUDGET: LazyLock<Semaphore> = LazyLock::new(|| {
+    let budget = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / FD_LIMIT_DIVISOR;
+    Semaphore::new(usize::try_from(budget).unwrap_or(usize::MAX).min(Semaphore::MAX_PERMITS))
+});
 /// Maximum size of the message sent before closing.
 pub(crate) const MAX_GOODBYE_BYTES: usize = 256;
 
@@ -74,6 +80,7 @@ struct PoolEntry {
     settings: Arc<Settings>,
     connection: PooledConnection,
     pooled_at: Instant,
+    _permit: SemaphorePermit<'static>,
 }
 
 impl PoolEntry {
@@ -95,14 +102,11 @@ pub(crate) struct ProbeConnectionPool {
 impl ProbeConnectionPool {
     /// Creates an empty pool.
     pub(crate) fn new() -> Self {
-        let fd_budget =
-            getrlimit(Resource::Nofile).current.map_or(u64::MAX, |fd_budget| fd_budget / FD_LIMIT_DIVISOR);
-        let capacity = usize::try_from(fd_budget).map_or(MAX_POOLED, |fd_budget| fd_budget.min(MAX_POOLED));
         Self {
             entries: Mutex::default(),
             last_sweep: Mutex::new(Instant::now()),
             count: AtomicUsize::new(0),
-            capacity,
+            capacity: MAX_POOLED,
         }
     }
 
@@ -127,6 +131,7 @@ impl ProbeConnectionPool {
         if pooled.exceeds_max_age(now) || self.count.load(Ordering::Relaxed) >= self.capacity {
             return;
         }
+        let Ok(permit) = FD_BUDGET.try_acquire() else { return };
         let (target, settings) = (Arc::clone(&call.target), Arc::clone(&call.settings));
         self.count.fetch_add(1, Ordering::Relaxed);
         self.entries().entry(call.address).or_default().push(PoolEntry {
@@ -134,6 +139,7 @@ impl ProbeConnectionPool {
             settings,
             connection: pooled,
             pooled_at: now,
+            _permit: permit,
         });
         self.sweep(now);
     }
