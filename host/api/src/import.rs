@@ -64,7 +64,7 @@ types! {
     /// List another registry's ephemeral instances on every member, until their providers register here.
     ///
     /// Only for administrators. A request has at most 8 MiB and 20,000 services or instances. `skipped` in
-    /// the response lists what was left out. Status 503 names the members that did not apply the request.
+    /// the response lists what was left out. Status 500 names the members that did not apply the request.
     #[serde(deny_unknown_fields)]
     pub struct PutSeeds {
         /// Each entry is the complete list of a service. Other services are not affected.

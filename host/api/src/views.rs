@@ -245,7 +245,7 @@ types! {
 
     /// Get a client with its instances and subscriptions.
     ///
-    /// Returns 404 if no member has it, and 503 if a member that may have it did not respond.
+    /// Returns 404 if no member has it, and 500 if a member that may have it did not respond.
     pub struct GetClientDetail {
         pub client_id: String,
     }

@@ -194,8 +194,8 @@ fn a_backup_restores_without_the_key_and_is_readable_once_it_is_added() {
         assert!(output.contains(fingerprint), "{output}");
     });
     read(&node, "open").is(200, "open");
-    read(&node, "cipher-db").has(503, fingerprint);
-    publish(&node, "cipher-db", "plain", "").has(503, "no key");
+    read(&node, "cipher-db").has(500, fingerprint);
+    publish(&node, "cipher-db", "plain", "").has(500, "no key");
     assert_fails(&node, &["export", &path(&node, "export.zip"), "--secrets", "include"], fingerprint);
     assert_fails(&node, &["encryption"], &format!("add the key {fingerprint}"));
     reload_keys(&mut node, &[1]);

@@ -83,7 +83,7 @@ fn switch_to_address_records_uses_the_nodes_own_port() {
     let dns = with_dns(&config, &server, HEADLESS).text("lookup.settings", "records", "address");
     node.write_settings(dns);
     let switch = || node.send(&Request::new("PUT", "/nacos/v3/admin/core/cluster/lookup?type=dns"));
-    switch().has(503, "no records found; keeping the members found by file");
+    switch().has(500, "no records found; keeping the members found by file");
     server.set_addresses(HEADLESS, &[loopback(1), loopback(2)]);
     assert_eq!(switch().data(), true);
     wait_members(&node, &[&own_address, &format!("127.0.0.2:{main_port}")], SHORT_TIMEOUT);

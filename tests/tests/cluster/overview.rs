@@ -147,7 +147,7 @@ fn shows_one_member_down(document: &OpenApi, node: &Node, killed_at: u64) {
     ] {
         wait_for(document, node, route, &missing);
     }
-    node.get("/nacos/v3/admin/muster/clients/detail?clientId=1_127.0.0.1_1").has(503, "may be connected to");
+    node.get("/nacos/v3/admin/muster/clients/detail?clientId=1_127.0.0.1_1").has(500, "may be connected to");
 }
 
 fn shows_no_quorum(document: &OpenApi, node: &Node) {

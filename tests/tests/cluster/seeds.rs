@@ -55,7 +55,7 @@ fn every_member_serves_seeds_until_their_providers_move() {
     wait_all_list_ports(&cluster, "orders", &[], SHORT_TIMEOUT);
 
     cluster.kill(2);
-    put(cluster.node(0), &json!({"services": [orders(&[5])]})).has(503, "not every member was seeded");
+    put(cluster.node(0), &json!({"services": [orders(&[5])]})).has(500, "not every member was seeded");
 }
 
 #[test]

@@ -214,8 +214,8 @@ fn only_new_logins_need_the_provider() {
     site.node.start_again();
     assert_eq!(site.user(&login), "oidc:dana");
     assert_eq!(log_in(&site.node, "nacos", &admin_password()).json()["globalAdmin"], true);
-    assert_refused(&site.begin(""), 503, "identity provider is unavailable");
-    assert_refused(&site.finish(&interrupted), 503, "identity provider is unavailable");
+    assert_refused(&site.begin(""), 500, "identity provider is unavailable");
+    assert_refused(&site.finish(&interrupted), 500, "identity provider is unavailable");
     let output = |arguments: &[&str]| Process::start(&mut cli(&site.node, arguments), None).finish(DEADLINE);
     let (status, report) = output(&["access", "test", "oidc"]);
     assert!(status.code() == Some(1) && report.contains("FAILED  discovery"), "{report}");

@@ -165,7 +165,7 @@ fn only_new_logins_need_the_directory() {
     assert_eq!(log_in(&node, "nacos", &admin_password()).json()["globalAdmin"], true);
     // More than the throttle allows for wrong passwords.
     for attempt in 0..50 {
-        log_in(&node, "dana", &format!("{MARKER}-{attempt}")).has(503, "identity provider is unavailable");
+        log_in(&node, "dana", &format!("{MARKER}-{attempt}")).has(500, "identity provider is unavailable");
     }
     eventually(DEADLINE, || {
         let (_, status) = Process::start(&mut cli(&node, &["status"]), None).finish(DEADLINE);

@@ -90,7 +90,7 @@ types! {
 
     /// Get a token.
     ///
-    /// A failed login is answered in plain text, with status 403, or 429 while logins are throttled, or 503 while the
+    /// A failed login is answered in plain text, with status 403, or 429 while logins are throttled, or 500 while the
     /// LDAP directory is unavailable.
     pub struct LogIn { pub username: String, pub password: Verbatim }
 

@@ -177,11 +177,10 @@ impl From<PublishError> for ApiError {
             PublishError::Syntax { .. } | PublishError::Validation(_) | PublishError::ReadOnly(_) => {
                 Self::illegal(error.to_string())
             }
-            PublishError::TaskFailed => Self::server_error(&error),
+            PublishError::TaskFailed | PublishError::IncompleteUpload => Self::server_error(&error),
             PublishError::Quota(exceeded) => {
                 Self::bad_request(quota_error_code(&exceeded), exceeded.to_string())
             }
-            PublishError::IncompleteUpload => Self::unavailable(&error),
             PublishError::Conflict => {
                 Self::coded(StatusCode::INTERNAL_SERVER_ERROR, codes::RESOURCE_CONFLICT, error.to_string())
             }
@@ -194,8 +193,9 @@ impl From<PublishError> for ApiError {
     }
 }
 
+/// Not 503: a member that lacks a key that another member has takes no requests at all.
 fn key_missing(error: &impl std::fmt::Display) -> ApiError {
-    ApiError::coded(StatusCode::SERVICE_UNAVAILABLE, codes::ENCRYPTION_KEY_MISSING, error.to_string())
+    ApiError::coded(StatusCode::INTERNAL_SERVER_ERROR, codes::ENCRYPTION_KEY_MISSING, error.to_string())
 }
 
 /// Returns the Nacos error code for an exceeded quota.

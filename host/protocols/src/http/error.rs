@@ -138,7 +138,10 @@ impl ApiError {
         Self::server_error(&incident(error))
     }
 
-    /// The node is overloaded, stopping or without a quorum (503).
+    /// This node cannot serve the request, but another member may (503): it is overloaded, stopping or without a quorum.
+    ///
+    /// Load balancers repeat such a request and count it against the member. For a failure that all members share, use
+    /// [`ApiError::server_error`].
     pub fn unavailable(error: &impl fmt::Display) -> Self {
         Self {
             status: StatusCode::SERVICE_UNAVAILABLE,
@@ -210,9 +213,8 @@ impl From<AccessDenied> for ApiError {
     fn from(denied: AccessDenied) -> Self {
         let status = match denied {
             AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => StatusCode::TOO_MANY_REQUESTS,
-            AccessDenied::Unverifiable | AccessDenied::ProviderUnavailable => {
-                return Self::unavailable(&denied);
-            }
+            AccessDenied::Unverifiable => return Self::unavailable(&denied),
+            AccessDenied::ProviderUnavailable => return Self::server_error(&denied),
             _ => StatusCode::FORBIDDEN,
         };
         Self { status, kind: ApiErrorKind::Denied(denied, None) }

@@ -51,7 +51,8 @@ impl From<SearchError> for ApiError {
     fn from(error: SearchError) -> Self {
         match error {
             SearchError::Pattern(error) => error.into(),
-            SearchError::Busy(_) | SearchError::TimedOut => Self::unavailable(&error),
+            SearchError::Busy(_) => Self::unavailable(&error),
+            SearchError::TimedOut => Self::server_error(&error),
             SearchError::Failed(error) => Self::internal(&error),
         }
     }

@@ -71,8 +71,8 @@ impl From<SwitchError> for ApiError {
             | SwitchError::SourceFailed { .. }
             | SwitchError::EmptyList { .. }
             | SwitchError::TimedOut { .. }
-            | SwitchError::Busy
-            | SwitchError::Stopping => Self::unavailable(&error),
+            | SwitchError::Busy => Self::server_error(&error),
+            SwitchError::Stopping => Self::unavailable(&error),
         }
     }
 }

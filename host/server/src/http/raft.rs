@@ -107,8 +107,8 @@ async fn remove(store: &Store, request: &RunRaftCommand) -> Result<usize, ApiErr
             MembershipError::Unknown { .. } | MembershipError::NotLeader { .. } => {
                 ApiError::illegal(error.to_string())
             }
-            MembershipError::InProgress => ApiError::unavailable(&error),
-            MembershipError::AlreadyBootstrapped { .. }
+            MembershipError::InProgress
+            | MembershipError::AlreadyBootstrapped { .. }
             | MembershipError::CatchingUp { .. }
             | MembershipError::Timeout { .. }
             | MembershipError::Refused { .. } => ApiError::server_error(&error),

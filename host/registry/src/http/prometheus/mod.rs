@@ -88,14 +88,12 @@ async fn discover(call: &Call<'_>) -> HttpResult {
             "expected /prometheus, /prometheus/namespaceId/ID or /prometheus/namespaceId/ID/service/NAME";
         ApiError::coded(StatusCode::NOT_FOUND, codes::SERVER_ERROR, expected)
     })?;
-    if let Some(reason) = call.app.status.readiness_error() {
-        return Err(ApiError::unavailable(&reason));
-    }
+    call.app.lists.ensure_all_current()?;
     let (published, caller) = (call.app.naming.published().clone(), long_reply::caller(call));
     let principal = caller.principal.clone();
     let selected =
         call.app.lists.catalog().offload(&caller, move || scope.select(&published, &principal)).await;
-    let groups = selected.map_err(|error| ApiError::unavailable(&error))?;
+    let groups = selected?;
     let count = groups.count();
     if count == 0 && awaits_registrations(call).await? {
         return Err(ApiError::unavailable(

@@ -71,7 +71,7 @@ async fn put(call: &Call<'_>) -> HttpResult {
     if !all.missing.is_empty() {
         let missing: Vec<_> =
             all.missing.iter().map(|one| format!("{}: {}", one.member, one.reason)).collect();
-        return Err(ApiError::unavailable(&format!("not every member was seeded; {}", missing.join("; "))));
+        return Err(ApiError::server_error(&format!("not every member was seeded; {}", missing.join("; "))));
     }
     let responses = || all.value.iter().map(|response| &response.value);
     let refused: BTreeMap<_, _> = responses().flat_map(|response| response.refused.iter().copied()).collect();

@@ -125,7 +125,7 @@ async fn detail(call: &Call<'_>, request: GetClientDetail) -> Result<ClientDetai
 fn unknown(id: &ClientId, missing: &[MissingMember]) -> ApiError {
     match missing.first() {
         None => client::unknown(id),
-        Some(MissingMember { member, reason, .. }) => ApiError::unavailable(&format!(
+        Some(MissingMember { member, reason, .. }) => ApiError::server_error(&format!(
             "client {id} was not found, but may be connected to {member}: {reason}"
         )),
     }
