@@ -59,12 +59,12 @@ struct ConnectionState {
 }
 
 impl ConnectionState {
-    fn send(&self, kind: &str, body: &str) {
+    fn send(&self, payload: &Payload) {
         let mut send_stream = self.send_stream.lock().unwrap_or_else(PoisonError::into_inner);
         // Sending fails once the server has closed the stream; tests check `is_closed`.
-        let _ = send_stream.as_mut().map(|send_stream| {
-            send_stream.send_data(frame(&Payload::new(kind, body).encode_to_vec()), false)
-        });
+        let _ = send_stream
+            .as_mut()
+            .map(|send_stream| send_stream.send_data(frame(&payload.encode_to_vec()), false));
     }
 
     fn on_message(&self, message: Message) {
@@ -74,10 +74,8 @@ impl ConnectionState {
             received.push(message);
         }
         if let (Some(id), Some(kind), true) = (id, response_kind, self.auto_reply.load(Ordering::Relaxed)) {
-            self.send(
-                &kind,
-                &format!(r#"{{"resultCode":200,"errorCode":0,"requestId":"{id}","success":true}}"#),
-            );
+            let body = format!(r#"{{"resultCode":200,"errorCode":0,"requestId":"{id}","success":true}}"#);
+            self.send(&Payload::new(&kind, &body));
         }
     }
 }
@@ -244,16 +242,31 @@ impl Grpc {
 
     /// Sends a message on the stream.
     pub fn send_on_stream(&self, kind: &str, body: &str) {
-        self.shared.send(kind, body);
+        self.shared.send(&Payload::new(kind, body));
     }
 
     /// Opens the stream, sends `setup` and waits until the connection is registered.
     #[track_caller]
     pub fn set_up(self, setup: &str) -> Self {
+        self.set_up_as("", setup)
+    }
+
+    /// Like [`Grpc::set_up`], for a client that states the address `ip`. It does not say which port it dialled, so a node that
+    /// trusts loopback takes it for a client behind a proxy.
+    #[track_caller]
+    pub fn set_up_as(self, ip: &str, setup: &str) -> Self {
+        let mut payload = Payload::new("ConnectionSetupRequest", setup);
+        payload.metadata.get_or_insert_default().client_ip = ip.into();
         self.open();
-        self.send_on_stream("ConnectionSetupRequest", setup);
+        self.shared.send(&payload);
         self.wait_registered();
         self
+    }
+
+    /// Ends the stream, as an SDK does when it is shut down.
+    pub fn end_stream(&self) {
+        let stream = self.shared.send_stream.lock().unwrap_or_else(PoisonError::into_inner).take();
+        stream.expect("an open stream").send_data(Bytes::new(), true).expect("sent");
     }
 
     /// Waits until the server has registered this connection.

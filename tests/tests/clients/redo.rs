@@ -91,7 +91,8 @@ pub(crate) fn restart(sdk: &'static Sdk) -> ScenarioResult {
 
 /// All connections break, and new ones fail for a while.
 pub(crate) fn cut(sdk: &'static Sdk) -> ScenarioResult {
-    let node = Node::start();
+    // Instances outlast a trusted proxy, and would be listed even if the SDK did not register them again.
+    let node = Node::with(Config::new().set("http", "proxies", "[]"));
     let proxy = Proxy::for_clients(node.port());
     let fixture = RedoFixture::new(sdk, &node, proxy.port())?;
     let cut = proxy.cut();

@@ -64,6 +64,7 @@ mod plugin_compilation;
 mod plugin_failures;
 mod privileged_checks;
 mod prometheus;
+mod proxied_clients;
 mod query;
 mod relaxed_names;
 mod reload;

@@ -171,3 +171,10 @@ types! {
         pub missing_members: Vec<MissingMember>,
     }
 }
+
+impl ConfigExplanation {
+    /// Returns whether any of the listeners gets the version `name`.
+    pub fn has_listener(&self, name: &str) -> bool {
+        self.listeners.iter().any(|listener| listener.status.gets.as_deref() == Some(name))
+    }
+}

@@ -8,10 +8,14 @@ use crate::{Failure, namespace, print_line};
 use muster_api::common::Verbatim;
 use muster_api::configs::{
     ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, ConfigTerms, ConfigTypeName,
-    DeleteConfig, GetConfig, GetConfigRecord, ProposeConfig, PublishConfig, WriteConfig,
+    DeleteConfig, ExplainConfig, GetConfig, GetConfigRecord, ProposeConfig, PublishConfig, WriteConfig,
 };
 use muster_core::config::{GrayRule, canonical_namespace, check_rule, split_list};
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// Time for other members to apply a change, and for a notified long poll to return.
+const LISTENER_DELAY: Duration = Duration::from_secs(1);
 
 /// Arguments of `config set`.
 #[derive(Debug, clap::Args)]
@@ -105,6 +109,9 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
         ("clients with the labels", &set.for_labels),
     ];
     let audience = audience.into_iter().find_map(|(label, rule)| Some(format!("{label} {}", rule.as_ref()?)));
+    let beta = (set.for_ips.as_deref().and_then(GrayRule::beta))
+        .or_else(|| set.for_tag.as_deref().map(|tag| GrayRule::Tag(tag.trim().into())))
+        .or_else(|| set.for_labels.as_deref().and_then(GrayRule::labels));
     let request = PublishConfig {
         config: set.config.params(),
         content: Verbatim(text),
@@ -120,7 +127,31 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
     };
     namespace::warn_if_missing(&set.config.scope.server, &set.config.scope.namespace).await;
     let done = format!("Published {} for {}.", set.config, audience.as_deref().unwrap_or("all clients"));
-    publish(&set.config, request, &set.publish, &done).await
+    publish(&set.config, request, &set.publish, &done).await?;
+    if let Some(rule) = beta.filter(|_| set.publish.propose.is_none()) {
+        warn_if_unmatched(&set.config, &rule.name()).await;
+    }
+    Ok(())
+}
+
+/// Warns unless a listener gets the beta release `name`, which has just been published.
+async fn warn_if_unmatched(config: &ConfigKeyArgs, name: &str) {
+    let request =
+        ExplainConfig { config: config.params(), ip: None, tag: None, labels: None, aggregation: None };
+    let mut outcome = config.scope.server.call(&request).await;
+    if outcome.as_ref().is_ok_and(|explained| !explained.data.has_listener(name)) {
+        tokio::time::sleep(LISTENER_DELAY).await;
+        outcome = config.scope.server.call(&request).await;
+    }
+    let warning = match outcome {
+        Ok(explained) if explained.data.has_listener(name) => return,
+        Ok(explained) if explained.data.silent_members == 0 => {
+            "the beta release matches no listener; `muster explain config` lists them".to_owned()
+        }
+        Ok(_) => "the beta release matches no listener of the members that responded".to_owned(),
+        Err(error) => format!("cannot tell whether the beta release matches a listener: {error}"),
+    };
+    crate::eprint_line(&format!("muster: published, but {warning}"));
 }
 
 /// Publishes and prints `done`, or proposes. Prints the node's warnings on standard error.

@@ -128,7 +128,13 @@ fn as_text(data: &ConfigExplanation, now: u64) -> String {
     }));
     let clients = listener_table(["client"], data.listeners.iter().map(|one| ([&*one.ip], &one.status)), now);
     let clients = clients.as_deref().unwrap_or("no listeners");
-    format!("serving  {}\n\n{}\n\n{clients}", name(data.sees.as_deref()), table(&versions))
+    let mut text = format!("serving  {}\n\n{}\n\n{clients}", name(data.sees.as_deref()), table(&versions));
+    if data.ip.is_none() && data.silent_members == 0 {
+        let unmatched =
+            data.versions.iter().filter(|beta| beta.rule.is_some() && !data.has_listener(&beta.name));
+        text.extend(unmatched.map(|beta| format!("\n\nThe beta release {} matches no listener.", beta.name)));
+    }
+    text
 }
 
 fn listener_as_text(data: &ListenerExplanation, now: u64) -> String {

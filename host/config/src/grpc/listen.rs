@@ -348,7 +348,7 @@ impl ConfigListener for ConnectionListener {
     }
 
     fn has_ip(&self, ip: &str) -> bool {
-        self.connection.upgrade().is_some_and(|connection| connection.ip == ip)
+        self.connection.upgrade().is_some_and(|connection| connection.client_ip() == ip)
     }
 
     fn describe(&self, key: &ConfigKey, config: Option<&Config>) -> Option<ListenerInfo> {
@@ -357,7 +357,7 @@ impl ConfigListener for ConnectionListener {
         let status = Some(registration.version.status(config, registration.reader(&connection)));
         Some(ListenerInfo {
             key: key.clone(),
-            ip: connection.ip.to_string(),
+            ip: connection.client_ip().to_string(),
             md5: registration.reported_md5.to_string(),
             status,
             client: connection.setup().map(|setup| crate::ListenerClient {

@@ -233,7 +233,7 @@ fn author(ctx: &GrpcContext<'_, ConfigGrpcService>, claimed: Option<&str>) -> Au
 /// Returns the connection's reader attributes, except tags, which arrive per request.
 fn reader(connection: &Connection) -> ConfigReader<'_> {
     ConfigReader {
-        ip: &connection.ip,
+        ip: connection.client_ip(),
         labels: connection.setup().map(|setup| &setup.labels),
         ..ConfigReader::default()
     }

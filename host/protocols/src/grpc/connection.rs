@@ -9,6 +9,7 @@ mod session;
 pub(super) use outbox::{InflightRequest, OutgoingMessage, QueuedMessage};
 pub use outbox::{PushKey, PushProgress, ServerRequest};
 
+use super::proxy::RelayedConnection;
 use arcstr::ArcStr;
 use muster_core::Millis;
 use muster_core::access::{self, Lockout};
@@ -16,9 +17,9 @@ use outbox::Outbox;
 use parking_lot::{Mutex, MutexGuard};
 use session::ConnectionSession;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 use tokio::sync::SetOnce;
 use tokio_util::sync::CancellationToken;
@@ -79,7 +80,7 @@ pub struct Connection {
     pub id: ArcStr,
     /// The peer's socket address.
     pub remote: SocketAddr,
-    /// The peer's IP address as a string.
+    /// The peer's IP address as a string, for limits, the audit log and the history. See also [`Connection::client_ip`].
     pub ip: ArcStr,
     /// The port that accepted it.
     pub source: ConnectionSource,
@@ -87,6 +88,13 @@ pub struct Connection {
     pub since: Millis,
     /// Whether it uses TLS.
     pub tls: AtomicBool,
+    /// Whether a trusted proxy opened it for another program.
+    pub(super) is_from_proxy: AtomicBool,
+    /// The address that a client behind a trusted proxy states.
+    stated_ip: OnceLock<ArcStr>,
+    relayed: Mutex<Option<RelayedConnection>>,
+    /// Whether it ended although neither the client ended its stream nor this node closed it.
+    is_cut: AtomicBool,
     setup: SetOnce<ClientInfo>,
     streaming: AtomicBool,
     last_active: AtomicU64,
@@ -113,6 +121,10 @@ impl Connection {
             source,
             since: now,
             tls: AtomicBool::new(false),
+            is_from_proxy: AtomicBool::new(false),
+            stated_ip: OnceLock::new(),
+            relayed: Mutex::new(None),
+            is_cut: AtomicBool::new(false),
             setup: SetOnce::new(),
             streaming: AtomicBool::new(false),
             push_failures: AtomicU32::new(0),
@@ -124,6 +136,39 @@ impl Connection {
             session: ConnectionSession::new(ip),
             close: CancellationToken::new(),
         }
+    }
+
+    /// Returns the address by which beta releases, filters and lists know the client: behind a trusted proxy the one that it
+    /// states, otherwise the peer's. A client can state any address, so never base a limit or a permission on this.
+    pub fn client_ip(&self) -> &ArcStr {
+        self.stated_ip.get().unwrap_or(&self.ip)
+    }
+
+    /// Returns the client's port, unless a proxy hides it.
+    pub fn client_port(&self) -> Option<u16> {
+        self.stated_ip.get().is_none().then(|| self.remote.port())
+    }
+
+    /// Records that a trusted proxy relays this connection for the client at `stated_ip`.
+    pub(super) fn set_relayed(&self, relayed: RelayedConnection, stated_ip: IpAddr) {
+        self.stated_ip.get_or_init(|| stated_ip.to_string().into());
+        self.session.set_stated_address(stated_ip);
+        *self.relayed.lock() = Some(relayed);
+    }
+
+    /// Closes the connection because its transport or stream has broken, unless it is closed already.
+    pub(super) fn cut(&self) {
+        self.is_cut.fetch_or(!self.is_closed(), Ordering::Relaxed);
+        self.close.cancel();
+    }
+
+    /// Returns whether a trusted proxy, rather than the client, seems to have ended this closed connection. That takes a
+    /// moment to tell, so it is false at once for a connection whose instances do not depend on it.
+    pub(super) async fn ended_with_proxy(&self) -> bool {
+        let Some(relayed) = self.relayed.lock().take() else { return false };
+        let is_undecided =
+            self.is_cut.load(Ordering::Relaxed) && !self.is_moving() && !self.is_config_client();
+        is_undecided && relayed.ended_with_proxy().await
     }
 
     /// Returns the client's details, or `None` before setup.
@@ -286,7 +331,7 @@ impl Connection {
         self.outbox().blocked_since().is_some_and(|since| now.since(since) > STALL_TIMEOUT)
     }
 
-    /// Records that this node has caused the client to reconnect.
+    /// Records that this node or a proxy has caused the client to reconnect.
     pub(super) fn mark_moving(&self) {
         self.moving.store(true, Ordering::Relaxed);
     }

@@ -17,6 +17,7 @@ mod metered;
 #[doc(hidden)]
 pub mod offline;
 mod payload;
+mod proxy;
 mod rebalance;
 mod requests;
 mod response;
@@ -37,19 +38,20 @@ pub use table::{GrpcContext, GrpcFuture, GrpcResult, GrpcRouteTable, GrpcRoutes}
 use crate::access::Authenticator;
 use crate::budget::BufferBudget;
 use crate::tls::ReloadableTls;
-use arcstr::ArcStr;
 use connections::ConnectionRegistry;
 use counters::GrpcMetrics;
 use futures_util::future::{BoxFuture, ready};
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
+use muster_core::targets::TargetAllowList;
+use proxy::Proxies;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::net::TcpListener;
 
 /// Settings of the gRPC front end.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct GrpcOptions {
     /// Maximum number of connections. At the limit, one of the address with the most is evicted.
     pub max_connections: usize,
@@ -63,6 +65,8 @@ pub struct GrpcOptions {
     pub shutdown_timeout: Duration,
     /// Abilities advertised to clients. Source: Nacos `AbilityKey`.
     pub abilities: &'static [&'static str],
+    /// Proxies whose clients may state their address.
+    pub proxies: TargetAllowList,
 }
 
 impl Default for GrpcOptions {
@@ -74,6 +78,7 @@ impl Default for GrpcOptions {
             max_buffered_bytes: 256 << 20,
             shutdown_timeout: Duration::from_secs(10),
             abilities: &[],
+            proxies: TargetAllowList::loopback(),
         }
     }
 }
@@ -108,6 +113,7 @@ pub struct GrpcServer {
     tls: ReloadableTls,
     budget: Arc<BufferBudget>,
     connections: ConnectionRegistry,
+    proxies: Proxies,
     metrics: GrpcMetrics,
     dispatcher: OnceLock<Dispatcher>,
 }
@@ -128,6 +134,7 @@ impl GrpcServer {
             options,
             tls,
             connections: ConnectionRegistry::default(),
+            proxies: Proxies::default(),
             metrics: GrpcMetrics::default(),
             dispatcher: OnceLock::new(),
         })
@@ -177,12 +184,6 @@ impl GrpcServer {
     /// Returns the connection with this id.
     pub fn connection(&self, id: &str) -> Option<Arc<Connection>> {
         self.connections.get(id)
-    }
-
-    /// Returns a client's version and application name.
-    pub fn describe(&self, id: &str) -> Option<(ArcStr, ArcStr)> {
-        let connection = self.connections.get(id)?;
-        connection.setup().map(|setup| (setup.agent.clone(), setup.app.clone()))
     }
 
     fn observers(&self) -> &[Arc<dyn ConnectionObserver>] {

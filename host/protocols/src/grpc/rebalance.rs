@@ -149,7 +149,7 @@ fn connection_view(connection: &Connection) -> GrpcConnection {
     let meta_info = GrpcConnectionInfo {
         connect_type: "GRPC".into(),
         connection_id: connection.id.to_string(),
-        client_ip: connection.ip.to_string(),
+        client_ip: connection.client_ip().to_string(),
         remote_ip: connection.ip.to_string(),
         remote_port: connection.remote.port(),
         version: setup.agent.to_string(),

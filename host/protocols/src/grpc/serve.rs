@@ -62,7 +62,7 @@ impl GrpcServer {
         let streams = tasks.clone();
         tasks.spawn("grpc-connection", |stop| async move {
             tokio::select! {
-                () = server.serve_connection(stream, &connection, &streams, &stop) => {}
+                () = server.serve_connection(stream, &connection, &streams, &stop) => connection.cut(),
                 () = closed_before_stop(&connection, &stop) => {}
             }
             server.close_connection(&connection, ticket, &stop).await;
@@ -81,6 +81,7 @@ impl GrpcServer {
         if let Err(error) = stream.set_nodelay(true) {
             tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
+        let Ok(local) = stream.local_addr() else { return };
         // Box each branch: otherwise the future would be as large as the largest one for the connection's
         // lifetime.
         let opened = match self.tls.get() {
@@ -92,7 +93,7 @@ impl GrpcServer {
                 opened
             }
         };
-        let transport = GrpcTransport::new(self, connection, tasks);
+        let transport = GrpcTransport::new(self, connection, local, tasks);
         let serving = match opened.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(MaybeTlsStream::Plain(stream)) => transport.serve(stream, stop).boxed(),
             Ok(MaybeTlsStream::Encrypted(stream)) => {
@@ -122,6 +123,13 @@ impl GrpcServer {
         let now = self.clock.now();
         if self.clock.last_stall().is_some_and(|at| connection.since <= at && now.since(at) < STALL_AFTERMATH)
         {
+            connection.mark_moving();
+        }
+        if Box::pin(stop.run_until_cancelled(connection.ended_with_proxy())).await == Some(true) {
+            tracing::info!(
+                connection = &*connection.id,
+                "connection ended with most others of its proxy; keeping its instances for the reconnect grace"
+            );
             connection.mark_moving();
         }
         self.on_disconnect(connection, stop.is_cancelled()).await;

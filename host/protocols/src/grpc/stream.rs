@@ -9,6 +9,7 @@ use super::messages::{Ack, ConnectionSetup};
 use super::metered::MeteredBody;
 use super::payload::Payload;
 use crate::budget::BufferReservation;
+use crate::http::parse_address;
 use bytes::Bytes;
 use h2::SendStream;
 use muster_base::clock::Clock;
@@ -16,6 +17,7 @@ use muster_base::status::ServerStatus;
 use muster_base::tasks::Tasks;
 use muster_core::Millis;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, ready};
 use tokio::sync::oneshot;
 
@@ -85,7 +87,7 @@ impl GrpcServer {
                 Ok(None) => return,
                 Err(status) => {
                     tracing::debug!(connection = &*connection.id, %status, "stream failed");
-                    return;
+                    return connection.cut();
                 }
             }
         }
@@ -139,8 +141,9 @@ impl GrpcServer {
         if connection.setup().is_some() {
             return;
         }
+        let takes_clients = self.status.computed() == ServerStatus::Up && !self.status.fitness().is_withdrawn;
         // Members cannot authenticate on this port yet, so all are rejected.
-        if self.status.computed() != ServerStatus::Up || connection.source == ConnectionSource::Cluster {
+        if !takes_clients || connection.source == ConnectionSource::Cluster {
             tracing::debug!(
                 connection = &*connection.id,
                 source = connection.source.as_str(),
@@ -148,6 +151,12 @@ impl GrpcServer {
             );
             connection.close.cancel();
             return;
+        }
+        if connection.is_from_proxy.load(Ordering::Relaxed)
+            && let Some(stated_ip) =
+                payload.metadata.as_ref().and_then(|metadata| parse_address(metadata.client_ip.as_bytes()))
+        {
+            connection.set_relayed(self.proxies.add(connection.remote.ip()), stated_ip);
         }
         let label = |name: &str| setup.labels.get(name).unwrap_or_default();
         let others = setup.labels.iter().filter(|(name, _)| !["source", "module"].contains(name));

@@ -9,7 +9,7 @@ use super::framing::{self, MessageReader};
 use super::messages::codes;
 use super::metered::MeteredBody;
 use super::stream::StreamWriter;
-use super::{GrpcServer, requests};
+use super::{GrpcServer, proxy, requests};
 use crate::budget::BufferReservation;
 use crate::request_id;
 use bytes::Bytes;
@@ -22,9 +22,11 @@ use http::Request;
 use muster_base::request_trace::RequestTrace;
 use muster_base::tasks::{TaskError, Tasks};
 use std::future::poll_fn;
+use std::net::SocketAddr;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -62,6 +64,8 @@ enum CallKind {
 pub(super) struct GrpcTransport<'a> {
     server: &'a Arc<GrpcServer>,
     connection: &'a Arc<Connection>,
+    /// The address that accepted the connection.
+    local: SocketAddr,
     tasks: &'a Tasks,
     /// Pending calls and the stream reader. Bounded by [`MAX_STREAMS`], since each ends with its stream.
     calls: FuturesUnordered<BoxFuture<'a, CallKind>>,
@@ -74,9 +78,18 @@ impl<'a> GrpcTransport<'a> {
     pub(super) fn new(
         server: &'a Arc<GrpcServer>,
         connection: &'a Arc<Connection>,
+        local: SocketAddr,
         tasks: &'a Tasks,
     ) -> Self {
-        Self { server, connection, tasks, calls: FuturesUnordered::new(), unary_calls: 0, writer: None }
+        Self {
+            server,
+            connection,
+            local,
+            tasks,
+            calls: FuturesUnordered::new(),
+            unary_calls: 0,
+            writer: None,
+        }
     }
 
     /// Serves the connection until the client closes it, or until it is drained after `stop`.
@@ -195,6 +208,10 @@ impl<'a> GrpcTransport<'a> {
                 return;
             }
             STREAM_PATH if self.connection.open_stream() => {
+                let is_from_proxy =
+                    self.server.options.proxies.check(self.connection.remote.ip().to_canonical()).is_ok()
+                        && !proxy::is_direct(request.uri().authority(), self.local);
+                self.connection.is_from_proxy.store(is_from_proxy, Ordering::Relaxed);
                 self.writer = framing::send_headers(&mut respond).ok().map(StreamWriter::new);
                 return self.read(reader(request), reservation);
             }

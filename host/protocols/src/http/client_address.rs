@@ -25,14 +25,14 @@ pub fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &TargetAllowLi
             }
             break;
         }
-        let Some(hop) = parse_hop(entry) else { break };
+        let Some(hop) = parse_address(entry) else { break };
         client = hop;
     }
     client.to_string()
 }
 
 /// Parses an address with or without brackets and a port.
-fn parse_hop(entry: &[u8]) -> Option<IpAddr> {
+pub(crate) fn parse_address(entry: &[u8]) -> Option<IpAddr> {
     let text = std::str::from_utf8(entry).ok()?.trim();
     let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     let address = bare.parse().or_else(|_| text.parse().map(|with_port: SocketAddr| with_port.ip()));

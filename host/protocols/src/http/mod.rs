@@ -32,6 +32,7 @@ pub use body_reader::BodyReader;
 pub use browser::{is_foreign, wants_gzip};
 pub use call::{HttpCall, HttpRequest, agent};
 pub use client_address::client_address;
+pub(crate) use client_address::parse_address;
 pub use error::{ApiError, ErrorFormat};
 pub use frontend::{FallbackHandler, HttpFrontend, RequestFilter};
 pub use header::header_text;

@@ -33,7 +33,7 @@ impl<'a> SubscriberInfo<'a> {
     pub(crate) fn from_connection(connection: &'a Connection) -> Self {
         let setup = connection.setup();
         Self {
-            ip: &connection.ip,
+            ip: connection.client_ip(),
             app: setup.map_or("", |setup| &setup.app),
             agent: setup.map_or("", |setup| &setup.agent),
             labels: setup.map(|setup| &setup.labels),

@@ -236,7 +236,7 @@ async fn client_detail(call: &Call<'_>) -> HttpResult {
         "ephemeral": id.is_ephemeral(),
         "lastUpdatedTime": last_seen,
         "clientType": kind,
-        "clientIp": ip,
+        "clientIp": connection.as_ref().and_then(|details| details.ip.as_deref()).unwrap_or(ip),
         "clientPort": port,
     });
     if matches!(id, ClientId::Connection(_)) {

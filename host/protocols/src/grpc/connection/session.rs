@@ -15,6 +15,8 @@ use std::sync::{Arc, OnceLock};
 /// Authentication state of one connection.
 pub(in crate::grpc) struct ConnectionSession {
     address: IpAddr,
+    /// The address that a client behind a trusted proxy states.
+    stated_address: OnceLock<IpAddr>,
     authenticator: OnceLock<Arc<dyn Authenticator>>,
     login: ArcSwapOption<Login>,
     /// The account of `login` when it was presented, which keeps the name of a removed key.
@@ -35,6 +37,7 @@ impl ConnectionSession {
     pub(super) fn new(address: IpAddr) -> Self {
         Self {
             address,
+            stated_address: OnceLock::new(),
             authenticator: OnceLock::new(),
             login: ArcSwapOption::empty(),
             account: ArcSwapOption::empty(),
@@ -42,6 +45,18 @@ impl ConnectionSession {
             missed_push: AtomicBool::new(false),
             reconnecting: AtomicBool::new(false),
         }
+    }
+
+    pub(super) fn set_stated_address(&self, address: IpAddr) {
+        self.stated_address.get_or_init(|| address);
+    }
+
+    /// Returns the address at which to look for a renewal of `login`. A proxy passes on the client's address with its HTTP
+    /// login, but not with this connection.
+    fn renewal_address(&self, authenticator: &dyn Authenticator, login: Option<&Login>) -> IpAddr {
+        let has_expired =
+            |login| authenticator.resume(login, self.address).err() == Some(LoginEnded::Expired);
+        self.stated_address.get().copied().filter(|_| login.is_some_and(has_expired)).unwrap_or(self.address)
     }
 
     /// Sets the authenticator of the connection's requests.
@@ -67,7 +82,9 @@ impl ConnectionSession {
             .authenticator
             .get()
             .filter(|authenticator| !authenticator.anonymous_access(false).clients)?;
-        authenticator.resume(self.login.load().as_ref()?, self.address).err()
+        let login = self.login.load();
+        let address = self.renewal_address(&**authenticator, login.as_deref());
+        authenticator.resume(login.as_ref()?, address).err()
     }
 
     /// Returns whether a push must be withheld because the login has ended, and remembers that it was.
@@ -81,7 +98,9 @@ impl ConnectionSession {
 
     pub(super) fn may_receive(&self, resource: &ResourceRef<'_>) -> bool {
         let Some(authenticator) = self.authenticator.get() else { return true };
-        let is_allowed = authenticator.may_receive(self.login.load().as_deref(), self.address, resource);
+        let login = self.login.load();
+        let address = self.renewal_address(&**authenticator, login.as_deref());
+        let is_allowed = authenticator.may_receive(login.as_deref(), address, resource);
         if !is_allowed {
             self.should_withhold();
         }

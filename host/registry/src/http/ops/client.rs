@@ -87,6 +87,9 @@ pub(crate) async fn last_seen(call: &Call<'_>) -> Result<(ClientId, Millis), Api
 pub(crate) struct ConnectionDetails {
     pub(crate) version: ArcStr,
     pub(crate) app: ArcStr,
+    /// The client's address, which behind a proxy is not the one in its id. Members of 0.4.0 omit it.
+    #[serde(default)]
+    pub(crate) ip: Option<ArcStr>,
 }
 
 /// Returns the details of a client that is a connection, from whichever member holds it.
@@ -106,7 +109,9 @@ pub(crate) async fn respond(app: Arc<NamingApi>, id: String) -> Option<Option<Co
 }
 
 fn local_connection(app: &NamingApi, id: &str) -> Option<ConnectionDetails> {
-    app.grpc.describe(id).map(|(version, app)| ConnectionDetails { version, app })
+    let connection = app.grpc.connection(id)?;
+    let (setup, ip) = (connection.setup()?, Some(connection.client_ip().clone()));
+    Some(ConnectionDetails { version: setup.agent.clone(), app: setup.app.clone(), ip })
 }
 
 /// Returns a client's instances, or 404.

@@ -135,7 +135,7 @@ async fn client_detail(call: &Call<'_>) -> Result<NacosClient, ApiError> {
         connect_type: transport.map(Into::into),
         app_name: connection.as_ref().map(|details| details.app.to_string()),
         version: connection.as_ref().map(|details| details.version.to_string()),
-        client_ip: ip.into(),
+        client_ip: connection.as_ref().and_then(|details| details.ip.as_deref()).unwrap_or(ip).into(),
         client_port: port.parse().unwrap_or(0),
         missing_members: missing_members(missing),
     })

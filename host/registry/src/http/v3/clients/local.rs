@@ -36,7 +36,7 @@ pub(crate) struct DisconnectQuery {
 pub(crate) struct ClientsQuery {
     /// Only the clients of these services; `None` selects all.
     pub(super) services: Option<HashSet<ServiceKey>>,
-    /// Part of the id or application, in lower case. The id contains the address.
+    /// Part of the id, address or application, in lower case.
     pub(super) search: String,
 }
 
@@ -71,8 +71,8 @@ fn connection_summary(app: &NamingApi, connection: &Connection) -> ClientSummary
     ClientSummary {
         client_id: connection.id.to_string(),
         transport: ClientTransport::Grpc,
-        ip: connection.ip.to_string(),
-        port: Some(connection.remote.port()),
+        ip: connection.client_ip().to_string(),
+        port: connection.client_port(),
         app: setup.map(|setup| setup.app.to_string()).unwrap_or_default(),
         agent: setup.map(|setup| setup.agent.to_string()).unwrap_or_default(),
         module: setup.map(|setup| setup.module.to_string()).unwrap_or_default(),
@@ -127,7 +127,9 @@ pub(super) async fn list(app: &NamingApi, query: ClientsQuery) -> Option<Bounded
         addresses.map(|usage| with_usage(address_summary(app, &usage.id, usage.last_seen), usage));
     let matches = |client: &ClientSummary| {
         search.is_empty()
-            || [&*client.client_id, &*client.app].iter().any(|text| text.to_lowercase().contains(&search))
+            || [&*client.client_id, &*client.ip, &*client.app]
+                .iter()
+                .any(|text| text.to_lowercase().contains(&search))
     };
     Some(connections.chain(addresses).filter(matches).collect())
 }
