@@ -61,13 +61,15 @@ fn services_and_instances_are_managed_and_watched() {
     exits(&node, 0, "instance register web 127.0.0.5:80 --weight 2 -m zone=a=1");
     wait_for_change("added    127.0.0.5:80  DEFAULT  healthy  enabled  weight 2  zone=a=1");
     assert_eq!(hosts(&node, "web")[0]["ephemeral"], false);
-    prints(&node, 0, "service list w*", "DEFAULT_GROUP web 1 1");
+    prints(&node, 0, "service list w*", "DEFAULT_GROUP web 1 1 0");
     assert_eq!(json(&node, "service list x*"), json!([]));
     assert_eq!(json(&node, "service list -g OTHER"), json!([]));
 
     exits(&node, 0, "instance disable web 127.0.0.5:80");
     wait_for_change("changed  127.0.0.5:80  DEFAULT  healthy  disabled");
     assert_eq!(hosts(&node, "web"), json!([]));
+    prints(&node, 0, "service list", "DEFAULT_GROUP web 1 1 1");
+    assert_eq!(json(&node, "service list")[0]["disabledInstanceCount"], 1);
     prints(&node, 0, "instance list web", "127.0.0.5:80 DEFAULT healthy no 2 zone=a=1");
     exits(&node, 0, "instance enable web 127.0.0.5:80");
     assert_eq!(json(&node, "instance show web 127.0.0.5:80")["enabled"], true);

@@ -3,11 +3,11 @@
 
 use crate::common::{
     SHORT_TIMEOUT, client, grpc_register, grpc_subscribe, instance_body, listed_hosts, node, secs,
-    service_body,
+    service_body, wait_listed,
 };
 use muster_tests::grpc::SETUP;
 use muster_tests::wait::{ensure, pause};
-use muster_tests::{Config, Grpc, Node, Stopwatch, addr, assert_timer, eventually, name, never};
+use muster_tests::{Config, Grpc, Node, Request, Stopwatch, addr, assert_timer, eventually, name, never};
 
 const DETECTION: &str = "ClientDetectionRequest";
 
@@ -57,6 +57,26 @@ fn instances_of_a_drained_client_that_does_not_return_expire() {
     drain(&node, client);
     eventually(secs(25.0), || ensure(listed_hosts(&node, "orders").is_empty(), || "it stays".into()));
     assert!(clock.elapsed() >= secs(2.9), "{:?}", clock.elapsed());
+}
+
+/// A `preStop` hook hides the instance, and the next version registers the same address.
+#[test]
+fn a_rolling_deploy_hides_only_the_old_process() {
+    let (old, s, ip) = (client(), name("orders"), addr());
+    let (instance, listed) =
+        (format!("ns/instance?serviceName={s}&ip={ip}&port=8080"), format!("{ip}:8080=true"));
+    grpc_register(&old, &s, &ip);
+    node().send(&Request::new("PATCH", format!("/nacos/v1/{instance}&enabled=false"))).ok();
+    for version in ["v1", "v2", "v3/admin", "v3/client"] {
+        node()
+            .delete(format!("/nacos/{version}/{instance}"))
+            .has(409, "a running client registers it over gRPC");
+    }
+    assert!(listed_hosts(node(), &s).is_empty());
+    old.call("InstanceRequest", &instance_body("deregisterInstance", &s, &ip, "")).ok("InstanceResponse");
+    let new = client();
+    grpc_register(&new, &s, &ip);
+    wait_listed(node(), &s, SHORT_TIMEOUT, &[&listed]);
 }
 
 #[test]

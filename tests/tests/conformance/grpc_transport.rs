@@ -284,7 +284,7 @@ fn n230_connect_reset_redirects_a_client() {
     node.post("/nacos/v3/admin/core/loader/reloadCurrent?count=2").data();
     let reset = three.wait_for(SHORT_TIMEOUT, |message| message.kind == "ConnectResetRequest");
     assert_eq!((&reset.json["serverIp"], &reset.json["serverPort"]), (&Value::Null, &Value::Null));
-    node.get("/nacos/v2/core/loader/reloadClient?connectionId=nobody").is(200, "success");
+    node.get("/nacos/v2/core/loader/reloadClient?connectionId=nobody").has(404, "no connection nobody");
     node.get("/nacos/v2/core/loader/reloadCurrent?count=x").has(400, "count");
 }
 

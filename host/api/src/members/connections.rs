@@ -63,6 +63,8 @@ types! {
     }
 
     /// Ask one client of this member to reconnect elsewhere.
+    ///
+    /// Returns 404 if this member has no such connection.
     pub struct ReloadConnection {
         pub connection_id: String,
         /// `ip:port`. Default: the client chooses from its server list.

@@ -52,6 +52,8 @@ types! {
     }
 
     /// Deregister an instance.
+    ///
+    /// Returns 409 if a connected gRPC client has registered it.
     pub struct DeregisterInstance {
         #[serde(flatten)]
         pub instance: InstanceParams,

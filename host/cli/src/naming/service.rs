@@ -10,11 +10,13 @@ use muster_api::naming::{
     CheckSourceKind, CheckState, ListNacosServices, ListedNacosService, NacosServiceSummary, Pairs,
     ServiceState,
 };
+use muster_api::views::ListServiceSummaries;
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
-use muster_core::ids::DEFAULT_CLUSTER;
+use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};
 use muster_core::service::{CheckerSettings, ClusterSettings};
-use serde_json::json;
+use serde_json::{Value, json};
+use std::collections::HashMap;
 
 /// Requested page size of the service list; the node may return less.
 const PAGE_SIZE: usize = 10_000;
@@ -188,14 +190,38 @@ async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Res
     items.retain(|item| {
         pattern.matches(&item.name) && scope.group.as_ref().is_none_or(|group| item.group_name == *group)
     });
+    let counts = disabled_counts(scope, &namespace).await?;
+    let disabled =
+        |item: &NacosServiceSummary| counts.get(&ServiceKey::new(&namespace, &item.group_name, &item.name));
+    let to_json = |item: &NacosServiceSummary| {
+        let mut value = json!(item);
+        value["disabledInstanceCount"] = json!(disabled(item));
+        value
+    };
     let to_row = |item: &NacosServiceSummary| {
         let (total, healthy) = (item.ip_count.to_string(), item.healthy_instance_count.to_string());
-        vec![item.group_name.clone(), item.name.clone(), total, healthy]
+        let disabled = disabled(item).map_or_else(|| "?".into(), usize::to_string);
+        vec![item.group_name.clone(), item.name.clone(), total, healthy, disabled]
     };
-    if !output.print(&json!(items))? {
-        rows(["GROUP", "NAME", "INSTANCES", "HEALTHY"], items.iter().map(to_row));
+    if !output.print(&items.iter().map(to_json).collect::<Value>())? {
+        rows(["GROUP", "NAME", "INSTANCES", "HEALTHY", "DISABLED"], items.iter().map(to_row));
     }
     Ok(())
+}
+
+/// Returns the number of disabled instances of each service, which Nacos's list lacks. An older node reports none.
+async fn disabled_counts(
+    scope: &NamingScopeArgs,
+    namespace: &str,
+) -> Result<HashMap<ServiceKey, usize>, Failure> {
+    let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), address: None };
+    match scope.server.call(&request).await {
+        Ok(response) => {
+            Ok(response.data.services.into_iter().map(|one| (one.name.0, one.health.disabled)).collect())
+        }
+        Err(failure) if failure.error.is_unknown_route() => Ok(HashMap::new()),
+        Err(failure) => Err(failure.into()),
+    }
 }
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {

@@ -101,7 +101,7 @@ async fn instance(
         DEREGISTER => {
             if persistent {
                 let instance = require(instance)?;
-                grpc_naming.naming.deregister(key, &instance.ip, instance.port, false).await?;
+                grpc_naming.naming.deregister_persistent(key, &instance.ip, instance.port).await?;
             } else {
                 withdraw(grpc_naming, connection, key, instance).await?;
             }
@@ -199,7 +199,7 @@ pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: Subsc
         client: client.clone(),
         login: None,
         service: key.clone(),
-        ip: connection.ip.clone(),
+        ip: connection.client_ip().clone(),
         port: 0,
         clusters: request.clusters.as_str().into(),
         agent,

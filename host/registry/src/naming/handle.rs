@@ -262,18 +262,13 @@ impl NamingHandle {
         Some(registered.map_err(WriteError::from))
     }
 
-    /// Removes an instance, if it exists.
-    pub async fn deregister(
+    /// Removes a persistent instance, if it exists.
+    pub async fn deregister_persistent(
         &self,
         service: ServiceKey,
         ip: &str,
         port: u16,
-        ephemeral: bool,
     ) -> Result<(), WriteError> {
-        if ephemeral {
-            let client = ClientId::address(ip, port, true);
-            return Ok(self.step(move |naming, now| naming.deregister(now, &client, &service)).await?);
-        }
         self.propose(Command::DeregisterInstance { service, address: format!("{ip}:{port}") }).await
     }
 

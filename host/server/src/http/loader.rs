@@ -177,8 +177,11 @@ fn reload_current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
 
 fn reload_client(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let id = call.params.required("connectionId")?;
-    let found = call.app.grpc.reload_client(id, redirect(call)?.as_ref());
-    tracing::info!(connection = id, found, "asked a connection to reconnect elsewhere");
+    if !call.app.grpc.reload_client(id, redirect(call)?.as_ref()) {
+        let text = format!("this member has no connection {id}; send the request to the member that has it");
+        return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
+    }
+    tracing::info!(connection = id, "asked a connection to reconnect elsewhere");
     done_response(call, "success")
 }
 

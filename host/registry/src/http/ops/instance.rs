@@ -1,5 +1,6 @@
 //! Operations on instances: register, deregister, update, look up, list and heartbeat.
 
+use super::client;
 use crate::filters::SubscriberInfo;
 use crate::http::agent::supports_udp_push;
 use crate::http::call::Call;
@@ -12,6 +13,7 @@ use crate::http::reply::ResponseBody;
 use crate::wire;
 use arcstr::ArcStr;
 use bytes::Bytes;
+use http::StatusCode;
 use muster_api::naming::UpdatedInstances;
 use muster_core::Millis;
 use muster_core::ids::{ClientId, ServiceKey};
@@ -49,9 +51,29 @@ pub(crate) fn try_register(call: &Call<'_>) -> Option<Result<(), ApiError>> {
 }
 
 /// Removes an instance; succeeds if there is none (N063).
+///
+/// # Errors
+/// Fails with 409 if there is nothing to remove but the registration of a connected gRPC client.
 pub(crate) async fn deregister(call: &Call<'_>) -> Result<(), ApiError> {
     let (service, instance) = forms::instance(call)?;
-    call.app.naming.deregister(service, &instance.ip, instance.port, instance.ephemeral).await?;
+    let Instance { ip, port, ephemeral, .. } = instance;
+    if !ephemeral {
+        return Ok(call.app.naming.deregister_persistent(service, &ip, port).await?);
+    }
+    let publishers = call.app.naming.step(move |naming, now| {
+        let id = ClientId::address(&ip, port, true);
+        let is_registered = naming.is_client_of(&id, |key| *key == service);
+        naming.deregister(now, &id, &service);
+        if is_registered { Vec::new() } else { naming.connections_at(&service, &ip, port) }
+    });
+    // What an ended connection left behind is being removed.
+    for id in publishers.await? {
+        if client::connection(call.app, &id).await.value.is_some() {
+            let text = "the instance was not deregistered, because a running client registers it over gRPC; stop the \
+                        client, or hide the instance with enabled=false or `muster instance disable`";
+            return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
+        }
+    }
     Ok(())
 }
 
@@ -207,15 +229,15 @@ pub(crate) async fn list<'a>(call: &'a Call<'_>, names: &ListParams) -> Result<L
         // The client still gets its list, and will poll again soon.
         tracing::warn!(%service, %error, "failed to record a subscription");
     }
-    let peer = call.peer.ip().to_string();
+    let caller = call.client();
     let (hosts, protected) =
-        call.app.lists.hosts(&service, clusters, healthy_only, &subscriber_info(call, ip, &peer)).await;
+        call.app.lists.hosts(&service, clusters, healthy_only, &subscriber_info(call, ip, &caller)).await;
     Ok(ListResponse { service, clusters, cache_millis, hosts, protected, date: call.app.clock.list_time() })
 }
 
-fn subscriber_info<'a>(call: &'a Call<'_>, ip: Option<&'a str>, peer: &'a str) -> SubscriberInfo<'a> {
+fn subscriber_info<'a>(call: &'a Call<'_>, ip: Option<&'a str>, caller: &'a str) -> SubscriberInfo<'a> {
     SubscriberInfo {
-        ip: ip.unwrap_or(peer),
+        ip: ip.unwrap_or(caller),
         app: app(call),
         agent: validate::truncate_label(call.agent()),
         labels: None,
@@ -228,8 +250,8 @@ fn app<'a>(call: &'a Call<'_>) -> &'a str {
 
 /// Returns the encoded instances of some service clusters for this caller, including unhealthy ones.
 pub(crate) async fn hosts(call: &Call<'_>, service: &ServiceKey, clusters: &str) -> Bytes {
-    let peer = call.peer.ip().to_string();
-    call.app.lists.hosts(service, clusters, false, &subscriber_info(call, None, &peer)).await.0
+    let caller = call.client();
+    call.app.lists.hosts(service, clusters, false, &subscriber_info(call, None, &caller)).await.0
 }
 
 /// Fast path of [`hosts`]. Returns `None` if the query would have to wait.
@@ -250,7 +272,7 @@ fn subscription(
     port: u16,
     clusters: &str,
 ) -> Subscription {
-    let ip: ArcStr = ip.map_or_else(|| call.peer.ip().to_string().into(), Into::into);
+    let ip: ArcStr = ip.map_or_else(|| call.client().into(), Into::into);
     Subscription {
         client: ClientId::address(&ip, port, true),
         login: call.principal.login.clone(),
