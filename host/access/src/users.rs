@@ -40,6 +40,8 @@ const MAX_NAME_CHARS: usize = 50;
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum time that startup waits for a group that this node bootstraps.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum time by which a token outlives its reported lifetime.
+const MAX_RENEWAL_MARGIN_SECONDS: u64 = 30;
 
 /// Error from changing a user, role or API key.
 #[derive(Debug, thiserror::Error)]
@@ -210,6 +212,8 @@ impl AccessControl {
                         "created the first administrator with the configured password"
                     )
                 }
+                // Every member tries, and all but one lose. The winner's write is applied before the refusal returns.
+                Err(_) if inner.accounts.has_administrator() => {}
                 Err(error) => tracing::warn!(%error, "failed to create the first administrator"),
             }
             return;
@@ -249,7 +253,8 @@ impl AccessControl {
         })
     }
 
-    /// Issues a token for an authenticated user, and returns it with its lifetime in seconds.
+    /// Issues a token for an authenticated user, and returns it with the seconds after which to renew it. That is
+    /// slightly less than its lifetime, because the C++ SDK renews only once the reported time has passed.
     ///
     /// # Errors
     /// Fails while the group cannot commit the token secret.
@@ -264,7 +269,8 @@ impl AccessControl {
             let renewal = Renewal { user: claims.sub.clone(), epoch: claims.epoch, address, expires };
             self.0.renewals.record_issued(renewal);
         }
-        Ok((tokens::issue(&token_key, &claims), claims.exp - claims.iat))
+        let lifetime = claims.exp - claims.iat;
+        Ok((tokens::issue(&token_key, &claims), lifetime - (lifetime / 4).min(MAX_RENEWAL_MARGIN_SECONDS)))
     }
 
     /// Returns the signing key, and the claims of a new token.
