@@ -232,7 +232,10 @@ fn faults_name_their_line() {
         ("INSERT INTO config_info (data_id, content, gmt_create) VALUES ('b', 'y', '1/2/24');", "not a time"),
         ("INSERT INTO config_info VALUES(<\"ID\", BIGINT>);", "expected a value"),
         ("INSERT INTO config_info SELECT * FROM other;", "expected VALUES"),
-        ("UPDATE config_info SET content = replace(content, 'x', 'y');", "expression"),
+        (
+            "UPDATE config_info SET content = replace(content, 'x', 'y');",
+            "expression; load the file into a database",
+        ),
         ("DELETE FROM config_info WHERE id > 0;", "unsupported condition"),
         ("DELETE FROM config_info WHERE id = 1 OR id = 2;", "unsupported condition"),
         ("ALTER TABLE config_info RENAME TO old;", "not supported"),

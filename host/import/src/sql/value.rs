@@ -109,7 +109,9 @@ impl Value {
         };
         let bytes = match syntax {
             Syntax::Null => return Err("is NULL"),
-            Syntax::Expression => return Err("is an expression; only literal values are supported"),
+            Syntax::Expression => {
+                return Err("is an expression; load the file into a database and dump that");
+            }
             Syntax::Verbatim => Some(raw.clone()),
             Syntax::Hex => hex::decode(raw).ok(),
             Syntax::Quoted(quote, Dialect::Mysql) => unescape(raw, quote, mysql_escape),
