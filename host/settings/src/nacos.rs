@@ -35,7 +35,7 @@ const RENAMED: &[(&str, &str)] = &[
     ("nacos.inetutils.ip-address", "write node.address"),
     ("nacos.server.ip", "write node.address"),
     ("nacos.home", "write node.data-dir"),
-    ("nacos.standalone", "write lookup.type = \"standalone\""),
+    ("nacos.standalone", "write lookup.type = \"standalone\" for true, or a cluster's lookup for false"),
     ("nacos.core.member.lookup.type", "write lookup.type"),
     ("nacos.member.list", "write lookup.type = \"file\" and list the members in that file"),
     (
@@ -51,7 +51,7 @@ const RENAMED: &[(&str, &str)] = &[
         "write lookup.type = \"address-server\" and put its address in [lookup.settings]",
     ),
     ("address.server.url", "write lookup.type = \"address-server\" and put its address in [lookup.settings]"),
-    ("nacos.core.auth.enabled", "write access.clients = \"login\""),
+    ("nacos.core.auth.enabled", "write access.clients = \"login\" for true, or \"open\" for false"),
     ("nacos.core.auth.plugin.nacos.token.expire.seconds", "write access.token-ttl = \"5h\""),
     ("nacos.core.auth.default.token.expire.seconds", "write access.token-ttl = \"5h\""),
     (

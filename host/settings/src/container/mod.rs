@@ -18,6 +18,12 @@ use std::num::NonZeroU16;
 /// The variable that the image sets to `true`.
 const SWITCH: &str = "MUSTER_CONTAINER";
 const DATA_DIR: &str = "/var/lib/muster";
+/// Exists once a node has stored data in [`DATA_DIR`].
+const DATA_FILE: &str = "/var/lib/muster/muster.redb";
+/// Where deployments of Nacos mount their volume.
+const NACOS_DATA_DIR: &str = "/home/nacos/data";
+/// Base64 digits of the shortest token secret, 32 bytes.
+const MIN_TOKEN_SECRET_DIGITS: usize = 43;
 const DEFAULT_PORT: u16 = 8848;
 
 /// The inputs of the translation besides variables.
@@ -25,6 +31,7 @@ pub(super) struct Machine<'a> {
     /// Returns the addresses of the network interfaces.
     addresses: &'a dyn Fn() -> Vec<IpAddr>,
     read_file: &'a dyn Fn(&str) -> io::Result<Vec<u8>>,
+    exists: &'a dyn Fn(&str) -> bool,
 }
 
 impl Machine<'_> {
@@ -34,6 +41,7 @@ impl Machine<'_> {
             if_addrs::get_if_addrs().unwrap_or_default().iter().map(if_addrs::Interface::ip).collect()
         },
         read_file: &|path| std::fs::read(path),
+        exists: &|path| std::path::Path::new(path).exists(),
     };
 }
 
@@ -51,7 +59,7 @@ pub(super) fn apply(
     let mut image = Translation { table, variables, problems: Vec::new(), hints: Vec::new() };
     let is_access_chosen = tree::get(image.table, "access.clients").is_some();
     if image.flag(SWITCH) == Some(true) {
-        image.set_default(SWITCH, "node.data-dir", DATA_DIR);
+        image.data_dir(machine);
         let port = image.http((machine.addresses)().iter().any(IpAddr::is_ipv6));
         image.access();
         logins::check(&mut image, Some(machine), is_access_chosen);
@@ -78,6 +86,14 @@ fn parse_flag(text: &str) -> Option<bool> {
         "false" | "off" | "no" | "0" => Some(false),
         _ => None,
     }
+}
+
+/// Returns whether `text` has the form of a token secret of Nacos, and is not a sample.
+fn is_token_secret(text: &str) -> bool {
+    let digits: String = text.trim_end_matches('=').split_ascii_whitespace().collect();
+    !is_well_known(text)
+        && digits.len() >= MIN_TOKEN_SECRET_DIGITS
+        && digits.bytes().all(|digit| digit.is_ascii_alphanumeric() || b"+/".contains(&digit))
 }
 
 struct Translation<'a> {
@@ -135,6 +151,22 @@ impl<'a> Translation<'a> {
         }
     }
 
+    /// Sets the default data directory. Refuses to begin there while the volume is mounted where Nacos had it.
+    fn data_dir(&mut self, machine: &Machine<'_>) {
+        if tree::get(self.table, "node.data-dir").is_none() && (machine.exists)(NACOS_DATA_DIR) {
+            if (machine.exists)(DATA_FILE) {
+                self.ignore(NACOS_DATA_DIR, &format!("the data is in {DATA_DIR}, which needs a volume"));
+            } else {
+                let message = format!(
+                    "{NACOS_DATA_DIR} exists, but the data would be stored in {DATA_DIR} and could be lost with the \
+                     container. Mount a volume at {DATA_DIR} instead, or choose a directory with MUSTER_NODE__DATA_DIR"
+                );
+                self.problems.push(InvalidSetting { location: None, key: String::new(), message });
+            }
+        }
+        self.set_default(SWITCH, "node.data-dir", DATA_DIR);
+    }
+
     /// Returns the HTTP port.
     fn http(&mut self, has_ipv6: bool) -> u16 {
         // `[::]` accepts IPv4 too.
@@ -185,13 +217,17 @@ impl<'a> Translation<'a> {
         if let Some(seconds) = self.parse(name, "a number of seconds", |text| text.parse::<u32>().ok()) {
             self.set(name, "access.token-ttl", &format!("{seconds}s"));
         }
-        match self.get("NACOS_AUTH_TOKEN") {
-            Some(secret) if is_well_known(secret) => self.refuse(
-                "NACOS_AUTH_TOKEN",
-                "is a published sample, with which anyone can sign an administrator's token. Remove it: \
-                 Muster generates its own signing key",
+        let name = "NACOS_AUTH_TOKEN";
+        let has_logins =
+            tree::get(self.table, "access.clients").and_then(|mode| mode.text()) == Some("login");
+        match self.get(name) {
+            Some(_) if !has_logins => self.ignore(name, "clients need no login; remove it"),
+            Some(secret) if is_token_secret(secret) => self.set(name, "access.nacos-token-secret", secret),
+            Some(_) => self.ignore(
+                name,
+                "it is a published sample, or not 32 bytes in Base64, so the tokens that Nacos issued are not \
+                 accepted. Remove it: Muster generates its own signing key",
             ),
-            Some(secret) => self.set("NACOS_AUTH_TOKEN", "access.nacos-token-secret", secret),
             None => {}
         }
         self.system_type();

@@ -19,7 +19,7 @@ fn in_image(file: &str, environment: &str) -> Result<Settings, String> {
 
 /// A machine without addresses and files.
 const BARE: Machine<'_> =
-    Machine { addresses: &Vec::new, read_file: &|_| Err(io::ErrorKind::NotFound.into()) };
+    Machine { addresses: &Vec::new, read_file: &|_| Err(io::ErrorKind::NotFound.into()), exists: &|_| false };
 
 #[test]
 fn variables_are_read_only_in_the_image() {
@@ -70,10 +70,39 @@ fn variables_fill_unset_settings() {
 }
 
 #[test]
-fn own_token_secret_is_passed_on() {
-    let mut table = SettingTable::new();
-    apply(&mut table, &variables(&format!("{SWITCH}=1;NACOS_AUTH_TOKEN=b3du")), &BARE);
-    assert_eq!(tree::get(&table, "access.nacos-token-secret").unwrap().text(), Some("b3du"));
+fn token_secret_applies_only_if_it_is_valid_and_logins_are_on() {
+    let own = "TWFya2VkLVNlY3JldCBvZiBhIE5hY29zIHRoYXQgaXMgbWlncmF0ZWQ=";
+    let samples =
+        ["VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=", "SecretKey0123456789012345678901234567890123456789"];
+    for secret in [own, "your_auth_token", "b3du", samples[0], samples[1]] {
+        for has_logins in [false, true] {
+            let Settings { access, hints, .. } =
+                in_image("", &format!("NACOS_AUTH_TOKEN={secret};NACOS_AUTH_ENABLE={has_logins}")).unwrap();
+            let applies = has_logins && secret == own;
+            assert_eq!(access.nacos_token_secret.as_ref().map(|one| one.reveal()), applies.then_some(own));
+            assert_eq!(hints.concat().starts_with("ignoring NACOS_AUTH_TOKEN: "), !applies, "{hints:?}");
+            assert!(!hints.concat().contains(secret), "{hints:?}");
+        }
+    }
+}
+
+#[test]
+fn volume_of_nacos_stops_a_first_start_in_the_default_directory() {
+    let start = |file: &str, paths: &[&str]| {
+        let machine = Machine { exists: &|path| paths.contains(&path), ..BARE };
+        let mut table = tree::parse(file).unwrap();
+        let (problems, hints) = apply(&mut table, &variables(&format!("{SWITCH}=1")), &machine);
+        (problems.len(), hints.len())
+    };
+    assert_eq!(start("", &[NACOS_DATA_DIR]), (1, 0));
+    assert_eq!(start("", &[NACOS_DATA_DIR, DATA_FILE]), (0, 1));
+    assert_eq!(start("[node]\ndata-dir = \"/var/lib/muster\"", &[NACOS_DATA_DIR]), (0, 0));
+}
+
+#[test]
+fn hint_for_a_switch_covers_both_of_its_values() {
+    let hints = in_image("", "NACOS_CORE_AUTH_ENABLED=false").unwrap().hints;
+    assert!(hints[0].contains("\"open\" for false"), "{hints:?}");
 }
 
 #[test]
@@ -122,7 +151,6 @@ fn preferred_network_selects_an_interface() {
 
 #[test]
 fn unsafe_and_invalid_values_are_refused_with_the_fix() {
-    let sample = "VGhpc0lzTXlDdXN0b21TZWNyZXRLZXkwMTIzNDU2Nzg=";
     for (environment, expected) in [
         ("MODE=cluster", "set NACOS_SERVERS"),
         ("MODE=single", "must be cluster or standalone"),
@@ -139,12 +167,10 @@ fn unsafe_and_invalid_values_are_refused_with_the_fix() {
         ("NACOS_AUTH_SYSTEM_TYPE=custom", "must be nacos, ldap or oidc"),
         ("NACOS_AUTH_USER_AGENT_AUTH_WHITE_ENABLE=true", "Remove it"),
         ("NACOS_SECURITY_IGNORE_URLS=/**", "Remove it"),
-        (&format!("NACOS_AUTH_TOKEN={sample}"), "published sample"),
     ] {
         let error = in_image("", environment).unwrap_err();
         let name = environment.split('=').next().unwrap();
         assert!(error.contains(&format!("variable {name}: ")) && error.contains(expected), "{error}");
-        assert!(!error.contains(sample), "{error}");
     }
 }
 
