@@ -27,8 +27,9 @@ const MAX_COMPARED_BYTES: usize = 400;
 /// Numbers with at least this many digits distinguish kinds. Member ids nearly always have more; indexes,
 /// counts and durations have fewer.
 const MIN_ID_DIGITS: usize = 9;
-/// Redundant message that follows every failure to reach a member.
-const BACKOFF_MESSAGE: &str = "backoff mode: drain events";
+/// Warnings that say nothing: one follows every failure to reach a member, the other a vote that arrives after the
+/// election is decided.
+const ROUTINE_MESSAGES: [&str; 2] = ["backoff mode: drain events", "; when (VoteResponse)"];
 /// Text after the member id in the error of a failed call. Source: `muster_raft::CallError`.
 const UNREACHABLE_SUFFIXES: [&str; 2] = [": not connected", ": no answer in time"];
 
@@ -77,7 +78,7 @@ impl<S: Subscriber> Layer<S> for LogDedupLayer {
         }
         let mut line = LogLine::default();
         event.record(&mut line);
-        let should_log = !line.0.contains(BACKOFF_MESSAGE)
+        let should_log = !ROUTINE_MESSAGES.iter().any(|message| line.0.contains(message))
             && kinds(|kinds| kinds.should_log(Instant::now(), kind(&line.0)));
         if !should_log {
             SUPPRESSED.fetch_add(1, Ordering::Relaxed);

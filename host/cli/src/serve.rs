@@ -49,7 +49,10 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
     let systemd = Notifier::from_environment();
     let started = tokio::select! {
         started = Node::start(&settings, muster_console::FILES) => started,
-        () = signals.stop() => return Err(Failure::failed("received a stop signal before the node was ready")),
+        () = signals.stop() => {
+            tracing::info!("stopped before the node was ready");
+            return Ok(exit::OK);
+        }
         never = systemd.extend_start_timeout() => match never {},
     };
     let node = started.map_err(|error| {

@@ -336,6 +336,10 @@ impl Settings {
             hints,
         };
         settings.hints.extend(settings.misspelled_variables(&variables, diagnostics));
+        if settings.is_clustered() && settings.cluster.previous_secret.is_some() {
+            let hint = "cluster.previous-secret admits any node that has the old secret; remove it once all members have the new one";
+            settings.hints.push(hint.to_owned());
+        }
         if settings.is_clustered() && settings.plugins.unsigned == Some(UnsignedPolicy::Allow) {
             root.problem(
                 "plugins.unsigned",

@@ -89,3 +89,21 @@ fn second_stop_signal_terminates_a_draining_node() {
     });
     assert_eq!(status.code(), Some(130), "{}", node.log.text());
 }
+
+#[test]
+fn stop_signal_during_the_start_is_no_failure() {
+    let dir = TempDir::with_prefix("muster-cli-").expect("a temporary directory");
+    // The node retries its first lookup until long after the signal.
+    let source = muster_tests::target::HttpTarget::open(503);
+    let config = Config::new()
+        .with_port(free_port)
+        .text("cluster", "secret", "Marked-Secret of the members")
+        .text("lookup", "type", "address-server")
+        .text("lookup", "min-interval", "30s")
+        .text("lookup.settings", "url", &format!("http://127.0.0.1:{}/", source.port));
+    let mut node = Process::start(&mut command(&config, dir.path()), Some(dir.path()));
+    eventually(START_DEADLINE, || ensure(!source.requests().is_empty(), || node.log.text()));
+    node.terminate();
+    let (status, output) = node.finish(SHORT_TIMEOUT);
+    assert!(status.success() && !output.contains("muster ready"), "{status}: {output}");
+}

@@ -29,6 +29,21 @@ fn member_that_has_not_joined_refuses_remote_administration() {
 }
 
 #[test]
+fn new_cluster_creates_its_administrator_and_logs_no_failure() {
+    let password = muster_tests::login::admin_password();
+    let cluster = Cluster::start_with(3, |config| config.text("access", "bootstrap-password", &password));
+    for node in cluster.all() {
+        let users = "/nacos/v3/auth/user/list?pageNo=1&pageSize=1";
+        eventually(SHORT_TIMEOUT, || ensure(node.get(users).status == 403, || "no administrator".into()));
+        UserSession::admin(node);
+    }
+    for log in cluster.all().map(Node::log) {
+        let noise = ["belongs to no group yet", "vote changed", "failed to create the first"];
+        assert!(!noise.iter().any(|text| log.contains(text)), "{log}");
+    }
+}
+
+#[test]
 fn a012_a037_a040_users_and_permissions_apply_on_all_members() {
     let mut cluster = Cluster::start_with(3, |config| config.text("access", "clients", "login"));
     wait_for_leader(&cluster, 3);

@@ -30,6 +30,7 @@ fn members_stay_connected_during_a_rotation_and_then_refuse_the_old_secret() {
             config.text("cluster", "secret", NEW).text("cluster", "previous-secret", OLD)
         });
         assert_writes_succeed_everywhere(&cluster);
+        assert!(cluster.node(index).log().contains("cluster.previous-secret admits any node"));
     }
     for index in 0..3 {
         restart(&mut cluster, index, |config| config.unset("cluster", "previous-secret"));

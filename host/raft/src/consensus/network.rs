@@ -193,7 +193,7 @@ impl Network {
         timeout: Duration,
     ) -> Result<RaftResponse, PeerCallError> {
         let transport = self.transport.as_ref().ok_or(PeerCallError::NoTransport)?;
-        let group = self.group.get().ok_or(PeerCallError::NoGroup)?;
+        let group = self.group.get_settled().await.ok_or(PeerCallError::NoGroup)?;
         let protocol_error =
             |error: serde_json::Error| PeerCallError::Protocol { target, reason: error.to_string() };
         let attachment = match &mut ask {

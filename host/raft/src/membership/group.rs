@@ -45,6 +45,8 @@ pub(crate) struct GroupState {
     number: AtomicU64,
     /// Whether this node bootstrapped the group, or began to.
     bootstrapped: AtomicBool,
+    /// Held while this node bootstraps the group, which starts an election just before it sets the id.
+    pub(crate) bootstrapping: tokio::sync::Mutex<()>,
 }
 
 impl GroupState {
@@ -56,7 +58,12 @@ impl GroupState {
         });
         let (group, bootstrapped) = stored.await?;
         let number = AtomicU64::new(group.map_or(0, |group| group.0.get()));
-        Ok(Arc::new(Self { db, number, bootstrapped: bootstrapped.unwrap_or(false).into() }))
+        Ok(Arc::new(Self {
+            db,
+            number,
+            bootstrapped: bootstrapped.unwrap_or(false).into(),
+            bootstrapping: tokio::sync::Mutex::default(),
+        }))
     }
 
     /// Call before bootstrapping, so that the flag survives a crash in between.
@@ -75,6 +82,14 @@ impl GroupState {
 
     pub(crate) fn get(&self) -> Option<RaftGroupId> {
         RaftGroupId::new(self.number.load(Ordering::Acquire))
+    }
+
+    /// Returns the id, after waiting for a bootstrap in progress.
+    pub(crate) async fn get_settled(&self) -> Option<RaftGroupId> {
+        if self.get().is_none() {
+            drop(self.bootstrapping.lock().await);
+        }
+        self.get()
     }
 
     /// Stores the group id permanently. The file must not have one yet.

@@ -28,6 +28,7 @@ impl Store {
     ) -> BoxFuture<'_, Result<RaftGroupId, MembershipError>> {
         Box::pin(async move {
             let group_state = &self.0.context.network.group;
+            let _bootstrapping = group_state.bootstrapping.lock().await;
             if let Some(group) = group_state.get() {
                 return Err(MembershipError::AlreadyBootstrapped { group: group.to_string() });
             }
