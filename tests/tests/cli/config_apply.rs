@@ -160,6 +160,27 @@ fn drift_is_shown_and_prune_stays_within_the_groups_that_have_files() {
 }
 
 #[test]
+fn prune_deletes_secrets_and_whole_groups_only_when_told_to() {
+    let config = muster_tests::encryption::with_keys(Config::new(), &[1]);
+    let node = Node::with(config.set("config.encryption", "match", r#"["*:*:config/db"]"#));
+    let names = ["G/a", "G/cipher-key", "G/db", "H/b"];
+    names.iter().for_each(|name| publish(&node.http(), name, "x", ""));
+    let stored = || names.into_iter().filter(|name| state(&node, name)["content"] == "x").collect::<Vec<_>>();
+
+    let (checkout, foreign) = (Checkout::new(&[("G/a", "x")]), Checkout::new(&[("G/other", "x")]));
+    checkout.apply(&node, &["--prune", "-n", ""], 2, &["empty namespace"]);
+    foreign.apply(&node, &["--prune"], 1, &["would empty the group G", "nothing was changed"]);
+    let kept = ["G/cipher-key: warning: kept", "G/db: warning: kept", "H: warning: kept", "no changes"];
+    checkout.apply(&node, &["--prune"], 0, &kept);
+    assert_eq!(stored(), names);
+
+    foreign.apply(&node, &["--prune", "--prune-group", "G"], 0, &["2 changes made"]);
+    assert_eq!(stored(), names[1..]);
+    foreign.apply(&node, &["--prune", "--prune-secrets", "--prune-group", "H"], 0, &["3 changes made"]);
+    assert_eq!(stored(), [""; 0]);
+}
+
+#[test]
 fn a_change_between_plan_and_write_is_not_overwritten() {
     /// The configuration that a colleague publishes when the node answers the last check.
     static CONCURRENT: Mutex<Option<(Http, &str)>> = Mutex::new(None);

@@ -2,6 +2,7 @@
 
 mod check;
 mod plan;
+mod prune;
 
 use super::ConfigScopeArgs;
 use super::write::{self, CommentArgs};
@@ -12,6 +13,7 @@ use muster_base::escape;
 use muster_config::archive::{DirectoryContents, read_directory};
 use muster_config::md5_of;
 use plan::Change;
+use prune::PruneArgs;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -29,9 +31,8 @@ pub(crate) struct ConfigApplyArgs {
     /// Exit with 1 if the plan has changes
     #[arg(long, requires = "dry_run")]
     exit_code: bool,
-    /// Delete the configurations that have no file, in the groups that have files
-    #[arg(long)]
-    prune: bool,
+    #[command(flatten)]
+    prune: PruneArgs,
     /// Propose each change for approval, with this note, instead of publishing it
     #[arg(long, value_name = "NOTE", conflicts_with_all = ["prune", "comment"])]
     propose: Option<String>,
@@ -44,6 +45,11 @@ pub(crate) struct ConfigApplyArgs {
 pub(super) async fn run(arguments: &ConfigApplyArgs) -> Result<u8, Failure> {
     if arguments.scope.group.is_some() {
         return Err(Failure::usage("apply takes the groups from the directories: omit --group"));
+    }
+    if arguments.prune.prune && arguments.scope.namespace.trim().is_empty() {
+        return Err(Failure::usage(
+            "--prune refuses an empty namespace, as from an unset variable: pass its ID, or public",
+        ));
     }
     let files = read_files(&arguments.directory)?;
     let changes = prepare(arguments, files).await;
@@ -82,7 +88,7 @@ async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Resul
         )));
     }
     let waiting = check::other_proposals(scope, &files).await?;
-    let changes = plan::plan(scope, files, *prune).await?;
+    let changes = plan::plan(scope, files, prune).await?;
     for (name, advice) in waiting {
         // A change supersedes or replaces the proposal.
         let is_changed = changes.iter().any(|change| change.name() == name);

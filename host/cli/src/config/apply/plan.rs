@@ -1,5 +1,6 @@
 //! Compares the files of a directory with a namespace.
 
+use super::prune::PruneArgs;
 use crate::Failure;
 use crate::config::write::{ABSENT, formal, read_state};
 use crate::config::{ConfigScopeArgs, list};
@@ -9,7 +10,7 @@ use muster_config::archive::{ArchiveItem, DirectoryContents};
 use muster_config::md5_of;
 use muster_core::config::{ConfigType, PublishMetadata};
 use similar::TextDiff;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -28,22 +29,19 @@ pub(super) struct Change {
 /// Returns the changes, with the deletions last.
 pub(super) async fn plan(
     scope: &ConfigScopeArgs,
-    DirectoryContents { items, hidden, .. }: DirectoryContents,
-    prune: bool,
+    files: DirectoryContents,
+    prune: &PruneArgs,
 ) -> Result<Vec<Change>, Failure> {
     let stored = list::current_configs(scope).await?.into_iter();
-    let mut stored: BTreeMap<(String, String), _> =
+    let stored: BTreeMap<(String, String), _> =
         stored.map(|item| ((item.group_name.into(), item.data_id.into()), item.md5)).collect();
-    let groups: BTreeSet<_> = items.keys().map(|(group, _)| group.clone()).collect();
-    let mut candidates = Vec::new();
-    for (key, file) in items {
-        if stored.remove(&key) != Some(md5_of(&file.1.content).to_string()) {
-            candidates.push((key, Some(file)));
-        }
-    }
-    let omitted =
-        stored.into_keys().filter(|key| prune && groups.contains(&key.0) && !hidden.contains_key(key));
-    candidates.extend(omitted.map(|key| (key, None)));
+    let omitted = prune.candidates(&stored, &files)?;
+    let changed = files
+        .items
+        .into_iter()
+        .filter(|(key, (_, item))| stored.get(key) != Some(&md5_of(&item.content).to_string()));
+    let candidates =
+        changed.map(|(key, file)| (key, Some(file))).chain(omitted.into_iter().map(|key| (key, None)));
 
     let mut changes = Vec::new();
     for ((group_name, data_id), mut file) in candidates {
@@ -52,6 +50,9 @@ pub(super) async fn plan(
         let state = read_state(&scope.server, config.clone()).await;
         let state = state.map_err(|reason| Failure::failed(format!("cannot read {name}: {reason}")))?;
         if state.content.as_deref() == file.as_ref().map(|(_, item)| &*item.content) {
+            continue;
+        }
+        if file.is_none() && prune.keeps_secret(&name, &config.data_id, &state) {
             continue;
         }
         if let (Some((_, item)), Some(current)) = (&mut file, formal(&state)) {
