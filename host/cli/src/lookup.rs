@@ -21,12 +21,12 @@ pub(super) enum Command {
     ///
     /// Edit the lookup section of the settings files first; this command also applies changed settings of the
     /// lookup in use. The lookup is tried on all those members, and none is switched if it fails on one or
-    /// would drop a member that is up. Exits with 1 then, or if a member does not respond.
+    /// omits a member that is up. Exits with 1 then, or if a member does not respond.
     Switch {
         /// The value of lookup.type in the settings files
         #[arg(value_name = "TYPE")]
         kind: String,
-        /// Switch even if that drops members that are up
+        /// Switch even if the lookup omits members that are up; voters stay listed until they stop or are removed
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -117,7 +117,7 @@ fn problem(report: &LookupReport, requested: Option<&str>) -> Option<String> {
         let reason = match code {
             LookupRefusal::NotConfigured => format!("set lookup.type = {kind:?} in the settings files first"),
             LookupRefusal::DropsMembers => {
-                format!("{kind} would drop members that are up; pass --force if that is intended")
+                format!("{kind} omits members that are up; pass --force if that is intended")
             }
             LookupRefusal::LookupFailed | LookupRefusal::Unknown => {
                 format!("{kind} does not work on every member that names it")

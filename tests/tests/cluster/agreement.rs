@@ -68,8 +68,15 @@ fn followers_that_forget_each_other_are_reported_by_the_leader() {
     let leader = wait_for_leader(&cluster, 3);
     let (one, other) = ((leader + 1) % 3, (leader + 2) % 3);
     wait_agreed(&cluster);
+    // A voter is dropped only while it is down.
+    cluster.stop(one);
     cluster.write_member_list(one, &[leader, one]);
     cluster.write_member_list(other, &[leader, other]);
+    eventually(DEADLINE, || {
+        let listed = muster_tests::observe::listed_members(cluster.node(other));
+        ensure(listed.len() == 2, || format!("{listed:?}"))
+    });
+    cluster.revive(one);
     for follower in [one, other] {
         wait_status(cluster.node(follower), |status| {
             let unlisted = select(&status["findings"], "code", "member-unlisted");

@@ -297,7 +297,7 @@ fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
     node.send(&Request::new("PUT", "/nacos/v3/admin/core/cluster/lookup")).has(400, "type");
 
     node.write_settings(with_server(&config, &server));
-    switch(&node, "address-server").has(503, "status 503; keeping the members found by file");
+    switch(&node, "address-server").has(500, "status 503; keeping the members found by file");
     node.write_settings(with_server(&config, &server).text("lookup.settings", "url", "nonsense"));
     switch(&node, "address-server").has(400, "setting 'url'");
     node.write_settings(with_file(&config, &file).set("lookup", "min-intervall", "1"));
@@ -306,7 +306,7 @@ fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
     switch(&node, "standalone").has(400, "cannot become standalone");
     // The same plugin, which may read the other file during the trial.
     node.write_settings(with_file(&config, &file.with_extension("missing")));
-    switch(&node, "file").has(503, "file not found");
+    switch(&node, "file").has(500, "file not found");
 
     assert_eq!(node.metric("muster_lookup{type=\"file\"}"), 1.0);
     assert_eq!(node.metric("muster_lookup_switches_total"), 0.0);
@@ -317,19 +317,24 @@ fn failed_switch_reports_the_reason_and_keeps_the_current_lookup() {
 
 /// Runs `muster lookup` against `node`, and returns its exit code and all output.
 pub(crate) fn lookup_command(node: &Node, args: &[&str]) -> (Option<i32>, String) {
+    muster(node, &[&["lookup"], args].concat())
+}
+
+fn muster(node: &Node, args: &[&str]) -> (Option<i32>, String) {
     let mut command = std::process::Command::new(muster_tests::node::binary());
-    command.arg("lookup").args(args).env("MUSTER_SERVER", format!("http://{}", node.addr));
+    command.args(args).env("MUSTER_SERVER", format!("http://{}", node.addr));
     let output = command.output().expect("muster runs");
     (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
 #[test]
-fn one_command_tries_and_switches_the_lookup_of_all_members_that_name_it() {
+fn one_command_switches_the_lookup_of_all_members_and_no_result_drops_a_voter_that_is_up() {
     let (members, server) = ([member_config(), member_config(), member_config()], HttpTarget::open(503));
     let addresses = members.clone().map(|(_, address)| address);
     let (_dir, file) = temp_member_file();
     write_list(&file, &addresses);
     let mut nodes = members.clone().map(|(config, _)| Node::with(with_file(&config, &file)));
+    nodes.iter().for_each(crate::list_rollouts::wait_writable);
     eventually(Duration::from_secs(60), || {
         let (code, text) = lookup_command(&nodes[0], &["show"]);
         let is_connected = nodes.iter().all(|node| lookup_command(node, &["show"]).0 == Some(0));
@@ -370,6 +375,18 @@ fn one_command_tries_and_switches_the_lookup_of_all_members_that_name_it() {
     expect(&["switch", "address-server"], 0, &["skipped", "Switched 2 of 3 members to address-server."]);
     assert_eq!(running(), ["address-server", "address-server", "file"]);
 
-    server.set_body(&addresses[..2].join("\n"));
-    wait_members(&nodes[1], &[&addresses[0], &addresses[1]], Duration::from_secs(60));
+    let [first, second, third] = &addresses;
+    server.set_body(&format!("{first}\n{second}\n{new}"));
+    wait_members(&nodes[1], &[first, second, third, &new], ELECTION_TIMEOUT);
+    server.set_body(&format!("{first}\n{second}"));
+    expect(&["switch", "address-server", "--force"], 0, &["Switched 2 of 3"]);
+    eventually(Duration::from_secs(60), || {
+        assert!(nodes.iter().all(|node| listed_members(node).contains(third)));
+        let (_, text) = muster(&nodes[1], &["status"]);
+        assert!(!text.contains("raft remove"), "{text}");
+        let cause = format!("it omits voters that are up; keeping {third}");
+        ensure(text.contains("the lookup address-server") && text.contains(&cause), || text)
+    });
+    nodes[2].stop();
+    wait_members(&nodes[1], &[first, second], Duration::from_secs(60));
 }

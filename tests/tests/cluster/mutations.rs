@@ -256,14 +256,11 @@ fn wrong_lookup_is_stopped_before_it_changes_the_members() {
             ensure(members.contains(other), || format!("{mutation}: {members:?}"))
         });
     };
-    for mutation in
-        ["address", "port", "metadata", "one-less", "one-more", "frozen", "empty", "trap", "fault"]
-    {
-        // The first onset is the first call that has a cookie.
-        for is_late in [false, true] {
-            site.assert_stopped("fetches_members:mutant", mutation, is_late, || mutate(mutation));
-            mutate("nothing");
-        }
+    // The defects show in calls that have a cookie. Probation compares those, but may not see the source change.
+    let late = ["address", "port", "metadata", "one-less", "one-more", "frozen", "empty", "trap", "fault"];
+    for (mutation, is_late) in late.map(|mutation| (mutation, true)).into_iter().chain([("frozen", false)]) {
+        site.assert_stopped("fetches_members:mutant", mutation, is_late, || mutate(mutation));
+        mutate("nothing");
     }
     wait_members(&site.node, &[&own, &others[1]], TIMEOUT);
 }

@@ -81,6 +81,10 @@ fn the_consoles_probes_and_state_need_no_login() {
     ] {
         node.get(format!("/nacos/{path}")).is(200, r#"{"code":0,"message":"success","data":"ok"}"#);
     }
+    for probe in ["liveness", "readiness"] {
+        node.get(format!("/v3/console/health/{probe}"))
+            .is(200, r#"{"code":0,"message":"success","data":"ok"}"#);
+    }
     let state = node.get("/nacos/v3/console/server/state").json();
     assert!(state["version"].is_string() && state["auth_enabled"] == "true", "{state}");
 }

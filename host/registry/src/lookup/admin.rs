@@ -65,7 +65,7 @@ impl LookupAdmin {
     }
 
     /// Switches every member whose settings name the lookup `kind`, provided that it works on all of them.
-    /// Members that are up are dropped only with `force`.
+    /// A lookup that omits members that are up needs `force`.
     pub(crate) async fn switch_all(&self, kind: &str, force: bool) -> LookupReport {
         let (ids, mut members) = self.preview_members().await;
         let refused = refusal(&members, kind, force);

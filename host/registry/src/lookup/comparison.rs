@@ -1,13 +1,13 @@
 //! Compares two versions of the lookup in use, by the members that they find.
+//!
+//! One result of each is enough: probation compares the later ones, and none can drop a voter that is up.
 
 use super::plugin::{Listing, LookupInput};
 use arc_swap::ArcSwapOption;
-use muster_cluster::MemberList;
 use muster_core::plugin::{LookupResponse, Outcome};
 use muster_core::rollout::{Comparison, Difference, VerdictSummary};
 use muster_rollout::ActiveTrials;
 use muster_wasm::{PluginError, PluginVersion};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -18,13 +18,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 const MAX_FAILURES: u32 = 3;
 /// Attempts before a candidate that cannot be compared is rejected.
 const MAX_ATTEMPTS: u32 = 30;
-/// Calls in which the candidate gets its own cookie.
-const CALLS_WITH_COOKIE: usize = 3;
 
 /// The lookup in use, as rollouts see it. Cheap to clone.
 #[derive(Clone)]
 pub struct ActiveLookup {
-    members: MemberList,
     input: Arc<ArcSwapOption<LookupInput>>,
     trials: ActiveTrials,
     /// Wakes the lookup task.
@@ -32,9 +29,9 @@ pub struct ActiveLookup {
 }
 
 impl ActiveLookup {
-    /// Creates the handle for the lookup that publishes to `members`.
-    pub fn new(members: MemberList, trials: ActiveTrials) -> Self {
-        Self { members, trials, input: Arc::default(), version_changed: Arc::default() }
+    /// Creates the handle, which has no lookup yet.
+    pub fn new(trials: ActiveTrials) -> Self {
+        Self { trials, input: Arc::default(), version_changed: Arc::default() }
     }
 
     pub(super) fn set_input(&self, input: Arc<LookupInput>) {
@@ -67,7 +64,7 @@ impl ActiveLookup {
         let Some(input) = self.input(&name) else { return Ok(comparison) };
         let (mut failures, mut obstacle) = (0, String::new());
         for _ in 0..MAX_ATTEMPTS {
-            match self.attempt(&input, candidate, active).await {
+            match attempt(&input, candidate, active).await {
                 Attempt::Compared(difference) => {
                     comparison.record(difference);
                     return Ok(comparison);
@@ -86,60 +83,42 @@ impl ActiveLookup {
             "it cannot be compared with the active version, because {obstacle}; install it again when the source works"
         ))
     }
+}
 
-    async fn attempt(
-        &self,
-        input: &LookupInput,
-        candidate: &PluginVersion,
-        active: &PluginVersion,
-    ) -> Attempt {
-        let usable = |result: Result<Listing, _>| result.ok().filter(|listing| !listing.members.is_empty());
-        let members = |listing: &Option<Listing>| listing.as_ref().map(|listing| listing.members.clone());
-        let (before, mut found) = (usable(input.find(active, None).await), input.find(candidate, None).await);
-        // As long as it agrees, call it as it would be called later.
-        for remaining in (0..=CALLS_WITH_COOKIE).rev() {
-            let Some((before, listing)) = before.as_ref().zip(found.as_ref().ok()) else { break };
-            if before.members != listing.members {
-                break;
-            } else if remaining == 0 {
-                return Attempt::Compared(
-                    missed_change(input, [(active, before), (candidate, listing)]).await,
-                );
-            }
-            found = input.find(candidate, Some(listing)).await;
+async fn attempt(input: &LookupInput, candidate: &PluginVersion, active: &PluginVersion) -> Attempt {
+    let baseline = async || input.find(active, None).await.ok().filter(|listing| !listing.members.is_empty());
+    let (before, found) = (baseline().await, input.find(candidate, None).await);
+    if let (Some(before), Ok(found)) = (&before, &found)
+        && before.members == found.members
+    {
+        return Attempt::Compared(missed_change(input, [(active, before), (candidate, found)]).await);
+    }
+    // The source may have changed or failed between the calls.
+    let before = before.map(|listing| listing.members);
+    if before != baseline().await.map(|listing| listing.members) {
+        return Attempt::Inconclusive("the source keeps changing".into());
+    }
+    match (before, found.map(|listing| listing.members)) {
+        (
+            _,
+            Err(
+                error @ (PluginError::Overloaded { .. }
+                | PluginError::Stopped { .. }
+                | PluginError::Disabled { .. }),
+            ),
+        ) => Attempt::Inconclusive(format!("it cannot be called: {error}")),
+        (Some(_), Err(error)) => {
+            Attempt::CandidateFailed(format!("it fails where the active version finds members: {error}"))
         }
-        // The source may have changed or failed between the calls.
-        if members(&before) != members(&usable(input.find(active, None).await)) {
-            return Attempt::Inconclusive("the source keeps changing".into());
-        }
-        match (members(&before), found.map(|listing| listing.members)) {
-            (
-                _,
-                Err(
-                    error @ (PluginError::Overloaded { .. }
-                    | PluginError::Stopped { .. }
-                    | PluginError::Disabled { .. }),
-                ),
-            ) => Attempt::Inconclusive(format!("it cannot be called: {error}")),
-            (Some(_), Err(error)) => {
-                Attempt::CandidateFailed(format!("it fails where the active version finds members: {error}"))
-            }
-            (Some(before), Ok(found)) if found.is_empty() => Attempt::CandidateFailed(format!(
-                "it finds no members, but the active version finds {}",
-                before.len()
-            )),
-            (Some(before), Ok(found)) => Attempt::Compared(Difference::lookup(&before, &found)),
-            // The candidate may be the fix. The list in use is the last that the active version found.
-            (None, Ok(found)) if !found.is_empty() => {
-                let current =
-                    self.members.list().load().iter().map(|member| member.address.clone()).collect();
-                let found: BTreeSet<_> =
-                    found.iter().filter_map(|member| member.split(' ').next().map(str::to_owned)).collect();
-                Attempt::Compared(Difference::lookup(&current, &found))
-            }
-            (None, Ok(_)) => Attempt::Inconclusive("neither finds members".into()),
-            (None, Err(error)) => Attempt::Inconclusive(format!("both fail: {error}")),
-        }
+        (Some(before), Ok(found)) if found.is_empty() => Attempt::CandidateFailed(format!(
+            "it finds no members, but the active version finds {}",
+            before.len()
+        )),
+        (Some(before), Ok(found)) => Attempt::Compared(Difference::lookup(&before, &found)),
+        (None, Ok(found)) if found.is_empty() => Attempt::Inconclusive("neither finds members".into()),
+        // The candidate is the fix.
+        (None, Ok(_)) => Attempt::Compared(None),
+        (None, Err(error)) => Attempt::Inconclusive(format!("both fail: {error}")),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Member lookup: polls the lookup plugin at the interval it requests and publishes the member list.
 //!
-//! A failed lookup leaves the list unchanged. The last good list is cached on disk, so that a node can start
-//! while the source is unavailable. One task owns the source; operators switch it by command.
+//! A failed lookup leaves the list unchanged, and no result drops a voter that is up. The list is cached on disk, so
+//! that a node can start while the source is unavailable. One task owns the source; operators switch it by command.
 
 mod admin;
 mod cache;
@@ -11,6 +11,7 @@ mod plugin;
 mod preview;
 mod progress;
 mod switch;
+mod voters;
 
 pub use admin::LookupAdmin;
 pub use comparison::ActiveLookup;
@@ -26,8 +27,11 @@ use cache::MemberListCache;
 use muster_base::clock::Clock;
 use muster_base::plugin_failures::{FailureKind, FailureSubject, PluginFailures};
 use muster_base::tasks::Tasks;
+use muster_core::cluster::NodeId;
 use muster_core::plugin::{FoundMember, LookupResponse};
 use muster_settings::{self as settings, millis};
+use plugin::member_address;
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::net::Ipv6Addr;
 use std::path::PathBuf;
@@ -108,8 +112,11 @@ pub struct LookupTask<M: SourceFactory> {
     clustered: bool,
     members: MemberList,
     cookie: Option<Vec<u8>>,
-    /// The last list, from the source or the cache.
+    /// The list in use, from the source or the cache.
     last: Option<Vec<FoundMember>>,
+    /// The source's last result, while it omits voters that are up.
+    incomplete: Option<Vec<FoundMember>>,
+    voters: Box<dyn Fn() -> BTreeSet<NodeId> + Send + Sync>,
     failures: u32,
     warned_self_missing: bool,
     /// Whether startup has finished.
@@ -137,6 +144,8 @@ impl<M: SourceFactory> LookupTask<M> {
             members,
             cookie: None,
             last: None,
+            incomplete: None,
+            voters: Box::new(BTreeSet::new),
             failures: 0,
             warned_self_missing: false,
             serving: false,
@@ -174,6 +183,12 @@ impl<M: SourceFactory> LookupTask<M> {
     #[must_use]
     pub fn with_rollouts(self, active: &ActiveLookup) -> Self {
         Self { version_changed: active.version_changed.clone(), ..self }
+    }
+
+    /// Sets the function that returns the voters of the Raft group.
+    #[must_use]
+    pub fn with_voters(self, voters: impl Fn() -> BTreeSet<NodeId> + Send + Sync + 'static) -> Self {
+        Self { voters: Box::new(voters), ..self }
     }
 
     /// Spawns the task that polls the source and handles switch commands.
@@ -230,11 +245,18 @@ impl<M: SourceFactory> LookupTask<M> {
         }
         self.failures = 0;
         self.progress.record_success();
-        self.plugin_failures.record_success(&failure_subject(&self.schedule.name));
         let next = match response {
-            LookupResponse::Unchanged(next) => next,
+            LookupResponse::Unchanged(next) => {
+                // The omitted voters may have stopped or been removed since.
+                match self.incomplete.take() {
+                    Some(found) => self.adopt(found),
+                    None => self.plugin_failures.record_success(&failure_subject(&self.schedule.name)),
+                }
+                next
+            }
             LookupResponse::Changed { members, cookie, next, .. } => {
-                self.adopt(members, cookie);
+                self.cookie = Some(cookie);
+                self.adopt(members);
                 next
             }
         };
@@ -294,11 +316,28 @@ impl<M: SourceFactory> LookupTask<M> {
         Ok(LookupResponse::Changed { members, cookie, next, lacks_ipv6: true })
     }
 
-    /// Publishes and caches a list from the source.
-    fn adopt(&mut self, members: Vec<FoundMember>, cookie: Vec<u8>) {
-        self.publish(&members);
-        self.save(&members);
-        (self.last, self.cookie) = (Some(members), Some(cookie));
+    /// Publishes and caches a result of the source, with the voters that it must not drop.
+    fn adopt(&mut self, mut members: Vec<FoundMember>) {
+        let list = self.members.list().load_full();
+        let Some((this, others)) = list.split_first() else { return };
+        let address = |member: &FoundMember| member_address(member, this.port);
+        let kept = voters::kept_voters(others, &members.iter().map(address).collect(), &(self.voters)());
+        self.incomplete = (!kept.is_empty()).then(|| members.clone());
+        members.extend(self.last.iter().flatten().filter(|member| kept.contains(&address(member))).cloned());
+
+        let subject = failure_subject(&self.schedule.name);
+        if kept.is_empty() {
+            self.plugin_failures.record_success(&subject);
+        } else {
+            let error = format!("it omits voters that are up; keeping {}", Vec::from_iter(kept).join(", "));
+            self.plugin_failures.record_failure(self.clock.date(), &subject, "lookup.omits-voters", &error);
+        }
+        // An incomplete result is adopted again at every poll.
+        if self.incomplete.is_none() || self.last.as_ref() != Some(&members) {
+            self.publish(&members);
+            self.save(&members);
+            self.last = Some(members);
+        }
     }
 
     fn publish(&mut self, members: &[FoundMember]) {
@@ -378,7 +417,8 @@ impl<M: SourceFactory> LookupTask<M> {
         (self.source, self.schedule, self.failures) = (source, schedule, 0);
         self.members.set_info("lookup", self.schedule.name.clone().into());
         self.progress.record_switch(&self.schedule.name);
-        self.adopt(members, cookie);
+        self.cookie = Some(cookie);
+        self.adopt(members);
         tracing::info!(from = running, to = kind, "operator switched the lookup");
         Ok(self.schedule.clamp_interval(next))
     }

@@ -89,7 +89,7 @@ pub(super) async fn start(
     let parts = create_parts(context, plugins, rollouts, inputs.requests, tls).await?;
     start_validators(context, &parts, configs).await?;
     let dns = dns_responder(context, &parts);
-    let active_lookup = ActiveLookup::new(parts.members.clone(), parts.rollouts.trials().clone());
+    let active_lookup = ActiveLookup::new(parts.rollouts.trials().clone());
     let rollout_context = rollout_context(context, &parts, active_lookup.clone(), configs);
     let files = installed.files();
     start_tasks(context, &parts, inputs.rows, inputs.inbox, &rollout_context, configs).await?;

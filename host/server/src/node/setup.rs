@@ -2,6 +2,7 @@
 
 use super::data_dir::{DATA_FILE, DataDir};
 use super::error::StartError;
+use super::file_limit::FileLimit;
 use super::{REQUESTS_SHARE, ShutdownStages};
 use crate::http::METRICS;
 use muster_access::providers::Providers;
@@ -195,6 +196,7 @@ pub(super) fn grpc_options(settings: &Settings) -> grpc::GrpcOptions {
         max_message_bytes: settings.grpc.max_message.len(),
         max_buffered_bytes: settings.grpc.max_buffered.len(),
         abilities: ABILITIES,
+        proxies: settings.http.proxies.clone(),
     }
 }
 
@@ -355,7 +357,11 @@ pub(super) async fn start_lookup(
     let (schedule, cache_path) = (LookupSchedule::from(&settings.lookup), data_dir.file("members.json"));
     let (plugin_failures, clock) = (context.status.plugin_failures.clone(), context.clock.clone());
     let options = LookupOptions { schedule, cache_path, clustered, plugin_failures, clock };
-    let mut lookup = LookupTask::new(source, factory, options, members.clone()).with_rollouts(&active);
+    let store = context.store.clone();
+    let voters =
+        move || store.status().members.iter().filter(|one| one.voter).map(|one| NodeId(one.id)).collect();
+    let mut lookup =
+        LookupTask::new(source, factory, options, members.clone()).with_rollouts(&active).with_voters(voters);
     let next = lookup.initial_lookup().await.map_err(lookup::LookupError::from)?;
     if !clustered && members.list().load().len() > 1 {
         return Err(StartError::NoClusterSecret { lookup: settings.lookup.kind.clone() });
@@ -377,12 +383,14 @@ pub(super) fn http_settings(settings: &Settings) -> http::FrontendSettings {
     let (front, compat) = (&settings.http, settings.compat);
     http::FrontendSettings {
         context_path: front.context_path.clone(),
-        root_paths: &[METRICS],
+        // Nacos 3 serves its console, with these probes, without a context path.
+        root_paths: &[METRICS, "/v3/console/health/liveness", "/v3/console/health/readiness"],
         proxies: front.proxies.clone(),
         allows_foreign_origins: front.allows_foreign_origins,
         limits: HttpLimits {
             max_body_bytes: front.max_body.len(),
             max_connections: front.max_connections.get(),
+            reserve_connections: FileLimit::current().http_reserve(),
             head_timeout: front.header_timeout,
             request_timeout: front.request_timeout,
             shutdown_timeout: front.shutdown_timeout.mul_f64(REQUESTS_SHARE),
