@@ -1,7 +1,7 @@
 //! Queries for the state of cluster nodes, and helpers that wait for an expected state.
 
 use crate::wait::ensure;
-use crate::{Cluster, Node, eventually};
+use crate::{Cluster, Grpc, Node, eventually};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ pub fn ports(node: &Node, service: &str) -> Vec<u64> {
     list_ports(node, &format!("/nacos/v1/ns/instance/list?serviceName={service}"))
 }
 
-/// Returns the listed instances, or none if the node reports that its durable data is out of date.
+/// Returns the listed instances, or none if the node refuses the list for the state of its durable data.
 fn list_hosts(node: &Node, target: &str) -> Vec<Value> {
     let reply = node.get(target);
     if reply.status == 503 {
-        reply.has(503, "durable data of this node is not up to date");
+        reply.has(503, "the durable data of this node is ");
         return Vec::new();
     }
     reply.value()["hosts"].as_array().cloned().unwrap_or_default()
@@ -111,4 +111,23 @@ pub fn wait_for_leader(cluster: &Cluster, members: usize) -> usize {
             .find(|index| leader_address == format!("127.0.0.1:{}", cluster.node(*index).port() - 1_000));
         leader_index.filter(|_| agree).ok_or_else(|| format!("{seen:?}"))
     })
+}
+
+/// Waits until `node` reports this fitness.
+#[track_caller]
+pub fn wait_for_fitness(node: &Node, expected: &str) {
+    eventually(Duration::from_secs(60), || {
+        let status = node.get("/nacos/v3/admin/muster/status").data();
+        ensure(status["fitness"] == expected, || {
+            format!("{}, not {expected}: {}", status["fitness"], status["ready"])
+        })
+    });
+}
+
+/// Asserts that `node` is not ready, and takes no clients of either protocol.
+#[track_caller]
+pub fn assert_withdrawn(node: &Node) {
+    assert_eq!(node.get("/nacos/actuator/health/readiness").status, 503);
+    node.post("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=80").has(503, "Ask another member");
+    Grpc::connect(node.grpc()).call("ServerCheckRequest", "{}").fails("ErrorResponse", 500, 300);
 }

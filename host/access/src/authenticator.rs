@@ -149,7 +149,7 @@ impl Authenticator for AccessControl {
                 Err(AccessDenied::InvalidSignature)
             });
         }
-        if inner.store.is_withdrawn() {
+        if inner.store.is_out_of_date() {
             return Some(Err(AccessDenied::Unverifiable));
         }
         if let Some(token) = credentials.token {
@@ -190,7 +190,7 @@ impl Authenticator for AccessControl {
 
     fn resume(&self, login: &Login, address: IpAddr) -> Result<Principal, LoginEnded> {
         let (inner, date) = (&*self.0, self.0.clock.date());
-        if inner.store.is_withdrawn() {
+        if inner.store.is_out_of_date() {
             // It may have been revoked meanwhile. The client presents it again, at another member.
             return Err(LoginEnded::Expired);
         }

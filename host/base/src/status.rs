@@ -1,12 +1,12 @@
 //! Node status for the health routes, metrics and `muster status`: whether the node is serving (or an
-//! operator's override), whether its durable data are current, and whether it can write.
+//! operator's override), its [`Fitness`] with the reasons, and whether it can write.
 //!
 //! Liveness depends on none of this: restarting a node that is waiting for other members only makes things
 //! worse.
 
 use crate::plugin_failures::PluginFailures;
 use arc_swap::ArcSwapOption;
-use muster_core::cluster::lag::Lag;
+use muster_core::cluster::fitness::{Defect, Fitness};
 use muster_core::switches::Switches;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
@@ -80,7 +80,7 @@ impl StatusCondition {
 pub struct NodeStatus {
     computed: AtomicU8,
     reason: ArcSwapOption<String>,
-    lag: watch::Sender<Lag>,
+    fitness: watch::Sender<Fitness>,
     /// The durable data are complete and intact, and the node has not withdrawn. Otherwise the front ends
     /// reject requests that need them.
     pub data_loaded: StatusCondition,
@@ -120,25 +120,20 @@ impl NodeStatus {
         self.reason.load_full()
     }
 
-    /// Sets whether the node is stuck behind the other members.
-    pub fn set_lag(&self, lag: Lag) {
-        self.lag.send_if_modified(|current| std::mem::replace(current, lag) != lag);
+    /// Sets the fitness. The conditions give its reasons, so set them first.
+    pub fn set_fitness(&self, fitness: Fitness) {
+        self.fitness.send_if_modified(|current| std::mem::replace(current, fitness) != fitness);
     }
 
-    /// Returns whether the node is stuck behind the other members.
-    pub fn lag(&self) -> Lag {
-        *self.lag.borrow()
-    }
-
-    /// Returns whether the node leaves all its clients to the other members.
-    pub fn is_withdrawn(&self) -> bool {
-        self.lag() == Lag::Withdrawn
+    /// Returns whether the node is fit, and what it serves.
+    pub fn fitness(&self) -> Fitness {
+        *self.fitness.borrow()
     }
 
     /// Waits until the node withdraws.
     pub async fn withdrawn(&self) {
         // The sender outlives this borrow, so waiting cannot fail.
-        let _ = self.lag.subscribe().wait_for(|lag| *lag == Lag::Withdrawn).await;
+        let _ = self.fitness.subscribe().wait_for(|fitness| fitness.is_withdrawn).await;
     }
 
     /// Returns the readiness error, or `None` if the node is ready for clients.
@@ -146,14 +141,24 @@ impl NodeStatus {
         if self.computed() != ServerStatus::Up {
             return Some(NOT_READY_MESSAGE.to_owned());
         }
-        self.data_current.failure().map(|reason| format!("{NOT_READY_MESSAGE}: {reason}"))
+        let reason = self.data_current.failure().filter(|_| !self.fitness().is_ready())?;
+        Some(format!("{NOT_READY_MESSAGE}: {reason}"))
     }
 
-    /// Returns the error for requests that need durable data, or `None` if the data are loaded.
+    /// Returns the error for requests that need durable data, or `None` if the node serves them.
     pub fn not_loaded_error(&self) -> Option<String> {
         let reason = self.data_loaded.failure()?;
-        let state = if self.is_withdrawn() { "out of date" } else { "not loaded" };
+        let state = match self.fitness().defect {
+            Some(Defect::Stale) => "out of date",
+            Some(Defect::MissingKey) => "partly unreadable",
+            _ => "not loaded",
+        };
         Some(format!("the durable data of this node is {state}: {reason}. Ask another member"))
+    }
+
+    /// Returns the error for all requests of clients, or `None` unless the node has withdrawn.
+    pub fn withdrawal_error(&self) -> Option<String> {
+        self.not_loaded_error().filter(|_| self.fitness().is_withdrawn)
     }
 
     /// Returns why the node is not ready, for operators. It is more specific than the readiness error.

@@ -106,7 +106,7 @@ fn open(name: &str) -> io::Result<(UnixDatagram, SocketAddr)> {
 }
 
 fn describe(status: &NodeStatus) -> String {
-    match (status.data_current.failure(), status.writes_possible.failure()) {
+    match (status.not_ready_reason(), status.writes_possible.failure()) {
         (Some(reason), _) => format!("not ready for clients: {}", escape::line(&reason)),
         (None, Some(reason)) => format!("serving, without durable writes: {}", escape::line(&reason)),
         (None, None) => "serving".to_owned(),

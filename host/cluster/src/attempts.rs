@@ -3,8 +3,9 @@
 //! An address that is not the one that its node advertises leads there through DNS or a proxy, which may
 //! change at any time. Such an address is therefore checked again even while the node is connected.
 
-use super::links::ConnectFailure;
 use muster_core::cluster::NodeId;
+use muster_core::cluster::fitness::Standing;
+use muster_raft::IdentityRejection;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -15,12 +16,58 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Consecutive failed checks after which an address no longer counts as a second name of a node.
 const MAX_FAILED_CHECKS: u32 = 3;
 
+/// Why a listed member cannot be connected, if an operator must fix the cause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ConnectFailure {
+    /// The two members have no secret in common.
+    #[error("the handshake fails because the two members do not have the same cluster.secret")]
+    SecretMismatch(Standing),
+    /// The node there is of another cluster.
+    #[error("it belongs to another Raft group, so the two exchange no data")]
+    ForeignGroup(Standing),
+    /// The address is that of a member of the Raft group, but leads to this node or to another member.
+    #[error("its address leads to a different member; check its DNS record")]
+    WrongNode,
+    /// See [`IdentityRejection::Outdated`].
+    #[error("it is refused, because its data directory is older than what this member has seen of it")]
+    Outdated,
+    /// See [`IdentityRejection::DuplicateId`].
+    #[error("it is refused, because it runs on a copy of another member's data directory")]
+    Copy,
+    /// See [`IdentityRejection::Replaced`].
+    #[error("it was removed from the Raft group, but still runs")]
+    Removed,
+    /// The member rejects the identity of this one.
+    #[error("it refuses this member")]
+    RefusesThisMember,
+}
+
+impl ConnectFailure {
+    /// Returns the standing of a peer that rejects this node as much as this node rejects it.
+    pub(super) const fn rejecting_peer(self) -> Option<Standing> {
+        match self {
+            Self::SecretMismatch(standing) | Self::ForeignGroup(standing) => Some(standing),
+            Self::WrongNode | Self::Outdated | Self::Copy | Self::Removed | Self::RefusesThisMember => None,
+        }
+    }
+}
+
+impl From<&IdentityRejection> for ConnectFailure {
+    fn from(rejection: &IdentityRejection) -> Self {
+        match rejection {
+            IdentityRejection::Outdated => Self::Outdated,
+            IdentityRejection::DuplicateId => Self::Copy,
+            IdentityRejection::Replaced { .. } => Self::Removed,
+        }
+    }
+}
+
 /// Error returned when dialing an address fails.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum DialError {
     /// An operator must fix the cause.
     #[error(transparent)]
-    Misconfigured(ConnectFailure),
+    Misconfigured(#[from] ConnectFailure),
     #[error("{0}")]
     Other(String),
 }

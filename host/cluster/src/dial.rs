@@ -1,15 +1,16 @@
 //! Connection management: one connection per member, opened by either side.
 
-use super::attempts::{DialError, RETRY_BACKOFF};
+use super::attempts::{ConnectFailure, DialError, RETRY_BACKOFF};
 use super::frame::MemberFrame;
 use super::group::to_raft_address;
 use super::hub::{CONNECT_TIMEOUT, ClusterHub};
 use super::link;
-use super::links::{ConnectFailure, MemberLink};
+use super::links::MemberLink;
 use super::secure::{self, HandshakeError, PeerHello, SessionReader, SessionWriter};
 use muster_base::member::PORT_OFFSET;
+use muster_core::cluster::fitness::Standing;
 use muster_core::cluster::{MemberState, NodeId};
-use muster_raft::{IdentityError, PeerGuard};
+use muster_raft::{IdentityError, PeerGuard, RaftGroupId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -58,6 +59,7 @@ impl ClusterHub {
         let timed_out = |_| DialError::other(format!("connection timed out after {CONNECT_TIMEOUT:?}"));
         let session = timeout(CONNECT_TIMEOUT, self.connect(address)).await.map_err(timed_out)??;
         let hello = session.0.clone();
+        self.ensure_same_group(&hello)?;
         let is_own_id = hello.id == self.options().id.0;
         if is_own_id && hello.incarnation != self.incarnation() {
             return Err(DialError::other(
@@ -66,7 +68,7 @@ impl ClusterHub {
             ));
         }
         if !is_own_id && !self.is_connected(&hello) {
-            self.verify_session(session, self.options().id).await.map_err(DialError::Other)?;
+            self.verify_session(session, self.options().id).await?;
             self.state().attempts.entry(address.to_owned()).or_default().record_connection(Instant::now());
         }
         if self.belongs_to_another_member(address, &hello) {
@@ -74,6 +76,17 @@ impl ClusterHub {
         }
         self.record_found(address, (!is_own_id).then_some(NodeId(hello.id)));
         Ok(())
+    }
+
+    /// Returns whether a node of `group` is of another cluster. One without a group may still join this one.
+    pub(super) fn is_foreign(&self, group: Option<RaftGroupId>) -> bool {
+        group.zip(self.store().group()).is_some_and(|(theirs, own)| theirs != own)
+    }
+
+    /// Comes before every other check: the ids of another cluster say nothing about the members of this one.
+    fn ensure_same_group(&self, hello: &PeerHello) -> Result<(), ConnectFailure> {
+        let is_foreign = self.is_foreign(hello.claim.as_ref().and_then(|claim| claim.group));
+        if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }
     }
 
     /// Returns whether the process that sent `hello` has a connection already.
@@ -100,6 +113,7 @@ impl ClusterHub {
             port.ok_or_else(|| DialError::other("the member port for this address is out of range"))?;
         let host = host.trim_matches(['[', ']']);
         let first = self.state().attempts.get(address).map_or(0, |attempt| attempt.key);
+        let mut standing = Standing::Unproven;
         for (position, key) in self.options().psk.keys_from(first) {
             let stream = TcpStream::connect((host, port)).await.map_err(DialError::other)?;
             stream.set_nodelay(true).map_err(DialError::other)?;
@@ -109,11 +123,11 @@ impl ClusterHub {
                     self.state().attempts.entry(address.to_owned()).or_default().key = position;
                     return Ok(session);
                 }
-                Err(HandshakeError::Secret) => {}
+                Err(HandshakeError::Secret(stated)) => standing = stated,
                 Err(error) => return Err(DialError::other(error)),
             }
         }
-        Err(DialError::Misconfigured(ConnectFailure::SecretMismatch))
+        Err(ConnectFailure::SecretMismatch(standing).into())
     }
 
     /// Records that `address` leads to the member `id`, or with `None` to this node.
@@ -164,10 +178,13 @@ impl ClusterHub {
         if is_overturned {
             self.set_alias(address, false);
         }
-        let error = error.to_string();
-        let refused = error.to_ascii_lowercase().contains("connection refused");
-        if refused && link.is_none() && member_state != Some(MemberState::Down) {
-            self.mark_failed(address, &error);
+        // Unlike silence, these show at once that the member takes no part.
+        let is_certain = match error {
+            DialError::Misconfigured(_) => true,
+            DialError::Other(reason) => reason.to_ascii_lowercase().contains("connection refused"),
+        };
+        if is_certain && link.is_none() && member_state != Some(MemberState::Down) {
+            self.mark_failed(address, &error.to_string());
         }
     }
 
@@ -206,7 +223,7 @@ impl ClusterHub {
                 match self.verify_session(session, NodeId(hello.id)).await {
                     // A connected member closes the connection once it has seen where the address leads.
                     Err(_) if self.is_connected(&hello) => return,
-                    registered => registered,
+                    registered => registered.map_err(|error| error.to_string()),
                 }
             }
             Ok(Err(error)) => Err(error),
@@ -224,41 +241,45 @@ impl ClusterHub {
     async fn accept_handshake(&self, stream: TcpStream) -> Result<Session, String> {
         stream.set_nodelay(true).map_err(|error| error.to_string())?;
         let result = secure::respond(stream, &self.options().psk, &self.hello().await?).await;
-        result.map_err(|error| error.to_string())
+        let session = result.map_err(|error| error.to_string())?;
+        self.ensure_same_group(&session.0).map_err(|error| error.to_string())?;
+        Ok(session)
     }
 
     /// Verifies the peer's identity claim after the handshake, then registers the connection.
     ///
     /// Each side reports the outcome in its first encrypted message, which only the real peer can have
     /// produced.
-    async fn verify_session(self: &Arc<Self>, session: Session, initiator: NodeId) -> Result<(), String> {
+    async fn verify_session(self: &Arc<Self>, session: Session, initiator: NodeId) -> Result<(), DialError> {
         let (hello, mut reader, mut writer) = session;
         let verified = match &hello.claim {
             Some(claim) => self.store().verify_peer(claim).await.map(Some),
             None => Ok(None),
         };
-        let first_frame = match &verified {
-            Err(IdentityError::Refused(rejection)) => MemberFrame::Refused(rejection.clone()),
-            Ok(_) => MemberFrame::KeepAlive,
-            Err(error) => return Err(error.to_string()),
+        let (first_frame, verified) = match verified {
+            Ok(peer_guard) => (MemberFrame::KeepAlive, Ok(peer_guard)),
+            Err(IdentityError::Refused(rejection)) => {
+                let failure = ConnectFailure::from(&rejection);
+                (MemberFrame::Refused(rejection), Err(failure))
+            }
+            Err(error) => return Err(DialError::other(error)),
         };
-        let first_frame = serde_json::to_vec(&first_frame).map_err(|error| error.to_string())?;
-        writer.write(&first_frame).await.map_err(|error| error.to_string())?;
-        let peer_guard = verified.map_err(|error| format!("peer is refused: {error}"))?;
+        let first_frame = serde_json::to_vec(&first_frame).map_err(DialError::other)?;
+        writer.write(&first_frame).await.map_err(DialError::other)?;
+        let peer_guard = verified?;
         // Older releases send no claim and wait for the other side to send first.
         if initiator != self.options().id || hello.claim.is_some() {
             let message = timeout(VERIFY_TIMEOUT, reader.read())
                 .await
-                .map_err(|_| "timed out waiting for the peer's first message")?;
-            let message = message.map_err(|error| error.to_string())?;
+                .map_err(|_| DialError::other("timed out waiting for the peer's first message"))?;
+            let message = message.map_err(DialError::other)?;
             if let Ok(MemberFrame::Refused(rejection)) = serde_json::from_slice(&message) {
-                let reason = rejection.to_string();
                 self.store().on_rejected(hello.id, rejection);
                 // Only a new connection can clear the refusal, and none is opened while one exists.
                 if let Some(link) = self.links().get(NodeId(hello.id)) {
                     self.links().remove(&link);
                 }
-                return Err(reason);
+                return Err(ConnectFailure::RefusesThisMember.into());
             }
             self.store().on_accepted(hello.id);
         }

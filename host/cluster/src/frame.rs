@@ -83,8 +83,11 @@ pub(super) mod own {
 pub(super) struct StatusReport {
     /// Its `ip:port` in the member list.
     pub(super) address: String,
-    /// Whether it is not serving yet.
+    /// Whether it is not serving: not yet, or because it has withdrawn.
     pub(super) starting: bool,
+    /// Whether it has started, and is unfit. Older releases take it for starting, and so give it no checks either.
+    #[serde(default)]
+    pub(super) withdrawn: bool,
     /// Its Raft group, once it has joined one.
     pub(super) group: Option<RaftGroupId>,
     /// The member itself and those it has reached.

@@ -54,8 +54,6 @@ enum MembershipAction {
     Admit(NodeId, String),
     /// Record the new addresses of these voters.
     Move(BTreeMap<u64, String>),
-    /// A listed member belongs to another group.
-    ForeignGroup(NodeId, RaftGroupId),
 }
 
 /// The last known state of another member.
@@ -86,7 +84,7 @@ impl MembershipSnapshot<'_> {
         match self.group {
             None => self.bootstrap_action(),
             Some(group) if self.status.role == RaftRole::Leader => self.admission_action(group),
-            Some(group) => self.find_foreign_group(group).unwrap_or(MembershipAction::Nothing),
+            Some(_) => MembershipAction::Nothing,
         }
     }
 
@@ -131,7 +129,7 @@ impl MembershipSnapshot<'_> {
                 return MembershipAction::Admit(peer.id, address);
             }
         }
-        self.find_foreign_group(group).unwrap_or(MembershipAction::Nothing)
+        MembershipAction::Nothing
     }
 
     /// Returns the connected members that belong to `group` or to none.
@@ -163,14 +161,6 @@ impl MembershipSnapshot<'_> {
             moves.remove(&blocked);
         }
     }
-
-    fn find_foreign_group(&self, group: RaftGroupId) -> Option<MembershipAction> {
-        let mut others = self.others.iter().flatten();
-        others.find_map(|peer| {
-            let theirs = peer.report.group.filter(|theirs| *theirs != group)?;
-            Some(MembershipAction::ForeignGroup(peer.id, theirs))
-        })
-    }
 }
 
 /// Converts a member's main address to its displayed Raft address.
@@ -182,15 +172,13 @@ pub(super) fn to_raft_address(address: &str) -> String {
 impl ClusterHub {
     /// Bootstraps the group and admits members until shutdown.
     pub(super) async fn maintain_group(self: &Arc<Self>) {
-        let mut last_action = MembershipAction::Nothing;
         let mut disconnected = BTreeSet::new();
         loop {
             let status = self.store().status();
             self.options().members.set_info("raftMetaData", raft_info(&status));
             let mut snapshot = self.membership_snapshot(&status);
             self.exclude_removed_members(&mut snapshot, &mut disconnected).await;
-            let action = snapshot.next_action();
-            match &action {
+            match &snapshot.next_action() {
                 MembershipAction::Nothing => {}
                 MembershipAction::Bootstrap(members) => match self.store().bootstrap(members.clone()).await {
                     Ok(group) => tracing::info!(%group, ?members, "bootstrapped raft group"),
@@ -223,17 +211,7 @@ impl ClusterHub {
                         tracing::warn!(?moves, %error, "failed to record the new addresses of members; retrying")
                     }
                 },
-                MembershipAction::ForeignGroup(id, group) if action != last_action => {
-                    tracing::error!(
-                        member = id.0, theirs = %group, ours = ?self.store().group(),
-                        "a listed member belongs to another raft group: it holds different durable \
-                         data, which may exist nowhere else. Remove it from the list, or save its \
-                         data with `muster raft export` before you give it an empty data directory"
-                    );
-                }
-                MembershipAction::ForeignGroup(..) => {}
             }
-            last_action = action;
             sleep(POLL_INTERVAL).await;
         }
     }
@@ -319,6 +297,7 @@ mod tests {
         let report = StatusReport {
             address: format!("10.0.0.{id}:8848"),
             starting: false,
+            withdrawn: false,
             group,
             reached_members: reached.iter().copied().map(NodeId).collect(),
             applied: None,
@@ -405,7 +384,7 @@ mod tests {
         let foreign = vec![peer(4, RaftGroupId::new(6), &[])];
         assert_eq!(
             membership_snapshot(ours, foreign, &leader_status).next_action(),
-            MembershipAction::ForeignGroup(NodeId(4), RaftGroupId::new(6).unwrap())
+            MembershipAction::Nothing
         );
     }
 

@@ -206,6 +206,12 @@ impl ClusterHub {
         addresses.into_iter().for_each(|address| self.report(address));
     }
 
+    /// Includes nodes that list this one without being listed by it.
+    fn report_to_connected(&self) {
+        let links = self.links().connected().into_iter().filter_map(|id| self.links().get(NodeId(id)));
+        links.for_each(|link| self.send_report(&link));
+    }
+
     pub(super) fn links(&self) -> &MemberLinks {
         &self.options.links
     }
@@ -237,17 +243,23 @@ impl ClusterHub {
 
     pub(super) async fn hello(&self) -> Result<PeerHello, String> {
         let claim = self.store().claim().await.map_err(|error| error.to_string())?;
-        let address = self.options.address.clone();
-        Ok(PeerHello { id: self.options.id.0, incarnation: self.incarnation, address, claim: Some(claim) })
+        Ok(PeerHello {
+            id: self.options.id.0,
+            incarnation: self.incarnation,
+            address: self.options.address.clone(),
+            claim: Some(claim),
+            standing: self.store().fitness().standing(),
+        })
     }
 
     pub(super) fn own_report(&self) -> StatusReport {
         let list = self.options.members.list().load_full();
         let info = list.first().map(|member| member.extend_info.clone()).unwrap_or_default();
-        let starting = !self.ready.load(Ordering::Acquire);
+        let withdrawn = self.store().fitness().is_withdrawn;
         StatusReport {
             address: self.options.address.clone(),
-            starting,
+            starting: withdrawn || !self.ready.load(Ordering::Acquire),
+            withdrawn,
             group: self.options.store.group(),
             reached_members: self.reached_members(),
             applied: self.options.store.status().last_applied,
@@ -268,7 +280,12 @@ impl ClusterHub {
 
     /// Tracks the member list and sends due reports until shutdown.
     async fn maintain_members(self: &Arc<Self>) {
+        let mut announced = (false, self.store().group());
         loop {
+            let current = (self.store().fitness().is_withdrawn, self.store().group());
+            if std::mem::replace(&mut announced, current) != current {
+                self.report_to_connected();
+            }
             let due = self.state().members.next_deadline();
             tokio::select! {
                 () = self.changed.notified() => {}
@@ -440,7 +457,8 @@ impl ClusterHub {
             // The address has led elsewhere since the report was requested.
             return;
         }
-        let changed = state.members.record_success(address, id, report.starting);
+        let changed = state.members.record_success(address, id, report.starting && !report.withdrawn);
+        state.members.set_withdrawn(address, report.withdrawn);
         let is_new_report = state.reports.get(address) != Some(&report);
         state.reports.insert(address.to_owned(), report);
         drop(state);

@@ -20,9 +20,10 @@ mod roster;
 mod secure;
 mod send_queue;
 
+pub use attempts::ConnectFailure;
 pub use group::{raft_address, raft_info};
 pub use hub::{ClusterHub, HubError, HubOptions};
-pub use links::{ConnectFailure, LinkCounters, MemberLinks, PeerRequestError};
+pub use links::{LinkCounters, MemberLinks, PeerRequestError};
 pub use list::MemberList;
 pub use peers::{
     Aggregated, BoundedList, MemberClient, MissingMember, PeerResponse, fits_in_response, missing_members,

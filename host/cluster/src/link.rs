@@ -108,6 +108,9 @@ async fn read_loop(
             }
             MemberFrame::Call { call, body, .. } if body.name == own::REPORT => {
                 let report: StatusReport = body.read().map_err(io::Error::other)?;
+                if hub.is_foreign(report.group) {
+                    return Err(io::Error::other("the peer has joined another Raft group"));
+                }
                 link.presence.iter().for_each(|peer_guard| peer_guard.record_applied(report.applied));
                 link.record_capabilities(&report);
                 let response = CallBody::new(own::REPORT, &hub.own_report()).map_err(io::Error::other)?;

@@ -1,8 +1,10 @@
 //! The open connections, by member.
 
+use super::attempts::ConnectFailure;
 use super::frame::{StatusReport, own};
 use super::request_handlers::{CallBody, RequestKind};
 use super::send_queue::{OutboundFrames, SendQueue};
+use muster_core::cluster::fitness::Standing;
 use muster_core::cluster::{DistroMessage, NodeId};
 use muster_raft::{CallError, CallFuture, PeerGuard, Transport};
 use parking_lot::Mutex;
@@ -59,17 +61,6 @@ impl MemberLink {
     fn accepts_attachments(&self) -> bool {
         self.first_report.get().is_some_and(|report| report.accepts_attachments)
     }
-}
-
-/// Why a listed member cannot be connected, if an operator must fix the cause.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ConnectFailure {
-    /// The two members have no secret in common.
-    #[error("the handshake fails because the two members do not have the same cluster.secret")]
-    SecretMismatch,
-    /// The address is that of a member of the Raft group, but leads to this node or to another member.
-    #[error("its address leads to a different member; check its DNS record")]
-    WrongNode,
 }
 
 /// Error returned when a request to another member fails.
@@ -240,6 +231,11 @@ impl MemberLinks {
     /// Returns why the member listed at `address` is not connected, if an operator must fix the cause.
     pub fn connect_failure(&self, address: &str) -> Option<ConnectFailure> {
         self.0.connect_failures.lock().get(address).copied()
+    }
+
+    /// Returns the standing of each listed member that has another secret or another Raft group.
+    pub fn rejections(&self) -> Vec<Standing> {
+        self.0.connect_failures.lock().values().filter_map(|failure| failure.rejecting_peer()).collect()
     }
 
     pub(super) fn set_connect_failures(&self, failures: HashMap<String, ConnectFailure>) {
@@ -449,6 +445,7 @@ mod tests {
         let report = |accepts_unknown_calls| StatusReport {
             address: "127.0.0.1:8848".into(),
             starting: false,
+            withdrawn: false,
             group: None,
             reached_members: BTreeSet::new(),
             info: BTreeMap::new(),

@@ -3,8 +3,12 @@
 //! Wire format: each side sends a preamble (`MUSTER`, 0, protocol version). The two handshake messages
 //! follow, carrying the identities, then encrypted chunks. Everything after the preamble has a 2-byte
 //! big-endian length prefix.
+//!
+//! A responder that has another secret sends its [`Standing`] instead of its handshake message, in one byte of plain
+//! text. That tells no more than its readiness does.
 
 use muster_base::secret::{Secret, is_well_known};
+use muster_core::cluster::fitness::Standing;
 use muster_raft::IdentityClaim;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -95,6 +99,9 @@ pub(super) struct PeerHello {
     /// Identifies whose data directory it has, and since when. `None` from older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) claim: Option<IdentityClaim>,
+    /// Decides which of two members of different Raft groups withdraws.
+    #[serde(default)]
+    pub(super) standing: Standing,
 }
 
 /// Error returned when the handshake fails.
@@ -105,7 +112,7 @@ pub(super) enum HandshakeError {
     #[error("the peer is not a member port, or does not speak protocol version {}", PREAMBLE[7])]
     Preamble,
     #[error("the peer does not have the same cluster.secret")]
-    Secret,
+    Secret(Standing),
     #[error("invalid hello from the peer: {0}")]
     PeerHello(serde_json::Error),
     #[error("noise: {0}")]
@@ -125,9 +132,11 @@ pub(super) async fn initiate(
     stream.write_all(&PREAMBLE).await?;
     write_chunk(&mut stream, &buffer[..length]).await?;
     read_preamble(&mut stream).await?;
-    // A peer with a different secret closes the connection here without a response.
+    // An older release with a different secret closes the connection here without a response.
     let response = read_chunk(&mut stream, &mut buffer).await.map_err(|error| match error.kind() {
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => HandshakeError::Secret,
+        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
+            HandshakeError::Secret(Standing::default())
+        }
         _ => HandshakeError::Io(error),
     })?;
     finish(stream, noise, &response)
@@ -144,7 +153,10 @@ pub(super) async fn respond(
     stream.write_all(&PREAMBLE).await?;
     let first = read_chunk(&mut stream, &mut buffer).await?;
     let mut payload = vec![0; MAX_CHUNK_BYTES];
-    let (mut noise, length) = read_first_message(psk, &first, &mut payload)?;
+    let Some((mut noise, length)) = read_first_message(psk, &first, &mut payload)? else {
+        write_chunk(&mut stream, &[own_hello.standing as u8]).await?;
+        return Err(HandshakeError::Secret(Standing::Unproven));
+    };
     let hello: PeerHello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::PeerHello)?;
     let own_hello = serde_json::to_vec(own_hello).map_err(HandshakeError::PeerHello)?;
     let length = noise.write_message(&own_hello, &mut buffer).map_err(HandshakeError::Noise)?;
@@ -158,14 +170,14 @@ fn read_first_message(
     psk: &Psk,
     message: &[u8],
     payload: &mut [u8],
-) -> Result<(HandshakeState, usize), HandshakeError> {
+) -> Result<Option<(HandshakeState, usize)>, HandshakeError> {
     for key in psk.0.iter() {
         let mut noise = handshake_state(key, false)?;
         if let Ok(length) = noise.read_message(message, payload) {
-            return Ok((noise, length));
+            return Ok(Some((noise, length)));
         }
     }
-    Err(HandshakeError::Secret)
+    Ok(None)
 }
 
 fn handshake_state(key: &Key, initiator: bool) -> Result<HandshakeState, HandshakeError> {
@@ -188,7 +200,10 @@ fn finish(
     response: &[u8],
 ) -> Result<(PeerHello, SessionReader, SessionWriter), HandshakeError> {
     let mut payload = vec![0; MAX_CHUNK_BYTES];
-    let length = noise.read_message(response, &mut payload).map_err(|_| HandshakeError::Secret)?;
+    let length = noise.read_message(response, &mut payload).map_err(|_| {
+        let stated = [Standing::Proven, Standing::Fit].into_iter().find(|one| response == [*one as u8]);
+        HandshakeError::Secret(stated.unwrap_or(Standing::Unproven))
+    })?;
     let hello = serde_json::from_slice(&payload[..length]).map_err(HandshakeError::PeerHello)?;
     let (reader, writer) = split_session(stream, noise)?;
     Ok((hello, reader, writer))
@@ -302,7 +317,13 @@ mod tests {
     }
 
     fn hello(id: u64) -> PeerHello {
-        PeerHello { id, incarnation: id * 7, address: format!("10.0.0.{id}:8848"), claim: None }
+        PeerHello {
+            id,
+            incarnation: id * 7,
+            address: format!("10.0.0.{id}:8848"),
+            claim: None,
+            standing: Standing::Proven,
+        }
     }
 
     type Session = Result<(PeerHello, SessionReader, SessionWriter), HandshakeError>;
@@ -340,8 +361,8 @@ mod tests {
     #[tokio::test]
     async fn different_secrets_fail_on_both_sides() {
         let (first, other) = pair("a secret of some length", "another one of some length").await;
-        assert!(matches!(first.err().unwrap(), HandshakeError::Secret));
-        assert!(matches!(other.err().unwrap(), HandshakeError::Secret));
+        assert!(matches!(first.err().unwrap(), HandshakeError::Secret(Standing::Proven)));
+        assert!(matches!(other.err().unwrap(), HandshakeError::Secret(_)));
     }
 
     #[tokio::test]

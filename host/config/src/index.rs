@@ -15,7 +15,7 @@ use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -90,6 +90,8 @@ pub struct ConfigIndex {
     configs: DashMap<ConfigKey, Arc<Config>>,
     /// The secrets as they are stored.
     secrets: DashMap<ConfigKey, Arc<Config>>,
+    /// The secrets that need a key that this node lacks, with the fingerprints of those keys.
+    missing_keys: DashMap<ConfigKey, Vec<Box<str>>>,
     keyring: RwLock<Arc<Keyring>>,
     /// Held while configurations are updated, from the store or for new keys.
     updating: Mutex<()>,
@@ -188,16 +190,30 @@ impl ConfigIndex {
         self.secrets.iter().map(|entry| entry.key().clone()).collect()
     }
 
+    /// Returns the fingerprints of the keys that secrets need and this node lacks.
+    pub(crate) fn missing_keys(&self) -> BTreeSet<Box<str>> {
+        self.missing_keys.iter().flat_map(|entry| entry.value().clone()).collect()
+    }
+
     fn put_stored(&self, key: &ConfigKey, stored: Option<Arc<Config>>) {
         match stored {
             Some(stored) if stored.is_secret() => {
-                let served = self.keyring().open_config(key, &stored);
+                let keyring = self.keyring();
+                let needed = stored.versions().filter_map(|(_, version)| Some(&version.seal.as_ref()?.key));
+                let missing: Vec<_> = needed.filter(|one| keyring.key(one).is_none()).cloned().collect();
+                if missing.is_empty() {
+                    self.missing_keys.remove(key);
+                } else {
+                    self.missing_keys.insert(key.clone(), missing);
+                }
+                let served = keyring.open_config(key, &stored);
                 self.secrets.insert(key.clone(), stored);
                 self.put(key, Some(Arc::new(served)));
             }
             plain => {
                 self.put(key, plain);
                 self.secrets.remove(key);
+                self.missing_keys.remove(key);
             }
         }
     }

@@ -16,6 +16,8 @@ pub const KEY_QUERY: RequestKind = RequestKind { name: "config-keys", supported_
 
 /// A publish waits for at most two queries, and SDKs wait 3 s for it.
 const KEY_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a query's result shows that another member has a key, or that none has.
+const KEY_HOLDERS_TTL: Duration = Duration::from_secs(2);
 /// Replaces an expected MD5 that no version has.
 const NO_MD5: Md5 = Md5([0; 16]);
 
@@ -32,9 +34,14 @@ pub(crate) struct PeerKeys {
 impl PeerKeys {
     /// Returns responses that were requested after the call. Concurrent callers share a query.
     pub(crate) async fn query(&self) -> PeerFingerprints {
+        self.query_within(Duration::ZERO).await
+    }
+
+    /// Returns responses that were requested less than `max_age` before the call.
+    async fn query_within(&self, max_age: Duration) -> PeerFingerprints {
         let called = Instant::now();
         let mut latest = self.latest.lock().await;
-        if let Some((_, responses)) = latest.as_ref().filter(|(began, _)| *began > called) {
+        if let Some((_, responses)) = latest.as_ref().filter(|(began, _)| *began + max_age > called) {
             return Arc::clone(responses);
         }
         let began = Instant::now();
@@ -57,6 +64,23 @@ impl ConfigService {
     /// Sets the members that must have a key before it is used. Later calls have no effect.
     pub fn set_peers(&self, peers: &MemberClient) {
         self.peer_keys.peers.get_or_init(|| peers.separate(KEY_QUERY_TIMEOUT));
+    }
+
+    /// Returns whether a secret needs a key that this node lacks and another member has.
+    pub async fn lacks_shared_key(&self) -> bool {
+        let missing = self.index.missing_keys();
+        if missing.is_empty() {
+            return false;
+        }
+        let is_held = |responses: &PeerFingerprints| {
+            responses.value.iter().flat_map(|one| &one.value).any(|key| missing.contains(key.as_str()))
+        };
+        let mut responses = self.peer_keys.query_within(KEY_HOLDERS_TTL).await;
+        if responses.value.is_empty() {
+            // No member was connected then, as during the start.
+            responses = self.peer_keys.query().await;
+        }
+        is_held(&responses)
     }
 
     /// Returns whether a rule selects `key`, or one of its versions is encrypted.

@@ -275,7 +275,7 @@ impl CheckRules {
             first_delay: resolver.resolve("firstDelay", |l| l.first_delay, FIRST_CHECK_DELAY, nacos),
             first_spread: resolver.resolve("firstSpread", |l| l.first_spread, FIRST_CHECK_SPREAD, nacos),
             jitter: resolver.resolve("jitter", |l| l.jitter, 0.0, nacos),
-            second_opinions: resolver.resolve("secondOpinions", |l| l.second_opinions, 0, muster),
+            second_opinions: resolver.resolve("secondOpinions", |l| l.second_opinions, 2, muster),
             flap_half_life: resolver.resolve("flapHalfLife", |l| l.flap_half_life, Millis(0), muster),
             flap_suppress: resolver.resolve("flapSuppress", |l| l.flap_suppress, FLAP_SUPPRESS, muster),
             flap_reuse: resolver.resolve("flapReuse", |l| l.flap_reuse, FLAP_REUSE, muster),
@@ -372,12 +372,14 @@ impl VerdictCounts {
     }
 }
 
-/// Returns whether a local failure wins a majority with the other members' verdicts, ignoring inconclusive
-/// ones. A tie does not confirm it: a false positive is worse than late detection.
-pub fn is_failure_confirmed(others: &[Outcome]) -> bool {
+/// Returns the health that wins a majority among a local failure and the verdicts of the members that responded,
+/// ignoring inconclusive ones. A tie changes nothing. Neither does a failure that no member responded to, since this
+/// one may be cut off.
+pub fn majority_health(others: &[Outcome]) -> Option<bool> {
     let count = |kinds: &[Outcome]| others.iter().filter(|outcome| kinds.contains(outcome)).count();
     let failed = 1 + count(&[Outcome::Failed, Outcome::FailedNow]);
-    failed > count(&[Outcome::Passed, Outcome::Warning])
+    let passed = count(&[Outcome::Passed, Outcome::Warning]);
+    (!others.is_empty() && passed != failed).then_some(passed > failed)
 }
 
 /// Computes the next interval as a moving average. Source: Nacos `HealthCheckCommonV2.reEvaluateCheckRT`.
@@ -479,13 +481,13 @@ mod tests {
 
     #[test]
     fn failure_needs_a_majority_of_conclusive_verdicts() {
-        assert!(is_failure_confirmed(&[]));
-        assert!(is_failure_confirmed(&[Inconclusive, Inconclusive]));
-        assert!(is_failure_confirmed(&[Failed, Passed]));
-        assert!(is_failure_confirmed(&[FailedNow, Warning, Inconclusive]));
-        assert!(!is_failure_confirmed(&[Passed]));
-        assert!(!is_failure_confirmed(&[Warning, Inconclusive]));
-        assert!(!is_failure_confirmed(&[Passed, Passed, Failed]));
+        assert_eq!(majority_health(&[Inconclusive, Inconclusive]), Some(false));
+        assert_eq!(majority_health(&[Failed, Passed]), Some(false));
+        assert_eq!(majority_health(&[FailedNow, Warning, Inconclusive]), Some(false));
+        assert_eq!(majority_health(&[Passed, Warning]), Some(true));
+        for undecided in [&[][..], &[Passed], &[Warning, Inconclusive], &[Passed, Passed, Failed]] {
+            assert_eq!(majority_health(undecided), None, "{undecided:?}");
+        }
     }
 
     #[test]

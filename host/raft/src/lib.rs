@@ -63,7 +63,7 @@
 //!   leave only through [`Store::remove_member`]. A node with its own rows never joins another group.
 //! - Elections use pre-vote, and a leader that shuts down transfers leadership.
 //! - [`Store::join_state`] reports whether a node has caught up with the group since it joined.
-//! - [`Store::stall`] reports whether a node is behind the others and makes no progress.
+//! - [`Store::take_peer_progress`] reports how far the others are, and whether one of them is fit.
 //! - On a follower, [`Store::propose`] forwards to the leader and waits until the write is applied locally.
 //!   Without a leader it returns [`ProposeError::NoLeader`] at its deadline.
 //! - Reads are local. After [`Store::read_barrier`] they include every acknowledged write.
@@ -88,6 +88,7 @@ mod types;
 
 pub use consensus::network::{CallError, CallFuture, Transport};
 pub use consensus::options::RaftOptions;
+pub use consensus::peer_progress::ProgressReport;
 pub use error::{
     MembershipError, OpenError, ProposeError, ServeError, ShutdownError, SnapshotError, StoreFailure,
 };
@@ -103,5 +104,5 @@ pub use store::audit::AuditContext;
 pub use store::deletions::{DeletionFilter, Deletions};
 pub use store::read::{GetError, HistoryPage, RowCheck};
 pub use store::{
-    Corruption, JoinState, MeasureError, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Stall, Store,
+    Corruption, JoinState, LagCause, MeasureError, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Store,
 };

@@ -9,20 +9,20 @@ mod corruption;
 pub(crate) mod deletions;
 mod execute;
 mod history_scan;
-mod lag;
 mod load_state;
 pub(crate) mod members;
 mod membership_lock;
 mod participation;
 pub(crate) mod peer_requests;
+mod progress;
 pub(crate) mod read;
 mod status;
 mod supervisor;
 
 pub use corruption::Corruption;
-pub use lag::Stall;
 pub use load_state::NotLoaded;
 pub use participation::JoinState;
+pub use progress::LagCause;
 pub use status::{MeasureError, RaftRole, RaftStatus, ReplicationStatus};
 
 use crate::consensus::engine::{EngineContext, RaftEngine};
@@ -42,12 +42,12 @@ use crate::storage::rows;
 use crate::types::{EncodedCommand, Metrics, Node, State};
 use arc_swap::{ArcSwap, ArcSwapOption};
 use futures_util::future::BoxFuture;
+use muster_core::cluster::fitness::Fitness;
 use muster_core::persist::{Command, Reply};
 use openraft::ChangeMembers;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
@@ -74,10 +74,8 @@ pub(crate) struct StoreInner {
     /// Set on permanent failure.
     pub(crate) failed: watch::Sender<Option<StoreFailure>>,
     pub(crate) join_state: watch::Sender<JoinState>,
-    /// Set while this member is stuck behind the others.
-    stall: ArcSwapOption<Stall>,
-    /// See [`Store::set_ready`].
-    is_ready: AtomicBool,
+    /// See [`Store::set_fitness`].
+    fitness: Mutex<Fitness>,
     pub(crate) install_space: InstallSpace,
     /// See [`membership_lock`].
     membership_mutex: tokio::sync::Mutex<()>,
@@ -147,8 +145,7 @@ impl Store {
                 fault: ArcSwapOption::empty(),
                 failed: watch::Sender::new(None),
                 join_state: watch::Sender::new(JoinState::NoGroup),
-                stall: ArcSwapOption::empty(),
-                is_ready: AtomicBool::new(false),
+                fitness: Mutex::new(Fitness::STARTING),
                 install_space: InstallSpace::default(),
                 membership_mutex: tokio::sync::Mutex::default(),
                 tasks: Mutex::default(),
@@ -172,7 +169,7 @@ impl Store {
             let tasks = vec![
                 tokio::spawn(supervisor::supervise(Arc::downgrade(&store.0))),
                 tokio::spawn(supervisor::maintain(Arc::downgrade(&store.0))),
-                tokio::spawn(lag::watch(Arc::downgrade(&store.0), store.0.context.options.stall_timeout)),
+                tokio::spawn(progress::exchange_periodically(Arc::downgrade(&store.0))),
                 tokio::spawn(abandoned_uploads::collect(Arc::downgrade(&store.0))),
                 tokio::spawn(membership_lock::complete_interrupted_changes(Arc::downgrade(&store.0))),
                 tokio::spawn(cleanup::run(Arc::downgrade(&store.0))),

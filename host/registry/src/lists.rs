@@ -52,9 +52,8 @@ impl ListBuilder {
     /// Returns [`NotCurrent`] otherwise.
     pub fn ensure_current(&self, key: &ServiceKey) -> Result<(), NotCurrent> {
         let Some(reason) = self.status.data_current.failure() else { return Ok(()) };
-        let is_live = |found: &ServiceSnapshot| found.ephemeral && !found.instances.is_empty();
-        let is_served = self.published.get(key).is_some_and(|found| is_live(&found.snapshot));
-        if is_served { Ok(()) } else { Err(NotCurrent(reason)) }
+        let is_live = self.published.get(key).is_some_and(|found| found.snapshot.has_ephemeral_instances());
+        if self.status.fitness().serves_list(is_live) { Ok(()) } else { Err(NotCurrent(reason)) }
     }
 
     /// Like [`ListBuilder::ensure_current`], for all services.

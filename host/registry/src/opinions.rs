@@ -23,8 +23,8 @@ use tokio::sync::{Semaphore, mpsc};
 const MAX_OUTBOUND_REQUESTS: usize = 64;
 /// Capacity of the queue of waiting requests.
 pub const OPINION_QUEUE_CAPACITY: usize = 1_024;
-/// Maximum number of concurrent probes for other members. Further ones are inconclusive.
-const MAX_INBOUND_PROBES: usize = 64;
+/// Maximum number of concurrent probes for other members: all that four can request.
+const MAX_INBOUND_PROBES: usize = 4 * MAX_OUTBOUND_REQUESTS;
 /// Time added to the probe timeout for the network round trip.
 const NETWORK_ALLOWANCE: Duration = Duration::from_secs(2);
 
@@ -66,11 +66,7 @@ async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: O
         let probe = SecondOpinionRequest { target: job.target.clone(), checker, timeout: job.timeout };
         async move { links.request(member, SECOND_OPINION, &probe, time_limit).await }
     });
-    let outcomes: Vec<Outcome> = join_all(responses)
-        .await
-        .into_iter()
-        .map(|response| response.unwrap_or(Outcome::Inconclusive))
-        .collect();
+    let outcomes: Vec<Outcome> = join_all(responses).await.into_iter().flatten().collect();
     let id = job.id;
     if naming.step(move |naming, _| naming.receive_opinions(id, &outcomes)).await.is_err() {
         tracing::debug!("failed to deliver second opinions to the naming loop");
@@ -98,11 +94,12 @@ impl SecondOpinionProber {
         Self { plugins, secrets, targets, permits: Arc::new(Semaphore::new(MAX_INBOUND_PROBES)) }
     }
 
-    /// Gives a second opinion. It is inconclusive if the concurrency limit is reached.
-    pub async fn probe(&self, request: SecondOpinionRequest) -> Outcome {
+    /// Gives a second opinion, or `None` if this node is too busy or still compiling the check. An inconclusive one
+    /// would leave the decision to the member that asks.
+    pub async fn probe(&self, request: SecondOpinionRequest) -> Option<Outcome> {
         let SecondOpinionRequest { target, checker, timeout } = request;
-        let report = self.run(target, Arc::new(checker), timeout).await;
-        report.map_or(Outcome::Inconclusive, |report| report.verdict.outcome)
+        let ProbeReport { verdict, .. } = self.run(target, Arc::new(checker), timeout).await?;
+        (verdict.code != "plugin.overloaded").then_some(verdict.outcome)
     }
 
     /// Runs one probe, or returns `None` if the concurrency limit is reached.

@@ -30,6 +30,7 @@ use tokio::time::{Instant, timeout};
 pub(crate) const STATUS: RequestKind = RequestKind { name: "status", supported_by_all: false };
 
 const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
+const DISK_TIMEOUT: Duration = Duration::from_secs(2);
 /// Measuring the log reads all of it, so the result is cached.
 const LOG_SIZE_TTL: Duration = Duration::from_secs(60);
 
@@ -135,10 +136,11 @@ impl StatusCollector {
             version: concat!("muster-", env!("CARGO_PKG_VERSION")).into(),
             status: status.computed().as_str().into(),
             ready: MemberCondition::from_failure(status.not_ready_reason()),
+            fitness: Some(status.fitness().as_str().into()),
             data_loaded: Some(condition(&status.data_loaded)),
             data_current: condition(&status.data_current),
             data_fresh: Some(condition(&status.data_fresh)),
-            lag: Some(status.lag()),
+            lag: Some(status.fitness().lag()),
             writes_possible: condition(&status.writes_possible),
             reload: Some(condition(&status.reload)),
             raft: raft_progress(store, &durable),
@@ -187,9 +189,10 @@ impl StatusCollector {
             }
             log.measured_at = Some(now);
         }
-        match self.0.sources.store.log_bytes().await {
-            Ok(bytes) => self.log().bytes = Some(bytes),
-            Err(error) => tracing::warn!(%error, "failed to measure the Raft log"),
+        match timeout(DISK_TIMEOUT, self.0.sources.store.log_bytes()).await {
+            Ok(Ok(bytes)) => self.log().bytes = Some(bytes),
+            Ok(Err(error)) => tracing::warn!(%error, "failed to measure the Raft log"),
+            Err(_) => tracing::warn!("timed out measuring the Raft log"),
         }
         self.log().bytes
     }

@@ -1,10 +1,11 @@
-//! The requests that a member serves before its durable data is loaded, or after it has withdrawn.
+//! The requests that a node serves without its durable data. One that has withdrawn serves only those about itself.
 //!
 //! The front ends refuse every other request, so that a member with a new disk, or with corrupt or stale data,
 //! never reports that something does not exist. A new route or gRPC request is also refused unless it is added
 //! here.
 
 use muster_core::access::{AccessRequirement, ResourceKind};
+use muster_protocols::http::router::Prerequisite;
 
 /// Health and monitoring routes, and those that the CLI needs to sign its requests.
 const NODE_ROUTES: &[&str] = &[
@@ -59,10 +60,14 @@ pub(crate) const GRPC_REQUESTS: &[&str] = &[
     "SubscribeServiceRequest",
 ];
 
-/// Returns whether this HTTP route is served. All member and Raft routes are, since they diagnose and repair
-/// a member that does not load.
-pub(crate) fn has_route(method: &str, path: &str, permission: AccessRequirement) -> bool {
-    let is_listed = |listed: &&str| listed.split_once(' ') == Some((method, path));
-    matches!(permission, AccessRequirement::Permission(_, ResourceKind::Members))
-        || NODE_ROUTES.iter().chain(INSTANCE_ROUTES).any(is_listed)
+/// Returns what an HTTP route needs. The member and Raft routes need nothing, since they diagnose and repair an
+/// unfit member.
+pub(crate) fn prerequisite(method: &str, path: &str, permission: AccessRequirement) -> Prerequisite {
+    let is_in = |routes: &[&str]| routes.iter().any(|listed| listed.split_once(' ') == Some((method, path)));
+    match permission {
+        AccessRequirement::Permission(_, ResourceKind::Members) => Prerequisite::None,
+        _ if is_in(NODE_ROUTES) => Prerequisite::None,
+        _ if is_in(INSTANCE_ROUTES) => Prerequisite::Serving,
+        _ => Prerequisite::Data,
+    }
 }

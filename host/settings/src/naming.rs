@@ -4,7 +4,8 @@ use super::health::millis;
 use super::reader::SectionReader;
 use super::values::words;
 use muster_core::naming::{
-    CLIENT_EXPIRY, NamingOptions, PUSH_DELAY, Protection, Quotas, RECONNECT_GRACE, RESTART_HOLD,
+    CLIENT_EXPIRY, ISOLATION_GRACE, NamingOptions, PUSH_DELAY, Protection, Quotas, RECONNECT_GRACE,
+    RESTART_HOLD,
 };
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -20,6 +21,8 @@ pub struct NamingSettings {
     pub restart_hold: Duration,
     /// How long the instances of a member's gRPC connections stay listed after it shut down or restarted.
     pub reconnect_grace: Duration,
+    /// How long a member without a quorum keeps the instances of the members that it cannot hear.
+    pub isolation_grace: Duration,
     /// Interval between scans for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Duration,
     /// How long a service without publishers is retained. Source:
@@ -51,6 +54,7 @@ impl Default for NamingSettings {
             push_delay: Duration::from_millis(PUSH_DELAY.0),
             restart_hold: Duration::from_millis(RESTART_HOLD.0),
             reconnect_grace: Duration::from_millis(RECONNECT_GRACE.0),
+            isolation_grace: Duration::from_millis(ISOLATION_GRACE.0),
             empty_service_interval: minute,
             empty_service_expiry: minute,
             metadata_expiry: minute,
@@ -110,6 +114,7 @@ impl NamingSettings {
                 default.reconnect_grace,
                 &RECONNECT_GRACE_RANGE,
             ),
+            isolation_grace: section.within("isolation-grace", default.isolation_grace, &RETENTION_RANGE),
             empty_service_interval: section.within(
                 "empty-service-interval",
                 default.empty_service_interval,
@@ -135,6 +140,7 @@ impl NamingSettings {
             push_delay: millis(self.push_delay),
             restart_hold: millis(self.restart_hold),
             reconnect_grace: millis(self.reconnect_grace),
+            isolation_grace: millis(self.isolation_grace),
             empty_service_interval: millis(self.empty_service_interval),
             empty_service_expiry: millis(self.empty_service_expiry),
             metadata_expiry: millis(self.metadata_expiry),

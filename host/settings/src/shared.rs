@@ -48,6 +48,7 @@ impl Settings {
             ("access.oidc", &oidc),
             ("access.ldap", &ldap),
             ("naming.reconnect-grace", &naming.reconnect_grace),
+            ("naming.isolation-grace", &naming.isolation_grace),
             ("naming.empty-service-expiry", &naming.empty_service_expiry),
             ("naming.metadata-expiry", &naming.metadata_expiry),
             ("naming.expire-instance", &naming.expire_instance),

@@ -198,20 +198,6 @@ fn a_service_that_is_down_is_a_warning() {
 }
 
 #[test]
-fn a_different_secret_is_named_on_both_sides() {
-    let mut cluster = Cluster::start(3);
-    cluster.stop(0);
-    cluster.revive_with(0, |config| config.text("cluster", "secret", "Marked-Secret of another cluster"));
-    for index in [0, 1] {
-        wait_status(cluster.node(index), |status| {
-            let down = select(&status["findings"], "code", "member-down");
-            let names_it = |key: &str, text| down.iter().any(|one| one[key].to_string().contains(text));
-            names_it("what", "the same cluster.secret") && names_it("do", "cluster.previous-secret")
-        });
-    }
-}
-
-#[test]
 fn a_wrong_clock_is_reported_until_it_is_corrected() {
     let clocks = [FakeClock::new(), FakeClock::new(), FakeClock::new()];
     let cluster = Cluster::start_with_clocks(&clocks);

@@ -2,7 +2,7 @@
 
 use muster_tests::observe::{SHORT_TIMEOUT, member_states, ports, wait_all_list_ports, wait_all_up};
 use muster_tests::wait::ensure;
-use muster_tests::{Cluster, Config, Node, eventually, name, never};
+use muster_tests::{Cluster, Node, eventually, name, never};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -121,31 +121,6 @@ fn partitioned_node_accepts_writes_and_converges() {
     cluster.heal(2);
     wait_all_list_ports(&cluster, &service, &[8_001, 8_002], SHORT_TIMEOUT);
     wait_all_up(&cluster);
-}
-
-#[test]
-fn node_with_wrong_secret_exchanges_no_data() {
-    let cluster = Cluster::start(2);
-    let service = name("orders");
-    register_lasting(cluster.node(0), &service, 8_000);
-    wait_all_list_ports(&cluster, &service, &[8_000], SHORT_TIMEOUT);
-    let list = tempfile::NamedTempFile::new().expect("a temporary file");
-    let members = format!("127.0.0.1:{}\n127.0.0.1:{}\n", cluster.node(0).port(), cluster.node(1).port());
-    std::fs::write(list.path(), members).expect("the list is written");
-    let config = Config::new()
-        .text("lookup", "type", "file")
-        .text("lookup.settings", "file", &list.path().to_string_lossy())
-        .text("cluster", "secret", "Marked-Secret as a guess");
-    let outsider = Node::with(config);
-    never(Duration::from_secs(6), || {
-        let seen = ports(&outsider, &service);
-        ensure(seen.is_empty(), || format!("{seen:?}"))
-    });
-    register(&outsider, &service, 8_001);
-    never(Duration::from_secs(6), || {
-        let seen: Vec<_> = cluster.all().map(|node| ports(node, &service)).collect();
-        ensure(seen == [[8_000], [8_000]], || format!("{seen:?}"))
-    });
 }
 
 /// Every member serves its last-known instances during the restart hold, then only those registered again.

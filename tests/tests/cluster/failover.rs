@@ -1,7 +1,7 @@
 //! Acknowledged registrations, deregistrations and heartbeats take effect when a member or a link fails.
 
 use muster_tests::grpc::SETUP;
-use muster_tests::observe::{member_states, ports, wait_all_list_ports, wait_all_up};
+use muster_tests::observe::{member_states, ports, wait_all_list_ports, wait_all_up, wait_for_leader};
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{Cluster, Grpc, Node, Stopwatch, eventually, name, never};
 use serde_json::{Value, json};
@@ -131,7 +131,10 @@ fn broken_link_keeps_heartbeating_instances_healthy() {
     wait_all_up(&cluster);
     // With this many, some are almost certainly owned by the other end of the link.
     let all: Vec<u64> = (8_000..8_024).collect();
-    let node_of = |port: u64| cluster.node(if port.is_multiple_of(2) { 0 } else { 2 });
+    // A member that cannot reach the leader would withdraw.
+    let leader = wait_for_leader(&cluster, 3);
+    let ends = [(leader + 1) % 3, (leader + 2) % 3];
+    let node_of = |port: u64| cluster.node(ends[usize::from(port.is_multiple_of(2))]);
     let instance = |port: u64| format!("serviceName={service}&ip=127.0.0.1&port={port}");
     let beat_and_check = || {
         for &port in &all {
@@ -153,10 +156,10 @@ fn broken_link_keeps_heartbeating_instances_healthy() {
         beat_and_check();
         ensure(cluster.all().all(|node| ports(node, &service) == all), || "not listed everywhere".to_owned())
     });
-    cluster.cut_link(0, 2);
+    cluster.cut_link(ends[0], ends[1]);
     eventually(DEADLINE, || {
         beat_and_check();
-        let seen = [member_states(cluster.node(0)), member_states(cluster.node(2))];
+        let seen = ends.map(|end| member_states(cluster.node(end)));
         ensure(seen.iter().all(|states| states.iter().any(|state| state == "DOWN")), || format!("{seen:?}"))
     });
     // The ends of the link now disagree with the third member about ownership.

@@ -1,7 +1,6 @@
 //! Clusters of real processes: discovery, replication and failover.
 
 mod access;
-mod accidents;
 mod addresses;
 mod aggregation;
 mod agreement;
@@ -28,6 +27,7 @@ mod members;
 mod monitoring;
 mod mutations;
 mod operators;
+mod outsiders;
 mod overview;
 mod plugin_restarts;
 mod plugins;

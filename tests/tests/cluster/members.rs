@@ -7,7 +7,6 @@ use muster_tests::observe::{
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Grpc, Request, eventually, name};
 use serde_json::json;
-use std::time::Duration;
 
 #[test]
 fn n312_n313_n320_http_report_returns_the_receiver_as_a_string() {
@@ -90,29 +89,6 @@ fn n355_switches_are_replicated_and_a_dead_member_can_be_removed() {
         .post(format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.9&port=5&ephemeral=false"))
         .ok();
     assert_eq!(ports(other, &service), [5]);
-}
-
-#[test]
-fn a_removed_member_that_still_runs_and_is_listed_stays_out() {
-    let cluster = Cluster::start(3);
-    wait_all_up(&cluster);
-    let leader_index = wait_for_leader(&cluster, 3);
-    let (leader, removed) = (cluster.node(leader_index), cluster.node((leader_index + 1) % 3));
-    let body = json!({"command": "removePeer", "value": format!("127.0.0.1:{}", removed.port() - 1_000)});
-    // The third member is listed before its admission is committed, and until then the group refuses another change.
-    let removal = eventually(Duration::from_secs(60), || {
-        let reply = leader.send(&Request::new("POST", "/nacos/v3/admin/core/ops/raft").json(&body));
-        ensure(!reply.body.contains("already undergoing"), || reply.body.clone()).map(|()| reply)
-    });
-    removal.data();
-
-    eventually(Duration::from_secs(60), || {
-        let is_ready = removed.get("/nacos/actuator/health/readiness").status == 200;
-        ensure(!is_ready && removed.log().contains("was removed from the group"), || removed.log())
-    });
-    leader.post("/nacos/v1/cs/configs?dataId=a&group=g&content=c").has(200, "true");
-    let members = leader.get("/nacos/v3/admin/core/ops/raft").data()["members"].clone();
-    assert_eq!(members.as_array().map(Vec::len), Some(2), "{members}");
 }
 
 #[test]

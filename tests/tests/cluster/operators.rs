@@ -1,9 +1,12 @@
 //! `muster raft`: querying a running node and operating on the data of a stopped one.
 
 use muster_tests::node::binary;
-use muster_tests::observe::{SHORT_TIMEOUT, ports, wait_all_list_ports, wait_all_up, wait_for_leader};
+use muster_tests::observe::{
+    SHORT_TIMEOUT, assert_withdrawn, ports, wait_all_list_ports, wait_all_up, wait_for_fitness,
+    wait_for_leader,
+};
 use muster_tests::process::Process;
-use muster_tests::{Cluster, Config, Node, eventually, name};
+use muster_tests::{Cluster, Config, Node, name};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -95,17 +98,11 @@ fn cluster_recovers_from_permanent_quorum_loss() {
     register(cluster.node(3), &service, 4);
     wait_all_list_ports(&cluster, &service, &[1, 2, 3, 4], SHORT_TIMEOUT);
     cluster.revive(0);
-    eventually(SHORT_TIMEOUT, || {
-        let output = cluster.node(2).log() + &cluster.node(3).log();
-        let logged = output.contains("belongs to another raft group");
-        muster_tests::wait::ensure(logged, || output)
-    });
+    wait_for_fitness(cluster.node(0), "refused");
+    assert_withdrawn(cluster.node(0));
     register(cluster.node(3), &service, 5);
     assert_eq!(status(cluster.node(0))["group"], before["group"]);
     assert_eq!(status(cluster.node(2))["members"].as_array().map(Vec::len), Some(2));
-    // A killed node without a quorum knows only a prefix of its log to be committed.
-    let stale = ports(cluster.node(0), &service);
-    assert!(stale.iter().all(|port| *port <= 2), "{stale:?}");
 }
 
 #[test]

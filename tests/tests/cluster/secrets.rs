@@ -3,7 +3,7 @@
 use muster_tests::encryption::{is_stored, reload_keys, with_keys};
 use muster_tests::grpc::SETUP;
 use muster_tests::node::binary;
-use muster_tests::observe::{wait_all_up, wait_for_leader};
+use muster_tests::observe::{assert_withdrawn, wait_all_up, wait_for_fitness, wait_for_leader};
 use muster_tests::process::Process;
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{Cluster, Grpc, Node, eventually};
@@ -96,11 +96,19 @@ fn a_rotation_under_load_fails_no_read_and_notifies_no_listener() {
     }
     assert!(cluster.all().all(|node| !is_stored(&node.data(), "Plain-Text")));
 
-    // A member with another key serves no secret, and stops their publication everywhere.
+    // A member with another key withdraws, also from its first moment after a restart.
     reload_keys(cluster.node_mut(2), &[3]);
-    cluster.node(2).get(target(1)).has(503, "which this member does not have");
+    wait_for_fitness(cluster.node(2), "missing-key");
+    cluster.stop(2);
+    cluster.revive(2);
+    assert_withdrawn(cluster.node(2));
+    cluster.node(2).get(target(1)).has(503, "it lacks an encryption key");
     wait_for_output(cluster.node(0), "status", 1, "cannot decrypt the secrets");
     wait_for_output(cluster.node(0), "config encryption", 1, "missing on");
+    // A key that all have lost takes no member out of service.
+    (0..2).for_each(|index| reload_keys(cluster.node_mut(index), &[3]));
+    cluster.all().for_each(|node| wait_for_fitness(node, "fit"));
+    (0..2).for_each(|index| reload_keys(cluster.node_mut(index), &[2]));
     cluster.kill(2);
     eventually(DEADLINE, || {
         let reply = cluster.node(0).post(format!("{}&content=written", target(1)));

@@ -1,9 +1,11 @@
-//! A member that is stuck behind the others leaves its clients to them, and marks what may be stale.
+//! A member that is behind the others leaves its clients and checks to them, and marks what may be stale.
 
 use muster_tests::grpc::SETUP;
 use muster_tests::login::{UserSession, bootstrap_admin};
 use muster_tests::node::binary;
-use muster_tests::observe::{ELECTION_TIMEOUT, raft_metadata, wait_for_leader};
+use muster_tests::observe::{
+    ELECTION_TIMEOUT, assert_withdrawn, raft_metadata, wait_for_fitness, wait_for_leader,
+};
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{Cluster, Grpc, Node, Request, eventually};
 use std::process::Command;
@@ -12,7 +14,7 @@ use std::time::Duration;
 const CONFIGS: &str = "/nacos/v1/cs/configs";
 const READINESS: &str = "/nacos/actuator/health/readiness";
 const OUT_OF_DATE: &str = "the durable data of this node is out of date";
-/// The bound in the manual is 15 s; the rest allows for a busy machine.
+/// The bound in the manual is 20 s; the rest allows for a busy machine.
 const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn config(id: &str) -> String {
@@ -102,7 +104,7 @@ fn member_cut_off_from_the_leader_sends_its_clients_away_unless_it_is_isolated()
     });
     let node = cluster.node(cut);
     poll.has(503, OUT_OF_DATE);
-    assert_eq!(node.get(READINESS).status, 503);
+    assert_withdrawn(node);
     // A pause of the process is no word from the leader.
     node.pause_while(|| pause(Duration::from_millis(400)));
     pause(Duration::from_millis(100));
@@ -110,13 +112,28 @@ fn member_cut_off_from_the_leader_sends_its_clients_away_unless_it_is_isolated()
     node.get(config("app")).has(503, "does not hear from the leader");
     assert_eq!(node.get("/nacos/v3/admin/muster/status").data()["lag"], "withdrawn");
     naming.wait_for(ELECTION_TIMEOUT, |message| message.kind == "ConnectResetRequest");
-    eventually(ELECTION_TIMEOUT, || ensure(listener.is_stream_closed(), || "it is still connected".into()));
-    Grpc::connect(node.grpc()).call("ServerCheckRequest", "{}").fails("ErrorResponse", 500, 300);
+    naming.call("ServiceQueryRequest", "{}").fails("ErrorResponse", 500, 301);
+    for client in [naming, listener] {
+        eventually(WITHDRAWAL_TIMEOUT, || {
+            ensure(client.is_stream_closed(), || "it is still connected".into())
+        });
+    }
+    // The others have taken over its checks. Nothing listens at these ports.
+    let other = cluster.all().find(|other| other.addr != node.addr).unwrap();
+    for port in 1..=12 {
+        other
+            .post(format!("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.9&port={port}&ephemeral=false"))
+            .ok();
+    }
+    eventually(WITHDRAWAL_TIMEOUT, || {
+        let list = other.get("/nacos/v1/ns/instance/list?serviceName=db&healthyOnly=true").value();
+        ensure(list["hosts"].as_array().is_some_and(Vec::is_empty), || list.to_string())
+    });
 
     cluster.isolate(cut);
     wait_for_readiness(node, 200);
     let reply = node.get(config("app"));
-    assert!(reply.is(200, "old").header("muster-stale").is_some_and(|reason| reason.contains("stuck")));
+    assert!(reply.is(200, "old").header("muster-stale").is_some_and(|reason| reason.contains("up to entry")));
     assert_eq!(node.get("/nacos/v3/admin/muster/status").data()["lag"], "serving");
 
     cluster.heal(cut);
@@ -139,7 +156,7 @@ fn muster(node: &Node, arguments: &[&str]) -> (Option<i32>, String, String) {
 }
 
 #[test]
-fn restarted_member_without_quorum_refuses_instance_lists_and_marks_other_reads() {
+fn restarted_member_without_quorum_serves_on_but_refuses_what_it_cannot_know() {
     let mut cluster = Cluster::start(3);
     wait_for_leader(&cluster, 3);
     cluster.node(2).post(persistent_instance("before")).ok();
@@ -188,4 +205,9 @@ fn restarted_member_without_quorum_refuses_instance_lists_and_marks_other_reads(
         assert!(code == Some(0) && !output.contains("warning"), "{command:?}: {output}{errors}");
         assert_eq!(errors.matches("may be out of date").count(), 1, "{command:?}: {errors}");
     }
+
+    wait_for_fitness(node, "isolated");
+    assert_eq!(node.get(READINESS).status, 200);
+    node.post("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=80").ok();
+    assert_eq!(get("/v1/ns/instance/list", "meanwhile").status, 503);
 }

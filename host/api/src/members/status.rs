@@ -96,6 +96,10 @@ types! {
         /// Nacos's server status, such as `STARTING` or `UP`.
         pub status: String,
         pub ready: MemberCondition,
+        /// `fit`; `isolated` without a quorum; or why it is unfit: `starting`, `stale`, `refused`, `removed`,
+        /// `missing-key` or `damaged`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub fitness: Option<String>,
         /// The durable data are complete and intact, and the node has not withdrawn.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub data_loaded: Option<MemberCondition>,

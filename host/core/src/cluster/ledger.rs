@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
-/// How long a tombstone is kept. It exceeds the longest message delay and the 180 s for which a partitioned
-/// node keeps unconfirmed data.
+/// Minimum time for which a tombstone is kept. It exceeds the longest message delay.
 pub const TOMBSTONE_TTL: Millis = Millis::from_secs(600);
 /// Maximum number of tombstones. Beyond it, the oldest are purged early.
 const MAX_TOMBSTONES: usize = 1_000_000;
@@ -49,9 +48,20 @@ pub struct VersionLedger {
     digests: BTreeMap<NodeId, WriterDigests>,
     /// Removals in order of arrival.
     tombstones: VecDeque<(Millis, PublicationKey, Version)>,
+    /// How long an isolated member may keep a publication whose removal it has missed.
+    longest_isolation: Millis,
 }
 
 impl VersionLedger {
+    /// Creates a ledger whose tombstones outlast `longest_isolation`, so that a member that returns restores nothing.
+    pub fn new(longest_isolation: Millis) -> Self {
+        Self { longest_isolation, ..Self::default() }
+    }
+
+    fn tombstone_ttl(&self) -> Millis {
+        TOMBSTONE_TTL.max(self.longest_isolation)
+    }
+
     /// Returns the entry for `key`.
     pub fn get(&self, key: &PublicationKey) -> Option<LedgerEntry> {
         self.entries.get(key).copied()
@@ -102,7 +112,7 @@ impl VersionLedger {
     /// Removes expired tombstones.
     pub fn purge(&mut self, now: Millis) {
         while let Some((removed_at, _, _)) = self.tombstones.front()
-            && (now.since(*removed_at) >= TOMBSTONE_TTL || self.tombstones.len() > MAX_TOMBSTONES)
+            && (now.since(*removed_at) >= self.tombstone_ttl() || self.tombstones.len() > MAX_TOMBSTONES)
         {
             let Some((_, key, version)) = self.tombstones.pop_front() else { return };
             if self.entries.get(&key).is_some_and(|entry| entry.version == version) {
@@ -113,7 +123,7 @@ impl VersionLedger {
 
     /// Returns when the oldest tombstone expires.
     pub fn next_purge(&self) -> Option<Millis> {
-        self.tombstones.front().map(|(removed_at, ..)| *removed_at + TOMBSTONE_TTL)
+        self.tombstones.front().map(|(removed_at, ..)| *removed_at + self.tombstone_ttl())
     }
 
     /// Returns the numbers of live publications and of tombstones.

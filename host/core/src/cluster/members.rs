@@ -63,6 +63,8 @@ pub struct Peer {
     pub failures: u32,
     /// Its id, or `None` until it has been reached.
     pub id: Option<NodeId>,
+    /// Whether it is unfit, and has left its clients and checks to the others.
+    pub is_withdrawn: bool,
 }
 
 /// The other members, by address.
@@ -101,7 +103,7 @@ impl MemberList {
         for address in listed {
             if !self.peers.contains_key(address) {
                 changed = true;
-                let new = Peer { state: MemberState::Up, failures: 0, id: None };
+                let new = Peer { state: MemberState::Up, failures: 0, id: None, is_withdrawn: false };
                 self.peers.insert(address.to_owned(), new);
             }
         }
@@ -145,10 +147,17 @@ impl MemberList {
     pub fn record_success(&mut self, address: &str, id: NodeId, starting: bool) -> bool {
         let Some(peer) = self.peers.get_mut(address).filter(|_| id != self.self_id) else { return false };
         let state = if starting { MemberState::Starting } else { MemberState::Up };
-        let new = Peer { state, failures: 0, id: Some(id) };
+        let new = Peer { state, failures: 0, id: Some(id), ..*peer };
         let changed = *peer != new;
         *peer = new;
         changed
+    }
+
+    /// Records whether the member at `address` has withdrawn.
+    pub fn set_withdrawn(&mut self, address: &str, is_withdrawn: bool) {
+        if let Some(peer) = self.peers.get_mut(address) {
+            peer.is_withdrawn = is_withdrawn;
+        }
     }
 
     /// Records that `address` no longer leads to the member that was reached there.
@@ -183,7 +192,7 @@ impl MemberList {
         let mut view = MemberView::default();
         for peer in self.peers.values() {
             if let Some(id) = peer.id {
-                *view.others.entry(id).or_default() |= peer.state.is_serving();
+                *view.others.entry(id).or_default() |= peer.state.is_serving() && !peer.is_withdrawn;
             }
         }
         view
@@ -246,7 +255,8 @@ mod tests {
         use MemberState::{Down, Suspicious};
         assert_eq!(states, [Suspicious, Suspicious, Suspicious, Down, Down]);
         assert!(members.record_success(B, NodeId(2), false));
-        assert_eq!(members.peers()[B], Peer { state: MemberState::Up, failures: 0, id: Some(NodeId(2)) });
+        let expected = Peer { state: MemberState::Up, failures: 0, id: Some(NodeId(2)), is_withdrawn: false };
+        assert_eq!(members.peers()[B], expected);
     }
 
     #[test]
@@ -278,6 +288,11 @@ mod tests {
         members.record_failure(B, "connection refused");
         members.record_success(C, NodeId(3), false);
         assert_eq!(members.view().ring(NodeId(1)), [1, 3].map(NodeId).into());
+        members.set_withdrawn(C, true);
+        assert_eq!(
+            (members.view().ring(NodeId(1)), state(&members, C)),
+            ([NodeId(1)].into(), MemberState::Up)
+        );
     }
 
     #[test]

@@ -8,8 +8,7 @@ use super::probe::{DueAction, ProbeReport};
 use super::registry::Publication;
 use super::{Effect, Naming, ProbeJob, ResolvedCheck, TargetId, Timer};
 use crate::audit;
-use crate::cluster::NodeId;
-use crate::health::{self, CheckProfile, ParamOrigin};
+use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{CHECK_FAILED, Instance, KEY_CHECKED, Metadata, Overlay};
 use crate::named_check::SelectedCheck;
@@ -19,9 +18,6 @@ use crate::service::{CheckerSettings, ClusterSettings, NO_CHECKER};
 use crate::targets::TargetDenied;
 use crate::time::Millis;
 use std::sync::Arc;
-
-/// Time beyond the check timeout to wait for second opinions. Afterwards they may be requested again.
-const SECOND_OPINION_TIMEOUT: Millis = Millis::from_secs(10);
 
 impl Naming {
     /// Adds a check target. Its first probe is after 2 to 7 s, biased to the low end (N287). Where clients
@@ -96,7 +92,13 @@ impl Naming {
     }
 
     /// Queues a health transition for replication.
-    fn record_transition(&mut self, service: ServiceKey, instance: &Instance, healthy: bool, reason: &str) {
+    pub(super) fn record_transition(
+        &mut self,
+        service: ServiceKey,
+        instance: &Instance,
+        healthy: bool,
+        reason: &str,
+    ) {
         let transition = audit::health_transition(&service, &instance.address(), healthy, reason);
         if instance.ephemeral {
             let edit = if healthy {
@@ -212,65 +214,29 @@ impl Naming {
         }
         let mut is_healthy = self.is_healthy(&service, &instance);
         let transition = self.probes.finish(now, id, report, is_healthy, has_new_role, &check.profile);
-        if let Some(healthy) = transition.filter(|_| self.checks_enabled(&service) && self.checks_here(id)) {
-            let others =
-                if healthy || has_new_role { Vec::new() } else { self.second_opinion_members(id, &check) };
-            if others.is_empty() {
-                let address = instance.address();
-                tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
-                is_healthy = healthy;
-                self.record_transition(
-                    service.clone(),
-                    &instance,
-                    healthy,
-                    format!("{} {}", verdict.code, verdict.message).trim(),
-                );
-            } else if self.probes.request_opinions(
-                now,
-                id,
-                now + check.profile.timeout + SECOND_OPINION_TIMEOUT,
-            ) {
-                let job = probe_job(id, &instance, &service, &check);
-                self.effects.push(Effect::RequestOpinions { job, members: others });
+        if self.checks_here(id) && self.checks_enabled(&service) {
+            let target = (&service, &*instance);
+            match transition {
+                // Nothing is proposed, but the facts that readers see here are masked accordingly.
+                _ if self.cut_off_since.is_some() => is_healthy = transition.unwrap_or(is_healthy),
+                Some(false) if !has_new_role && self.request_opinions(now, id, target, &check) => {}
+                Some(healthy) => {
+                    let address = instance.address();
+                    tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
+                    is_healthy = healthy;
+                    let reason = format!("{} {}", verdict.code, verdict.message);
+                    self.record_transition(service.clone(), &instance, healthy, reason.trim());
+                }
+                None if !is_healthy && matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow) => {
+                    self.review_failure(now, id, target, &check);
+                }
+                None => {}
+            }
+            if !check.checker.is_none() {
+                self.update_facts(id, target, &check, is_healthy);
             }
         }
-        if self.checks_here(id) && self.checks_enabled(&service) && !check.checker.is_none() {
-            self.update_facts(id, (&service, &instance), &check, is_healthy);
-        }
         self.start_queued(now);
-    }
-
-    /// Returns the members that must probe a target before it is marked unhealthy.
-    fn second_opinion_members(&self, id: TargetId, check: &ResolvedCheck) -> Vec<NodeId> {
-        let count = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
-        self.probes.get(id).map(|probe| self.fallback_owners(&probe.client, count)).unwrap_or_default()
-    }
-
-    /// Handles the second opinions on a target. A member that did not respond counts as inconclusive.
-    pub fn receive_opinions(&mut self, id: TargetId, outcomes: &[Outcome]) {
-        let confirmed = health::is_failure_confirmed(outcomes);
-        if !self.probes.finish_opinions(id, confirmed) {
-            return;
-        }
-        let Some((instance, service)) = self.instance_of(id) else { return };
-        let address = instance.address();
-        if !confirmed {
-            tracing::info!(%service, address, ?outcomes, "other members did not confirm the failure; instance stays healthy");
-        } else if self.is_healthy(&service, &instance)
-            && self.checks_enabled(&service)
-            && self.checks_here(id)
-        {
-            tracing::info!(%service, address, healthy = false, ?outcomes, "instance health changed, confirmed by other members");
-            let check = self.resolve_check(&service, &instance.cluster);
-            self.update_facts(id, (&service, &instance), &check, false);
-            // Another probe may have finished while the members were asked.
-            let last = self.probes.get(id).and_then(|probe| probe.state.last.as_ref());
-            let failure =
-                last.filter(|(_, last)| matches!(last.outcome, Outcome::Failed | Outcome::FailedNow));
-            let reason = failure.map(|(_, verdict)| format!("{} {}", verdict.code, verdict.message));
-            let reason = reason.as_deref().map_or(audit::CONFIRMED_BY_MEMBERS, str::trim);
-            self.record_transition(service, &instance, false, reason);
-        }
     }
 
     /// Returns the check parameters and the origin of each.
@@ -329,14 +295,14 @@ impl Naming {
         })
     }
 
-    fn checks_enabled(&self, service: &ServiceKey) -> bool {
+    pub(super) fn checks_enabled(&self, service: &ServiceKey) -> bool {
         self.switches.health_check_enabled
             || self.switches.health_check_white_list.contains(&service.grouped())
     }
 
     /// Returns whether this node probes the target. Every node runs the timers, so that probes stay spread
     /// over the interval after a takeover.
-    fn checks_here(&self, id: TargetId) -> bool {
+    pub(super) fn checks_here(&self, id: TargetId) -> bool {
         self.probes.get(id).is_some_and(|probe| self.is_checking_member(&probe.client))
     }
 
@@ -399,7 +365,7 @@ fn probe_target(instance: &Instance, service: &ServiceKey, settings: &ClusterSet
     }
 }
 
-fn probe_job(
+pub(super) fn probe_job(
     id: TargetId,
     instance: &Instance,
     service: &ServiceKey,

@@ -128,7 +128,11 @@ impl Naming {
         }
         let Some(publication) = self.registry.publication(client, service) else { return };
         let Some(instance) = publication.instances.first().cloned() else { return };
-        let last = publication.beat.at();
+        let (last, is_exclusive) = (publication.beat.at(), publication.beat.is_exclusive());
+        if !is_exclusive && self.keeps_clients_of_others(now) {
+            self.assume_heartbeat(now, client, service);
+            return self.wait_for_beat(now, client, service);
+        }
         let silent = now.since(last);
         let (unhealthy, removed) = self.silence_limits(service, &instance);
         if self.has_peers()
@@ -213,7 +217,7 @@ impl Naming {
         let silent = now.since(client.last_contact.at());
         let (last_seen, publishes) = (client.last_contact.at(), !client.services.is_empty());
         let limit = if publishes { PUBLISHER_IDLE_TIMEOUT } else { SUBSCRIBER_IDLE_TIMEOUT };
-        if publishes && !self.owns(id) {
+        if publishes && (!self.owns(id) || self.keeps_clients_of_others(now)) {
             self.schedule_idle_check(now + limit, id);
         } else if silent >= limit {
             self.disconnect(now, id);

@@ -61,8 +61,8 @@ impl Naming {
             self.register_from(now, address, &client, service, vec![instance])?;
             return Ok(HeartbeatReply { known: true, interval });
         };
-        publication.touch(now);
         let interval = publication.instances.first().and_then(|i| custom_beat_interval(i)).unwrap_or(default);
+        publication.touch(now, interval);
         if publication.all_have_health(true) {
             let heartbeat_state = publication.heartbeat_state();
             self.forward_heartbeat(now, &client, service);

@@ -18,7 +18,17 @@ impl Naming {
 
     /// Returns the end of the restart hold.
     pub(super) fn hold_until(&self) -> Millis {
-        self.options.started + self.options.restart_hold
+        self.hold_end
+    }
+
+    /// Extends the hold of a member that has restarted in isolation, since most providers are with members that it
+    /// cannot hear. Once it has a quorum, they get the usual time.
+    pub(super) fn adjust_hold(&mut self, now: Millis) {
+        if self.fitness.has_quorum {
+            self.hold_end = self.hold_end.min(now + self.options.restart_hold);
+        } else if self.fitness.is_ready() && !self.fitness.has_caught_up && self.is_in_restart_hold(now) {
+            self.hold_end = self.hold_end.max(self.options.started + self.options.isolation_grace);
+        }
     }
 
     /// Returns when held lists and last-known instances are released, if there are any.

@@ -16,6 +16,7 @@ mod expire;
 mod fact_mask;
 mod facts;
 mod facts_state;
+mod fitness;
 mod heartbeat;
 mod history;
 mod hold;
@@ -23,6 +24,7 @@ mod host_queue;
 mod inheritance;
 mod instances;
 mod last_known;
+mod opinions;
 mod options;
 mod outdated_facts;
 mod overrides;
@@ -53,6 +55,7 @@ pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, V
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
 pub use facts_state::FactValue;
+pub use fitness::ISOLATION_GRACE;
 pub use heartbeat::{Heartbeat, HeartbeatReply};
 pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
 pub use instances::{InstanceDiff, InstanceList, Iter};
@@ -73,6 +76,7 @@ pub use summary::{HealthSummary, ServiceStatus};
 pub use view::{HealthExplanation, NamingCounters, PublisherView};
 
 use crate::audit::ResourceChange;
+use crate::cluster::fitness::Fitness;
 use crate::facts::FactSelection;
 use crate::health::CheckProfile;
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
@@ -130,6 +134,8 @@ pub struct Naming {
     findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<CheckFinding>>,
     /// Facts waiting to be proposed, by `ip:port:cluster`.
     pending_facts: BTreeMap<ServiceKey, BTreeMap<String, Metadata>>,
+    fitness: Fitness,
+    no_quorum_since: Option<Millis>,
     /// Since when this node has missed durable writes.
     cut_off_since: Option<Millis>,
     effects: Vec<Effect>,
@@ -143,6 +149,8 @@ pub struct Naming {
     /// Orders the registrations of a standalone node, which has no versions.
     client_writes: u64,
     random: u64,
+    /// The end of the restart hold.
+    hold_end: Millis,
     /// Subscribers whose empty list is held back until the restart hold ends.
     held: BTreeMap<ServiceKey, BTreeSet<ClientId>>,
     held_empty_pushes: u64,
@@ -162,6 +170,7 @@ impl Naming {
         Self {
             probes: ProbeScheduler::new(options.probe_limits),
             random: options.seed | 1,
+            hold_end: options.started + options.restart_hold,
             options,
             registry: Registry::default(),
             switches: Arc::default(),
@@ -173,6 +182,8 @@ impl Naming {
             pending_transitions: Vec::new(),
             findings: BTreeMap::new(),
             pending_facts: BTreeMap::new(),
+            fitness: Fitness::FIT,
+            no_quorum_since: None,
             cut_off_since: None,
             effects: Vec::new(),
             orphans: BTreeMap::new(),
@@ -267,6 +278,7 @@ impl Naming {
             self.refresh(now, &service);
         }
         self.suspect_replaced(now);
+        self.drop_verdicts_if_cut_off();
         // Facts come first: the protection threshold may show an unhealthy primary as healthy.
         for (service, facts) in std::mem::take(&mut self.pending_facts) {
             let command = Command::SetFacts { service, facts };

@@ -1,6 +1,6 @@
 //! Settings of the naming state.
 
-use super::{PUSH_DELAY, ProbeLimits, Quotas, RECONNECT_GRACE};
+use super::{ISOLATION_GRACE, PUSH_DELAY, ProbeLimits, Quotas, RECONNECT_GRACE};
 use crate::health::CheckRules;
 use crate::targets::TargetAllowList;
 use crate::time::Millis;
@@ -37,6 +37,8 @@ pub struct NamingOptions {
     pub restart_hold: Millis,
     /// How long the instances of a connection stay listed when it was not the client that ended it.
     pub reconnect_grace: Millis,
+    /// How long a member without a quorum keeps the instances of the members that it cannot hear.
+    pub isolation_grace: Millis,
     /// Seed for first delays and jitter.
     pub seed: u64,
 }
@@ -56,6 +58,7 @@ impl Default for NamingOptions {
             started: Millis(0),
             restart_hold: RESTART_HOLD,
             reconnect_grace: RECONNECT_GRACE,
+            isolation_grace: ISOLATION_GRACE,
             seed: 1,
         }
     }

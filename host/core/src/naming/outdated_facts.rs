@@ -18,11 +18,15 @@ const COMMIT_DEADLINE: Millis = Millis::from_secs(1);
 const CUT_OFF_GRACE: Millis = Millis::from_secs(5);
 
 impl Naming {
-    /// Records whether this node misses durable writes, because it has no leader or is stuck behind it.
-    pub fn set_cut_off(&mut self, now: Millis, is_cut_off: bool) {
-        self.cut_off_since = is_cut_off.then(|| self.cut_off_since.unwrap_or(now));
+    /// Records whether this node misses durable writes, because it has no leader or is stale.
+    pub(super) fn set_cut_off(&mut self, now: Millis, is_cut_off: bool) {
+        let since = self.cut_off_since.unwrap_or(now);
+        self.cut_off_since = is_cut_off.then_some(since);
         if is_cut_off {
             return;
+        }
+        if now.since(since) >= CUT_OFF_GRACE {
+            self.probes.reset_counts();
         }
         let masked = self.registry.fact_masks.iter().flat_map(|(service, masks)| {
             let ids = masks.iter().filter(|(_, mask)| **mask == FactMask::CutOff);

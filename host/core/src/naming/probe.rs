@@ -59,12 +59,21 @@ pub(super) struct ProbeTarget {
     pub due: Millis,
     pub running: bool,
     waiting: bool,
-    /// Deadline of a pending request for second opinions.
-    opinions_deadline: Option<Millis>,
+    pub opinion_request: Option<OpinionRequest>,
+    /// When second opinions may next be requested while it is unhealthy.
+    pub next_review: Millis,
     /// Conclusive verdicts without a warning that are needed to clear the last one.
     pub warning_countdown: u32,
     /// `None` unless this node checks the target, and it has a role or selected facts.
     pub facts: Option<Box<FactState>>,
+}
+
+/// A pending request for second opinions.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OpinionRequest {
+    pub deadline: Millis,
+    /// The instance's health at the time of the request.
+    pub was_healthy: bool,
 }
 
 /// Maximum numbers of concurrent probes.
@@ -104,6 +113,8 @@ pub(super) struct ProbeScheduler {
     pub suppressions: u64,
     /// Targets with a warning.
     pub warned: WarningCounts,
+    /// When second opinions on any unhealthy target may next be requested.
+    pub next_review: Millis,
     /// Most targets get the same verdict, so they share this allocation.
     last_verdict: Arc<Verdict>,
 }
@@ -120,6 +131,7 @@ impl ProbeScheduler {
             suppressed: 0,
             suppressions: 0,
             warned: WarningCounts::default(),
+            next_review: Millis(0),
             last_verdict: Arc::new(Verdict::from_host(Outcome::Inconclusive, "", "")),
         }
     }
@@ -164,7 +176,8 @@ impl ProbeScheduler {
             due,
             running: false,
             waiting: false,
-            opinions_deadline: None,
+            opinion_request: None,
+            next_review: Millis(0),
             warning_countdown: 0,
             facts: None,
         };
@@ -302,28 +315,27 @@ impl ProbeScheduler {
         transition
     }
 
-    /// Returns whether second opinions may be requested now, and if so records the request.
-    pub(super) fn request_opinions(&mut self, now: Millis, id: TargetId, until: Millis) -> bool {
-        let Some(probe) = self.get_mut(id) else { return false };
-        let allowed = probe.opinions_deadline.is_none_or(|until| until <= now);
-        if allowed {
-            probe.opinions_deadline = Some(until);
-        }
-        allowed
-    }
-
-    /// Records whether other members confirmed the failure. Returns `false` if no request was pending.
-    pub(super) fn finish_opinions(&mut self, id: TargetId, confirmed: bool) -> bool {
-        let Some(probe) = self.get_mut(id) else { return false };
-        let requested = probe.opinions_deadline.take().is_some();
-        if requested && !confirmed {
+    /// Records whether other members confirmed the failure. Returns the instance's health at the time of the
+    /// request, or `None` if none was pending.
+    pub(super) fn finish_opinions(&mut self, id: TargetId, confirmed: bool) -> Option<bool> {
+        let probe = self.get_mut(id)?;
+        let OpinionRequest { was_healthy, .. } = probe.opinion_request.take()?;
+        if was_healthy && !confirmed {
             let state = &mut probe.state;
             let was_suppressed = state.damping.suppressed();
             state.unconfirmed_failures += 1;
             state.damping.revert_transition();
             self.suppressed -= usize::from(was_suppressed);
         }
-        requested
+        Some(was_healthy)
+    }
+
+    /// Forgets the verdicts that count towards a transition or towards flap damping.
+    pub(super) fn reset_counts(&mut self) {
+        for probe in self.slots.iter_mut().filter_map(|slot| slot.1.as_mut()) {
+            (probe.state.counts, probe.state.damping) = Default::default();
+        }
+        self.suppressed = 0;
     }
 
     fn release(&mut self, host: &ArcStr) {

@@ -30,23 +30,49 @@ pub(super) enum ContactSource {
     Assumed = 2,
 }
 
-/// Time and source of a client's last activity, packed into one word to save 8 bytes per instance.
+/// Number of consecutive heartbeats after which a client is taken to use no other member. SDKs and load balancers
+/// may choose a member for each.
+const EXCLUSIVE_HEARTBEATS: u64 = 12;
+
+/// Time and source of a client's last activity, and how many of [`EXCLUSIVE_HEARTBEATS`] are missing. They are
+/// packed into one word to save 8 bytes per instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LastContact(u64);
 
 impl LastContact {
-    const BITS: u32 = 2;
+    const SOURCE_BITS: u32 = 2;
+    const COUNT_BITS: u32 = 4;
 
     pub(super) fn new(at: Millis, source: ContactSource) -> Self {
-        Self(at.0 << Self::BITS | source as u64)
+        Self::pack(at, if source == ContactSource::Direct { 0 } else { EXCLUSIVE_HEARTBEATS }, source)
+    }
+
+    fn pack(at: Millis, missing: u64, source: ContactSource) -> Self {
+        Self((at.0 << Self::COUNT_BITS | missing) << Self::SOURCE_BITS | source as u64)
+    }
+
+    /// Returns the contact after a direct heartbeat of a client that sends one every `interval`.
+    fn renewed(self, now: Millis, interval: Millis) -> Self {
+        let has_skipped_one = now.since(self.at()) > interval + Millis(interval.0 / 2);
+        let missing = if has_skipped_one { EXCLUSIVE_HEARTBEATS } else { self.missing().saturating_sub(1) };
+        Self::pack(now, missing, ContactSource::Direct)
+    }
+
+    fn missing(self) -> u64 {
+        (self.0 >> Self::SOURCE_BITS) % (1 << Self::COUNT_BITS)
+    }
+
+    /// Returns whether the client sends all its heartbeats to this node, so that their absence here is conclusive.
+    pub(super) fn is_exclusive(self) -> bool {
+        self.missing() == 0
     }
 
     pub(super) fn at(self) -> Millis {
-        Millis(self.0 >> Self::BITS)
+        Millis(self.0 >> (Self::COUNT_BITS + Self::SOURCE_BITS))
     }
 
     pub(super) fn source(self) -> ContactSource {
-        match self.0 % (1 << Self::BITS) {
+        match self.0 % (1 << Self::SOURCE_BITS) {
             0 => ContactSource::Direct,
             1 => ContactSource::Relayed,
             _ => ContactSource::Assumed,
@@ -121,9 +147,9 @@ impl Publication {
         })
     }
 
-    /// Records direct contact.
-    pub(super) fn touch(&mut self, now: Millis) {
-        self.beat = LastContact::new(now, ContactSource::Direct);
+    /// Records direct contact with a client that sends a heartbeat every `interval`.
+    pub(super) fn touch(&mut self, now: Millis, interval: Millis) {
+        self.beat = self.beat.renewed(now, interval);
     }
 
     /// Returns the key by which the publications of one instance are sorted; the first is listed.

@@ -105,6 +105,11 @@ impl InstanceQuery<'_> {
 }
 
 impl ServiceSnapshot {
+    /// Returns whether it lists ephemeral instances. Any other list, also an empty one, depends on durable data.
+    pub fn has_ephemeral_instances(&self) -> bool {
+        self.ephemeral && !self.instances.is_empty()
+    }
+
     /// Returns the snapshot of an unknown service.
     pub fn empty(key: ServiceKey, revision: u64) -> Self {
         Self { key, ephemeral: true, revision, metadata: None, instances: InstanceList::default() }

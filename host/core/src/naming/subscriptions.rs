@@ -103,6 +103,9 @@ impl Naming {
             _ => self.refresh(now, service),
         };
         let snapshot = snapshot.unwrap_or_else(|| self.empty_snapshot(service));
+        if !self.fitness.serves_list(snapshot.has_ephemeral_instances()) {
+            return; // All lists are pushed again when that changes.
+        }
         if snapshot.instances.is_empty() && !was_published && now < self.hold_until() {
             return self.hold(service, &to);
         }

@@ -32,20 +32,20 @@ const SWEEP_INTERVAL: Duration = Duration::from_millis(500);
 impl GrpcServer {
     /// Periodically retries unacknowledged requests and closes dead connections.
     pub(super) async fn sweep_connections(self: Arc<Self>, stop: CancellationToken) -> TaskResult {
-        let mut was_withdrawn = false;
+        let mut withdrawn_at = None;
         loop {
             tokio::select! {
                 () = tokio::time::sleep(SWEEP_INTERVAL) => {}
                 () = stop.cancelled() => return Ok(()),
             }
-            let is_withdrawn = self.status.is_withdrawn();
-            if is_withdrawn && !was_withdrawn {
-                // Unlike closing, this lets a client keep its instances here until another member takes it.
+            let (now, is_withdrawn) = (self.clock.now(), self.status.fitness().is_withdrawn);
+            if is_withdrawn && withdrawn_at.is_none() {
+                // Some SDKs would not notice a close, and a client keeps its instances here while it moves.
                 let clients = self.reload(0, None);
                 tracing::info!(clients, "asked all clients to reconnect to other members");
             }
-            was_withdrawn = is_withdrawn;
-            let (now, is_loaded) = (self.clock.now(), self.status.data_loaded.failure().is_none());
+            withdrawn_at = is_withdrawn.then(|| withdrawn_at.unwrap_or(now));
+            let is_overdue = withdrawn_at.is_some_and(|at| now.since(at) >= RESET_TIMEOUT);
             for connection in self.connections.all() {
                 for sent in connection.take_overdue(now, ACK_TIMEOUT) {
                     sent.request.on_failure(&connection).await;
@@ -58,9 +58,7 @@ impl GrpcServer {
                     );
                     self.reload_client(&connection.id, None);
                 }
-                // Its listeners would get no notifications here, and not every SDK reconnects after an error.
-                let is_unserved = !is_loaded && connection.is_config_client();
-                let unserved = is_unserved.then_some("the durable data of this node is not loaded");
+                let unserved = is_overdue.then_some("this member has withdrawn");
                 if let Some(why) = unserved.or_else(|| close_reason(&connection, now)) {
                     tracing::info!(connection = &*connection.id, why, "connection closed");
                     connection.close.cancel();

@@ -143,14 +143,16 @@ async fn dispatch(
     }
     let Some(route) = route else {
         // An SDK whose server check fails connects to the next member.
-        if let Some(reason) = server.status.not_loaded_error().filter(|_| server.status.is_withdrawn()) {
+        if let Some(reason) = server.status.withdrawal_error() {
             return Err(HandlerError::Generic(GrpcFailure::with_error_code(codes::STARTING, reason)));
         }
         let check = ServerCheck { connection_id: &connection.id, support_ability_negotiation: true };
         return Ok(Payload::json("ServerCheckResponse", &SuccessBody::new(check)).into());
     };
     connection.touch(server.clock.now());
-    if let Some(error) = route.needs_data.then(|| not_loaded(server, connection)).flatten() {
+    // The health check has its own way to send a client away.
+    let is_served = || !route.needs_data && (kind == HEALTH_CHECK || !server.status.fitness().is_withdrawn);
+    if let Some(error) = not_loaded(server, connection).filter(|_| !is_served()) {
         return Err(error);
     }
     rate_limit::acquire(&route.limiters, || connection.remote.ip())?;
@@ -165,11 +167,14 @@ async fn dispatch(
 /// Returns the error for a request that needs durable data, or `None` once they are loaded.
 ///
 /// After most errors SDKs stay with a member that passes their health check; after [`codes::UNREGISTERED`]
-/// they connect to the next one. A naming client is not redirected, because its ephemeral instances live as
-/// long as its connection.
+/// they connect to the next one. That is of no use to a naming client of a node that serves on.
 fn not_loaded(server: &GrpcServer, connection: &Connection) -> Option<HandlerError> {
     let reason = server.status.not_loaded_error()?;
-    let code = if connection.is_config_client() { codes::UNREGISTERED } else { codes::FAIL };
+    let must_move = server.status.fitness().is_withdrawn || connection.is_config_client();
+    if must_move {
+        connection.mark_moving();
+    }
+    let code = if must_move { codes::UNREGISTERED } else { codes::FAIL };
     Some(HandlerError::Generic(GrpcFailure::with_error_code(code, reason)))
 }
 

@@ -12,7 +12,7 @@ use super::half_close::OwedResponse;
 use super::params::Params;
 use super::reply::{self, HttpResponse};
 use super::router::{
-    ApiVersion, HttpFuture, Invocation, LongPollFuture, Route, RouteFamily, RouteMatch, Router,
+    ApiVersion, HttpFuture, Invocation, LongPollFuture, Prerequisite, Route, RouteFamily, RouteMatch, Router,
 };
 use super::settings::FrontendSettings;
 use super::staleness;
@@ -209,32 +209,32 @@ impl HttpFrontend {
         route_path.or_else(|| self.settings.root_paths.contains(&path).then_some(path))
     }
 
-    /// Rejects a request if its API is disabled, the data are not loaded, or a rate limit is exceeded.
+    /// Rejects a request if its API is disabled, the node is unfit for it, or a rate limit is exceeded.
     fn precheck(&self, routed: RoutedRequest<'_>) -> Option<HttpResponse> {
         let route = routed.route;
         let disabled = || self.settings.compatibility.disabled_response(&route.family);
         let rate_limited = |denied: AccessDenied| self.error_response(routed, &denied.into());
         let not_loaded = || {
-            let error = route.needs_data.then(|| self.not_loaded()).flatten()?;
-            Some(self.error_response(routed, &error))
+            let reason = match route.prerequisite {
+                Prerequisite::None => None,
+                Prerequisite::Serving => self.status.withdrawal_error(),
+                Prerequisite::Data => self.status.not_loaded_error(),
+            };
+            Some(self.error_response(routed, &ApiError::unavailable(&reason?)))
         };
         disabled().or_else(not_loaded).or_else(|| {
             rate_limit::acquire(&route.limiters, || self.client_ip(routed)).err().map(rate_limited)
         })
     }
 
-    fn not_loaded(&self) -> Option<ApiError> {
-        self.status.not_loaded_error().map(|reason| ApiError::unavailable(&reason))
-    }
-
     /// Converts a denial to an error. Users and keys are durable data: until they are loaded, an unknown
-    /// caller may be valid. A withdrawn node still asks an anonymous caller to authenticate, upon which the
-    /// local CLI signs with the key file.
+    /// caller may be valid. An anonymous caller is still asked to authenticate, upon which the local CLI signs
+    /// with the key file.
     fn denial(&self, denied: AccessDenied, route: &Route) -> ApiError {
-        let is_certain = self.status.is_withdrawn() && denied == AccessDenied::Unauthenticated;
-        self.not_loaded()
-            .filter(|_| !is_certain)
-            .unwrap_or_else(|| ApiError::unmet(denied, route.requirement))
+        match self.status.not_loaded_error() {
+            Some(reason) if denied != AccessDenied::Unauthenticated => ApiError::unavailable(&reason),
+            _ => ApiError::unmet(denied, route.requirement),
+        }
     }
 
     /// Handles a request without a body, unless the handler or password verification must wait.

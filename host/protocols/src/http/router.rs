@@ -231,6 +231,17 @@ impl RouteFamily {
     }
 }
 
+/// The state that a node must be in to serve a route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Prerequisite {
+    /// Any: the route diagnoses or repairs the node.
+    None,
+    /// It has not withdrawn.
+    Serving,
+    /// It also has its durable data. This is the default.
+    Data,
+}
+
 /// An entry of the routing table.
 pub(super) struct Route {
     pub path: String,
@@ -238,8 +249,7 @@ pub(super) struct Route {
     pub requirement: AccessRequirement,
     /// Whether changes go to the audit log. Routine client traffic does not.
     pub audited: bool,
-    /// Whether it is rejected until the durable data are loaded; see [`HttpRouteTable::serve_without_data`].
-    pub needs_data: bool,
+    pub prerequisite: Prerequisite,
     pub family: RouteFamily,
     pub(super) handler: Box<dyn ErasedHandler>,
     /// Per-address rate limits.
@@ -257,11 +267,10 @@ impl HttpRouteTable {
         HttpRoutes { table: self, state: state.clone(), resource_kind }
     }
 
-    /// Serves the routes that `is_exempt` selects, by method, path and requirement, even while the durable
-    /// data are not loaded.
-    pub fn serve_without_data(&mut self, is_exempt: impl Fn(&str, &str, AccessRequirement) -> bool) {
+    /// Sets the prerequisite of every route, from its method, path and requirement.
+    pub fn set_prerequisites(&mut self, of: impl Fn(&str, &str, AccessRequirement) -> Prerequisite) {
         for route in &mut self.0 {
-            route.needs_data = !is_exempt(route.methods.label(), &route.path, route.requirement);
+            route.prerequisite = of(route.methods.label(), &route.path, route.requirement);
         }
     }
 
@@ -385,7 +394,7 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
             methods,
             requirement,
             audited,
-            needs_data: true,
+            prerequisite: Prerequisite::Data,
             family,
             handler,
             limiters: Box::default(),

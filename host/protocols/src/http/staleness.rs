@@ -2,7 +2,7 @@
 
 use super::error::ApiError;
 use super::reply::HttpResponse;
-use super::router::Route;
+use super::router::{Prerequisite, Route};
 use http::{HeaderName, HeaderValue, StatusCode};
 use muster_base::status::NodeStatus;
 
@@ -17,7 +17,7 @@ pub(super) fn mark(
     is_read: bool,
     mut reply: HttpResponse,
 ) -> HttpResponse {
-    if !route.needs_data || reply.status().is_server_error() {
+    if route.prerequisite != Prerequisite::Data || reply.status().is_server_error() {
         return reply;
     }
     if reply.status() == StatusCode::NOT_FOUND

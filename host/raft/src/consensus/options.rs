@@ -25,9 +25,6 @@ pub struct RaftOptions {
     pub keep_entries: u64,
     /// Timeout of [`propose`](crate::Store::propose). Default: 10 s, as in Nacos.
     pub propose_timeout: Duration,
-    /// Time that a member may be behind the others without progress before it [withdraws](crate::Store::stall).
-    /// Default: 10 s, far more than a disk or an election stalls a healthy member.
-    pub stall_timeout: Duration,
     /// Timeout of [`shutdown`](crate::Store::shutdown) and of startup. Default: 10 s.
     pub shutdown_timeout: Duration,
     /// Time without progress after which an upload's chunks are removed. Removal may take up to twice as
@@ -50,7 +47,6 @@ impl Default for RaftOptions {
             snapshot_after: 10_000,
             keep_entries: 1_000,
             propose_timeout: Duration::from_secs(10),
-            stall_timeout: Duration::from_secs(10),
             shutdown_timeout: Duration::from_secs(10),
             upload_timeout: Duration::from_secs(60),
             audit_entries: 45_000,

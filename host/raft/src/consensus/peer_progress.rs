@@ -1,42 +1,32 @@
-//! The progress that the other members have reported; `store::lag` acts on it.
+//! The progress that the other members have reported; `store::progress` exchanges it.
 
-use crate::consensus::snapshot_progress::Chunk;
-use muster_core::cluster::lag::{Observation, SnapshotProgress};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-/// A member's report on its durable data.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ProgressReport {
+/// The progress of one member, or the best of several.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProgressReport {
     /// Last applied index.
-    pub(crate) applied: u64,
-    /// Whether it is ready, not stuck, and in contact with a leader.
-    pub(crate) is_current: bool,
+    pub applied: u64,
+    /// Whether it is fit.
+    #[serde(rename = "is_current")]
+    pub is_fit: bool,
 }
 
-/// Collects the next [`Observation`].
+/// Combines the reports of the other members.
 #[derive(Debug, Default)]
-pub(crate) struct PeerProgress(Mutex<Observation>);
+pub(crate) struct PeerProgress(Mutex<ProgressReport>);
 
 impl PeerProgress {
     pub(crate) fn record_report(&self, report: ProgressReport) {
-        let mut seen = self.seen();
-        seen.peer_applied = seen.peer_applied.max(report.applied);
-        seen.has_current_peer |= report.is_current;
-    }
-
-    pub(crate) fn record_chunk(&self, chunk: Chunk) {
-        self.seen().snapshot = Some(SnapshotProgress { bytes: chunk.end(), is_complete: chunk.is_last });
+        let mut best = self.0.lock();
+        best.applied = best.applied.max(report.applied);
+        best.is_fit |= report.is_fit;
     }
 
     /// Returns what was recorded since the last call. The highest index is kept, since it stays committed.
-    pub(crate) fn take(&self, applied: u64) -> Observation {
-        let mut seen = self.seen();
-        let next = Observation { peer_applied: seen.peer_applied, ..Observation::default() };
-        Observation { applied, ..std::mem::replace(&mut *seen, next) }
-    }
-
-    fn seen(&self) -> MutexGuard<'_, Observation> {
-        self.0.lock()
+    pub(crate) fn take(&self) -> ProgressReport {
+        let mut best = self.0.lock();
+        ProgressReport { applied: best.applied, is_fit: std::mem::take(&mut best.is_fit) }
     }
 }

@@ -1,16 +1,14 @@
 //! Decides whether this member's rows may be served.
 //!
-//! Lagging rows may be served, as on any follower, unless the member is stuck and has withdrawn. Partly loaded
-//! rows may not, because missing rows would look deleted.
+//! Lagging rows may be served, as on any follower. Partly loaded rows may not, because missing rows would look
+//! deleted.
 
 use crate::error::StoreFailure;
 use crate::membership::identity::IdentityRejection;
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::meta;
 use crate::storage::db::{blocking, get_meta};
-use crate::store::{Stall, Store};
-use muster_core::cluster::lag::Lag;
-use std::sync::Arc;
+use crate::store::Store;
 
 /// Why the rows of this member must not be served.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -30,9 +28,6 @@ pub enum NotLoaded {
     /// The store has failed.
     #[error("its store has failed (see its log)")]
     Failed(StoreFailure),
-    /// It is stuck behind the others, and has withdrawn.
-    #[error("{0}")]
-    Withdrawn(Arc<Stall>),
 }
 
 impl Store {
@@ -49,10 +44,7 @@ impl Store {
         }
         match (node_state.rejection(), node_state.is_loaded(), self.group()) {
             (Some(rejection), ..) => Err(NotLoaded::Refused(rejection)),
-            (None, true, _) => match self.stall() {
-                Some(stall) if stall.lag == Lag::Withdrawn => Err(NotLoaded::Withdrawn(stall)),
-                _ => Ok(()),
-            },
+            (None, true, _) => Ok(()),
             (None, false, Some(_)) => Err(NotLoaded::Receiving),
             (None, false, None) => Err(NotLoaded::NoGroup),
         }

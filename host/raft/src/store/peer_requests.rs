@@ -124,7 +124,6 @@ impl Store {
                 let (offset, len) = (request.offset, request.data.len());
                 let chunk = Chunk { offset, len, is_last: request.done, total: snapshot_bytes };
                 node_state.snapshot_transfer().received(chunk);
-                node_state.peer_progress().record_chunk(chunk);
                 RaftResponse::Snapshot(raft.install_snapshot(request).await)
             }
             RaftRequest::Write(command) => {
@@ -145,7 +144,7 @@ impl Store {
             RaftRequest::Heartbeat { term, progress } => {
                 let is_current = progress.map(|progress| {
                     node_state.peer_progress().record_report(progress);
-                    self.progress_report().is_current
+                    self.progress_report().is_fit
                 });
                 RaftResponse::Heartbeat(MemberReport {
                     is_current,
@@ -221,12 +220,12 @@ impl Store {
         }
     }
 
-    /// Waits until entry `index` is applied locally, and returns whether it is. A withdrawn member does not
-    /// wait.
+    /// Waits until entry `index` is applied locally, and returns whether it is. A member that is out of date
+    /// does not wait.
     pub(crate) async fn wait_for_applied(&self, index: u64, timeout: Duration) -> bool {
         let mut metrics = self.0.engine.load().metrics.clone();
         let applied = metrics.wait_for(|metrics| metrics.last_applied.map(|id| id.index) >= Some(index));
-        let timeout = if self.is_withdrawn() { Duration::ZERO } else { timeout };
+        let timeout = if self.is_out_of_date() { Duration::ZERO } else { timeout };
         // If Raft has stopped, its metrics may lack the last entries that it published.
         tokio::time::timeout(timeout, applied).await.is_ok_and(|waited| waited.is_ok())
             || self.0.context.publisher.last() >= index

@@ -155,6 +155,10 @@ impl Store {
     /// Returns [`QuarantineError`] if the storage fails.
     pub fn quarantine(&self) -> BoxFuture<'_, Result<Vec<QuarantinedCommand>, QuarantineError>> {
         Box::pin(async move {
+            // The status must not wait for a disk that hangs.
+            if self.quarantined() == 0 {
+                return Ok(Vec::new());
+            }
             let read = blocking(&self.0.context.db, |db| db.read(quarantine::all)).await;
             read.map_err(|error| QuarantineError { message: error.to_string() })
         })

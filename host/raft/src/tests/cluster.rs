@@ -2,7 +2,8 @@
 #![allow(clippy::disallowed_methods, reason = "a sleeping thread simulates a disk stall")]
 
 use super::mock_network::{ConnectTask, TestNetwork, TestTransport};
-use crate::{CommittedChanges, NotLoaded, ProposeError, RaftOptions, RaftRole, Store};
+use crate::{CommittedChanges, ProposeError, RaftOptions, RaftRole, Store};
+use muster_core::cluster::fitness::{Defect, Fitness};
 use muster_core::persist::{Command, MemoryRows, Row, RowChange, RowKey};
 use muster_core::{Instance, ServiceKey};
 use std::collections::BTreeMap;
@@ -443,13 +444,12 @@ async fn short_disk_stall_causes_no_election() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn member_that_cannot_apply_entries_withdraws_and_acknowledges_no_write() {
+async fn member_that_cannot_apply_entries_learns_of_them_and_acknowledges_no_write() {
     let directory = tempfile::tempdir().unwrap();
     let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
     let first = Member::start(&network, directory.path(), 1).await;
     let second = Member::start(&network, directory.path(), 2).await;
-    let options = RaftOptions { stall_timeout: Duration::from_secs(2), ..RaftOptions::default() };
-    let mut stuck = Member::start_with(&network, directory.path(), 3, options, 1).await;
+    let mut stuck = Member::start_with(&network, directory.path(), 3, RaftOptions::default(), 1).await;
     for id in [2, 3] {
         first.store.add_member(id, &format!("10.0.0.{id}:7848")).await.unwrap();
     }
@@ -463,17 +463,18 @@ async fn member_that_cannot_apply_entries_withdraws_and_acknowledges_no_write() 
     let store = stuck.store.clone();
     wait_until("loads", &|| store.check_loaded().is_ok()).await;
     write(&first.store, &mut model, "unread").await;
-    wait_until("stalls", &|| store.stall().is_some()).await;
-    assert_eq!(store.check_loaded(), Ok(()), "no other member is ready");
+    let committed = first.store.status().last_applied.unwrap();
+    wait_until("hears of the entry", &|| store.take_peer_progress().applied >= committed).await;
+    assert!(!store.take_peer_progress().is_fit, "no other member is fit");
 
-    second.store.set_ready(true);
-    wait_until("withdraws", &|| matches!(store.check_loaded(), Err(NotLoaded::Withdrawn(_)))).await;
+    second.store.set_fitness(Fitness::FIT);
+    wait_until("hears of a fit member", &|| store.take_peer_progress().is_fit).await;
+    store.set_fitness(Fitness { defect: Some(Defect::Stale), is_withdrawn: true, ..Fitness::FIT });
     let command = Command::DeleteService { service: ServiceKey::new("", "", "none") };
     let response = store.propose(command).await;
     assert!(matches!(response, Err(ProposeError::NotApplied { .. })), "{response:?}");
 
     stuck.wait_for_rows(&model).await;
-    wait_until("recovers", &|| store.stall().is_none()).await;
     for member in [first, second, stuck] {
         member.stop(&network).await;
     }

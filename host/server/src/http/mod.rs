@@ -84,7 +84,7 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     migration::routes(&mut table.scope(&migration, ResourceKind::Backups));
     metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node), states.metrics.is_public);
     openapi::routes(&mut table.scope(&states.openapi, ResourceKind::Node));
-    table.serve_without_data(without_data::has_route);
+    table.set_prerequisites(without_data::prerequisite);
     table.build(rate_limits)
 }
 

@@ -6,7 +6,7 @@ use super::limits::rate_limits;
 use super::ports::{self, BoundPort, GrpcPorts, Ports};
 use super::ready::{self, ReadyFile};
 use super::{
-    Node, PortsTls, SettingsReloader, ShutdownStages, durable, events, frontend, members, registry,
+    Node, PortsTls, SettingsReloader, ShutdownStages, events, fitness, frontend, members, registry,
     secret_files, setup,
 };
 use crate::http::{ConsoleFiles, WebConsole};
@@ -165,7 +165,7 @@ impl OpenedNode {
         let (http_socket, http) = http;
         let clock = Clock::system();
         let status = Arc::new(NodeStatus::default());
-        durable::StoreConditions::read(&store).apply(&status);
+        fitness::initialize(&status, &store);
         super::clocks::start_ticking(&stages.work, clock.clone());
         secret_files::watch(&stages.work, secrets.clone());
         setup::watch_store(&stages.work, store.clone());
@@ -197,13 +197,17 @@ impl OpenedNode {
         let inputs = registry::RegistryInputs { rows, requests: self.requests, inbox: self.inbox };
         let registry = registry::start(&context, self.plugins, inputs, &configs, tls.grpc.clone()).await?;
         configs.set_peers(&registry.services.peers);
-        let updater = durable::StatusUpdater {
+        let monitor = Arc::new(fitness::FitnessMonitor {
             store: store.clone(),
             status: Arc::clone(&status),
+            configs: configs.clone(),
             binder: registry.binder.clone(),
+            roster: registry.roster.clone(),
             links: context.links.clone(),
-        };
-        updater.clone().spawn(&stages.work);
+            clock: clock.clone(),
+            state: Default::default(),
+        });
+        monitor.clone().spawn(&stages.work);
         let hooks = events::start_hooks(&context, &registry).await?;
         let reloader = SettingsReloader {
             current: context.current_settings.clone(),
@@ -250,13 +254,13 @@ impl OpenedNode {
             dns_address = Some(sockets.serve(&stages.front, responder, &settings.dns));
         }
         let listener = ports::listen("http.bind", http_socket, http)?;
-        updater.update().await;
+        monitor.update().await;
         events::start_observer(&context, &registry).await;
         agreement.start(&stages.front);
         registry.members.mark_ready();
         hub.iter().for_each(muster_cluster::ClusterHub::ready);
-        updater.update().await;
         status.set(ServerStatus::Up, None);
+        monitor.update().await;
         let http_tls = tls.http.clone();
         stages.front.spawn("http", |stop| muster_protocols::http::serve(listener, frontend, http_tls, stop));
         let mut grpc_address = None;

@@ -45,6 +45,8 @@ pub(super) async fn join(
     hub.start(ports::listen("cluster.bind", socket, address)?).await.map_err(StartError::Cluster)?;
     renewals::start_sending(&context.stages.work, context.access.clone(), registry.services.peers.clone());
     hub.wait_until_current().await;
+    // An unfit member must know of the fit ones before its first client arrives.
+    context.store.exchange_progress().await;
     clocks::start_reading(&context.stages.work, context.clock.clone(), links).await;
     Ok(Some(hub))
 }
@@ -87,7 +89,7 @@ fn member_handlers(
     let prober = SecondOpinionProber::new(registry.plugins.clone(), context.secrets.clone(), targets);
     handlers.register(SECOND_OPINION, move |request| {
         let prober = prober.clone();
-        async move { Some(prober.probe(request).await) }
+        async move { prober.probe(request).await }
     });
     shutdown::listen(&mut handlers, registry.naming.clone());
     let files = registry.files.clone();

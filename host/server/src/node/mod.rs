@@ -6,9 +6,10 @@
 mod assemble;
 mod clocks;
 mod data_dir;
-mod durable;
 mod error;
 mod events;
+mod file_limit;
+mod fitness;
 mod frontend;
 mod limits;
 mod members;
@@ -139,6 +140,7 @@ impl Node {
     /// # Errors
     /// After a [`StartError`], the store is closed and no task is running.
     pub async fn start(settings: &Settings, console: crate::ConsoleFiles) -> Result<Self, StartError> {
+        let settings = &file_limit::FileLimit::current().fit(settings);
         let stages = ShutdownStages::new();
         let (opened, rows) = OpenedNode::open(settings).await?;
         let store = opened.store.clone();

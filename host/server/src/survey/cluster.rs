@@ -48,6 +48,8 @@ pub(crate) struct SurveyedMember {
     pub(crate) error: Option<String>,
     /// How to fix that, if its cause is known.
     pub(crate) advice: Option<String>,
+    /// Why it is not connected, if that is known.
+    pub(crate) failure: Option<ConnectFailure>,
     pub(crate) activity: Option<Activity>,
     /// Whether its release does not report a status.
     pub(crate) is_older: bool,
@@ -66,7 +68,8 @@ impl Surveyor {
         let (reports, missing): (Vec<_>, Vec<_>) = responses.into_iter().unzip();
         let members = listed.into_iter().zip(&reports).map(|(listed, report)| {
             let activity = take(&mut activities.value, &listed);
-            SurveyedMember::new(listed, report, activity)
+            let failure = self.connect_failure(&listed).filter(|_| report.status.is_null());
+            SurveyedMember { failure, ..SurveyedMember::new(listed, report, activity) }
         });
         let members = members.collect();
         let missing = MissingMember::merge(missing.into_iter().flatten().chain(activities.missing).collect());
@@ -77,6 +80,10 @@ impl Surveyor {
     pub(crate) async fn reports(&self) -> Vec<MemberReport> {
         let responses = self.request_reports(&distinct_members(&self.roster)).await;
         responses.into_iter().map(|(report, _)| report).collect()
+    }
+
+    fn connect_failure(&self, member: &Member) -> Option<ConnectFailure> {
+        self.links.as_ref()?.connect_failure(&member.address)
     }
 
     async fn request_reports(&self, members: &[Member]) -> Vec<(MemberReport, Option<MissingMember>)> {
@@ -98,7 +105,7 @@ impl Surveyor {
             Ok(status) => (status, None),
             Err(error) => (Value::Null, Some(MissingMember::failed(&member.address, error))),
         };
-        let failure = missing.as_ref().and_then(|_| self.links.as_ref()?.connect_failure(&member.address));
+        let failure = missing.as_ref().and_then(|_| self.connect_failure(member));
         let report = MemberReport {
             member: member.address.clone(),
             id: member.id,
@@ -117,9 +124,21 @@ impl Surveyor {
 
 const fn connection_advice(failure: ConnectFailure) -> &'static str {
     match failure {
-        ConnectFailure::SecretMismatch => {
+        ConnectFailure::SecretMismatch(_) => {
             "give both the same secret; while you change it, keep the old one as cluster.previous-secret"
         }
+        ConnectFailure::ForeignGroup(_) => {
+            "if it is of another cluster, take it out of the member list. To make it a member of this one, save its data \
+             with `muster raft export`, and start it with an empty data directory"
+        }
+        ConnectFailure::Outdated => {
+            "start it with its newest data directory; if that is lost and the others have a leader, with an empty one"
+        }
+        ConnectFailure::Copy => "stop it; to add a member there, start it with an empty data directory",
+        ConnectFailure::Removed => {
+            "stop it and take it out of the member list; to add it again, start it with an empty data directory"
+        }
+        ConnectFailure::RefusesThisMember => "ask that member for the state of the cluster",
         ConnectFailure::WrongNode => {
             "correct the record or the member list; the members then connect by themselves"
         }
@@ -139,7 +158,7 @@ impl SurveyedMember {
         };
         let is_up = !report.status.is_null() || activity.is_some() || report.older;
         let advice = report.advice.clone();
-        Self { listed, status, error, advice, activity, is_older: report.older, is_up }
+        Self { listed, status, error, advice, failure: None, activity, is_older: report.older, is_up }
     }
 
     /// Returns the state. The member list learns of a change only with the next periodic report.
@@ -211,11 +230,11 @@ impl ClusterSurvey {
     pub(crate) fn quorum(&self) -> Quorum {
         let voters = || self.group().iter().filter(|member| member.voter);
         let up = voters().filter(|voter| self.members.iter().any(|member| member.is_up && member.is(voter)));
-        // Voters that this member does not list were not asked. If it can write, enough of them are up.
+        // This member may not list every voter, or reach the leader. A member that can write proves that there is one.
         let has_unlisted = voters().any(|voter| !self.members.iter().any(|member| member.is(voter)));
         let can_write = self.statuses().any(|status| status.writes_possible.failure().is_none());
         let proven = if has_unlisted && can_write { voters().count() / 2 + 1 } else { 0 };
-        Quorum::new(voters().count(), up.count().max(proven), self.named_leader().is_some())
+        Quorum::new(voters().count(), up.count().max(proven), can_write || self.named_leader().is_some())
     }
 
     /// Returns how many entries `member` is behind the leader, and the last one that it has.

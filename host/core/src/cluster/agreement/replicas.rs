@@ -5,31 +5,30 @@
 use super::notes::{Responder, most_common};
 use super::topic::{Observation, SETTLE_TIME, Topic};
 use crate::cluster::NodeId;
+use crate::cluster::lag::Backlog;
 use crate::cluster::ledger::BUCKETS;
 use crate::time::Millis;
 use std::collections::BTreeMap;
 
-/// For each member that is behind: an index that another had applied, and since when.
+/// The log entries that each member has not applied, although another has.
 #[derive(Debug, Default)]
-pub(super) struct AppliedTargets(BTreeMap<NodeId, (u64, Millis)>);
+pub(super) struct Backlogs(BTreeMap<NodeId, Backlog>);
 
-impl AppliedTargets {
+impl Backlogs {
     pub(super) fn observe(&mut self, now: Millis, responders: &[Responder<'_>]) -> Vec<Observation> {
-        let previous = std::mem::take(&mut self.0);
+        self.0.retain(|id, _| responders.iter().any(|responder| responder.id == *id));
         let newest =
             responders.iter().filter_map(|responder| responder.notes.applied).max().unwrap_or_default();
-        let mut found = Vec::new();
-        for responder in responders {
-            let Some(applied) = responder.notes.applied.filter(|applied| *applied < newest) else { continue };
-            let unmet = previous.get(&responder.id).filter(|(target, _)| applied < *target);
-            let (target, since) = unmet.copied().unwrap_or((newest, now));
-            self.0.insert(responder.id, (target, since));
-            if now.since(since) >= SETTLE_TIME {
-                let detail = format!("it has applied the log up to entry {applied} of {newest}");
-                found.push(Observation::certain(Topic::DurableData, responder.member, detail));
-            }
-        }
-        found
+        let behind = responders.iter().filter_map(|responder| {
+            let applied = responder.notes.applied?;
+            (self.0.entry(responder.id).or_default().observe(now, applied, newest) >= SETTLE_TIME).then(
+                || {
+                    let detail = format!("it has applied the log up to entry {applied} of {newest}");
+                    Observation::certain(Topic::DurableData, responder.member, detail)
+                },
+            )
+        });
+        behind.collect()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Follows differences from one round of notes to the next.
 
 use super::notes::{Answer, Responder, Sample};
-use super::replicas::{AppliedTargets, BucketDifferences};
+use super::replicas::{Backlogs, BucketDifferences};
 use super::rules;
 use super::topic::Topic;
 use crate::cluster::NodeId;
@@ -46,7 +46,7 @@ pub struct AgreementTracker {
     open: BTreeMap<(String, Topic), Millis>,
     /// The differences whose beginning was returned as a change, and whose end was not.
     announced: BTreeSet<(String, Topic)>,
-    applied: AppliedTargets,
+    applied: Backlogs,
     buckets: BucketDifferences,
 }
 

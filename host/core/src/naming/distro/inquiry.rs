@@ -24,6 +24,11 @@ impl Naming {
         self.distro.as_ref().is_some_and(|distro| !distro.view.others.is_empty())
     }
 
+    /// Returns whether another member is down or has withdrawn.
+    pub(in crate::naming) fn has_absent_peer(&self) -> bool {
+        self.distro.as_ref().is_some_and(|distro| distro.view.others.values().any(|is_serving| !is_serving))
+    }
+
     pub(super) fn send_inquiries(&mut self) {
         let Some(distro) = &mut self.distro else { return };
         let originator = distro.id;

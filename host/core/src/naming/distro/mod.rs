@@ -105,14 +105,14 @@ impl WriteOrigin {
 }
 
 impl Distro {
-    fn new(id: NodeId) -> Self {
+    fn new(id: NodeId, isolation_grace: Millis) -> Self {
         Self {
             id,
             view: MemberView::default(),
             ring: BTreeSet::from([id]),
             clock: HybridClock::new(id),
             clock_offset: 0,
-            ledger: VersionLedger::default(),
+            ledger: VersionLedger::new(isolation_grace + CLIENT_EXPIRY),
             outboxes: BTreeMap::new(),
             pending_renewals: BTreeMap::new(),
             renew_at: None,
@@ -172,7 +172,7 @@ impl Distro {
 impl Naming {
     /// Enables replication under `id`. Call this before anything is registered.
     pub fn join(&mut self, id: NodeId) {
-        self.distro = Some(Box::new(Distro::new(id)));
+        self.distro = Some(Box::new(Distro::new(id, self.options.isolation_grace)));
     }
 
     /// Sets the wall-clock time of `now`. Versions use it because each member's `now` excludes the time for

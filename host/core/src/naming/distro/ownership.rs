@@ -1,7 +1,8 @@
 //! Client ownership, and its transfer when the members change.
 
+use super::stale::Suspicion;
 use crate::cluster::{MemberView, NodeId, PublicationKey, owner};
-use crate::ids::ClientId;
+use crate::ids::{ClientId, ServiceKey};
 use crate::naming::Naming;
 use crate::naming::registry::{ContactSource, LastContact, OptionalDeadline};
 use crate::time::Millis;
@@ -45,7 +46,7 @@ impl Naming {
     /// Returns whether this node tracks the heartbeats of `client`.
     pub(in crate::naming) fn owns(&self, client: &ClientId) -> bool {
         let Some(distro) = &self.distro else { return true };
-        self.owner_of(client).is_none_or(|owner| owner == distro.id)
+        matches!(client, ClientId::Connection(_)) || self.owner_of(client) == Some(distro.id)
     }
 
     /// Returns the member that probes the instances of `client`; `None` on a standalone node. It is chosen by
@@ -56,16 +57,12 @@ impl Naming {
 
     /// Returns whether this node probes the instances of `client`.
     pub(in crate::naming) fn is_checking_member(&self, client: &ClientId) -> bool {
-        let self_id = self.distro.as_ref().map(|distro| distro.id);
-        self.checking_member(client).is_none_or(|member| Some(member) == self_id)
+        self.checking_member(client) == self.distro.as_ref().map(|distro| distro.id)
     }
 
-    /// Updates the membership. Newly owned clients get a full timeout, since their heartbeats went elsewhere.
-    /// Clients that are no longer owned are handed over with the age of their last heartbeat.
+    /// Updates the membership.
     pub fn set_view(&mut self, now: Millis, view: MemberView) {
         let Some(distro) = &mut self.distro else { return };
-        let ring = view.ring(distro.id);
-        let previous = std::mem::replace(&mut distro.ring, ring.clone());
         distro.outboxes.retain(|peer, _| view.others.contains_key(peer));
         for peer in view.others.keys() {
             distro.outboxes.entry(*peer).or_default();
@@ -74,6 +71,18 @@ impl Naming {
         distro.verify_at.get_or_insert(now + super::VERIFY_INTERVAL);
         distro.sweep_at.get_or_insert(now + SWEEP_INTERVAL);
         self.update_absent(now);
+        self.update_ring(now);
+    }
+
+    /// Divides the clients among the serving members. Newly owned clients get a full timeout, since their
+    /// heartbeats went elsewhere. Those that are no longer owned are handed over with the age of their last heartbeat.
+    pub(in crate::naming) fn update_ring(&mut self, now: Millis) {
+        let Some(distro) = &mut self.distro else { return };
+        let mut ring = distro.view.ring(distro.id);
+        if self.fitness.is_withdrawn {
+            ring.remove(&distro.id);
+        }
+        let previous = std::mem::replace(&mut distro.ring, ring.clone());
         if ring != previous {
             self.reassign_clients(now, &previous, &ring);
         }
@@ -104,12 +113,22 @@ impl Naming {
         let (last, source) = (publication.beat.at(), publication.beat.source());
         let (unhealthy, _) = self.silence_limits(&key.service, &instance);
         if source != ContactSource::Direct || now.since(last) > unhealthy {
-            if let Some(publication) = self.registry.publication(&key.client, &key.service) {
-                publication.beat = LastContact::new(now, ContactSource::Assumed);
-            }
-            self.registry.client(now, &key.client);
+            self.assume_heartbeat(now, &key.client, &key.service);
         }
         self.expect_beat(now, &key.client, &key.service);
+    }
+
+    /// Restarts the timeouts of a client whose heartbeats may have gone to another member.
+    pub(in crate::naming) fn assume_heartbeat(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+    ) {
+        if let Some(publication) = self.registry.publication(client, service) {
+            publication.beat = LastContact::new(now, ContactSource::Assumed);
+        }
+        self.registry.client(now, client);
     }
 
     fn hand_over(&mut self, now: Millis, key: &PublicationKey) -> Option<(PublicationKey, Millis)> {
@@ -154,9 +173,11 @@ impl Naming {
         }
         distro.sweep_at = Some(now + SWEEP_INTERVAL);
         self.update_absent(now);
-        self.suspect_connections(now);
-        self.expire_restarted_connections(now);
-        self.expire_closed(now);
+        if !self.keeps_clients_of_others(now) {
+            self.suspect_connections(now);
+            self.expire_restarted_connections(now);
+            self.expire_closed(now);
+        }
         self.suspect_duplicates(now);
     }
 
@@ -173,7 +194,7 @@ impl Naming {
             ClientId::Address { .. } => false,
         };
         for key in keys.filter(is_owned).collect::<Vec<_>>() {
-            self.suspect(now, key);
+            self.suspect(now, key, Suspicion::Expired);
         }
     }
 

@@ -49,7 +49,7 @@ pub(crate) struct FaultPlan {
     pub(crate) blackouts: bool,
     /// Maximum clock skew, in milliseconds.
     pub(crate) skew: u64,
-    /// Every probe of the first node fails, and all nodes ask for two second opinions.
+    /// Every probe of the first node fails.
     pub(crate) blind: bool,
     /// A deliberate bug that must violate an invariant.
     pub(crate) injected_bug: Option<InjectedBug>,

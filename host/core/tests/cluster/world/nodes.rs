@@ -3,7 +3,6 @@
 use super::invariants::{Invariant, assert_invariant};
 use super::{EPOCH, Event, InjectedBug, Packet, REPORT_DEADLINE, SimNode, World, address};
 use muster_core::cluster::{MemberList, MemberView, NodeId};
-use muster_core::health::{CheckOverrides, CheckRule, CheckRules, ServiceScope};
 use muster_core::naming::{Effect, Naming, NamingOptions};
 use muster_core::{Instance, Millis};
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,20 +15,11 @@ impl World {
         self.millis(self.nodes[node].as_ref().map_or(0, |node| node.skew))
     }
 
-    fn rules(&self) -> CheckRules {
-        let second_opinions = self.plan.blind.then_some(2);
-        CheckRules::new(vec![CheckRule {
-            scope: ServiceScope::default(),
-            overrides: CheckOverrides { second_opinions, ..CheckOverrides::default() },
-        }])
-    }
-
     pub(super) fn start(&mut self, node: usize) {
         let skew = self.up_to(self.plan.skew);
         let seed = self.next_random();
         let started = self.millis(skew);
-        let mut naming =
-            Naming::new(NamingOptions { seed, started, rules: self.rules(), ..NamingOptions::default() });
+        let mut naming = Naming::new(NamingOptions { seed, started, ..NamingOptions::default() });
         naming.join(NodeId(node as u64 + 1));
         let last_known = std::mem::take(&mut self.last_known[node]);
         if !self.has_bug(InjectedBug::DropsLastKnown) {

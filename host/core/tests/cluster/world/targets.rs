@@ -154,14 +154,14 @@ impl World {
         self.step(node, |naming, now| naming.complete_probe(now, id, report));
     }
 
-    /// Collects second opinions. An unreachable member is inconclusive.
+    /// Collects second opinions. An unreachable member gives none.
     pub(super) fn request_opinions(&mut self, node: usize, job: &ProbeJob, members: &[NodeId]) {
         let address = format!("{}:{}", job.target.address, job.target.port);
         let mut outcomes = Vec::new();
         for member in members {
             let other = member.0 as usize - 1;
             let reached = self.nodes[other].is_some() && !self.is_cut(node, other);
-            outcomes.push(if reached { self.probe_outcome(other, &address) } else { Outcome::Inconclusive });
+            outcomes.extend(reached.then(|| self.probe_outcome(other, &address)));
         }
         if self.has_bug(InjectedBug::IgnoresOpinions) {
             outcomes.fill(Outcome::Inconclusive);

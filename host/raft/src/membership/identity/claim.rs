@@ -52,7 +52,8 @@ pub enum IdentityRejection {
         "this data directory is older than what the other members have seen of it (a copy, or a disk that was set \
          back), so that it would forget acknowledged writes. Restart the node with its newest data directory. If that is \
          lost, and `muster status` shows a leader among the other members, move this one aside and start the node with \
-         an empty one. Without such a leader keep it: it may hold the last copy of the data"
+         an empty one. Without such a leader keep it, since it may hold the last copy of the data, and see \
+         \"Recover from the loss of a quorum\" in the manual"
     )]
     Outdated,
     /// The member was removed.

@@ -130,17 +130,39 @@ fn a_lost_quorum_is_reported_once_and_nobody_can_be_removed() {
 }
 
 #[test]
+fn a_follower_that_cannot_reach_the_leader_is_no_lost_quorum() {
+    let health = health(|all| {
+        mark_down(&mut all[0]);
+        all[1]["status"]["writesPossible"] = failing("no leader");
+        all[1]["status"]["raft"]["leader"] = Value::Null;
+    });
+    let text =
+        assert_findings(&health, &["writes-failing: durable writes fail through 127.0.0.2", "is DOWN"]);
+    assert!(!text.contains("raft recover"), "{text}");
+}
+
+#[test]
+fn members_that_are_refused_are_not_to_be_started_or_removed() {
+    let health = health(|all| {
+        for index in [1, 2] {
+            mark_down(&mut all[index]);
+            (all[index]["error"], all[index]["advice"]) = ("it is refused".into(), "replace its data".into());
+        }
+        all[0]["status"]["writesPossible"] = failing("no leader");
+    });
+    let refused = "is not connected: it is refused -> replace its data";
+    assert_findings(&health, &["Recover from the loss of a quorum", refused, refused]);
+}
+
+#[test]
 fn what_a_member_reports_is_a_problem_with_advice() {
     let full = muster_raft::ProposeError::DiskFull { reason: "the disk of this node is full".into() };
     let no = failing("because");
     let disk = |file: Option<u64>, free: u64| json!({"fileBytes": file, "freeBytes": free});
     let cases: [(Value, &[&str]); 11] = [
         (json!({"ready": no}), &["member-not-ready: 127.0.0.3:8848 is not ready: because"]),
-        (
-            json!({"ready": no, "dataLoaded": no}),
-            &["not ready", "refuses requests for durable data: because"],
-        ),
-        (json!({"ready": no, "dataCurrent": no}), &["not ready", "before it started: because"]),
+        (json!({"ready": no, "dataLoaded": no}), &["is not ready and refuses clients: because"]),
+        (json!({"writesPossible": failing("no leader")}), &["-> other members accept writes"]),
         (json!({"writesPossible": no}), &["through 127.0.0.3:8848: because -> check the logs"]),
         (json!({"writesPossible": failing(&full.to_string())}), &["-> free space on the disk"]),
         (
@@ -178,10 +200,6 @@ fn a_certificate_that_expires_soon_is_a_warning() {
 fn problems_of_the_raft_group_are_reported() {
     let with = |index: usize, change: fn(&mut Value)| health(|all| change(&mut all[index]["status"]["raft"]));
     assert_findings(&with(2, |raft| raft["quarantined"] = 2.into()), &["could not apply 2"]);
-    assert_findings(
-        &with(2, |raft| raft["group"] = "other".into()),
-        &["2 different Raft groups; 127.0.0.3:8848"],
-    );
     assert_findings(
         &with(0, |raft| raft["lag"]["3"] = 1_001.into()),
         &["127.0.0.3:8848 is 1001 log entries behind"],

@@ -6,7 +6,7 @@ use crate::survey::problem::{Finding, Problem, Subject};
 use muster_api::members::RaftMember;
 use muster_api::overview::ProblemCode as Code;
 use muster_core::cluster::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub(crate) fn of_quorum(survey: &ClusterSurvey) -> Option<Problem> {
     let quorum = survey.quorum();
@@ -20,8 +20,10 @@ pub(crate) fn of_quorum(survey: &ClusterSurvey) -> Option<Problem> {
             unwritable.entry(reason).or_default().push(&member.listed.address);
         }
     }
-    let mut findings: Vec<_> =
-        unwritable.into_iter().map(|(reason, members)| write_failure(&members.join(", "), reason)).collect();
+    let mut findings: Vec<_> = unwritable
+        .into_iter()
+        .map(|(reason, members)| write_failure(survey, &members.join(", "), reason))
+        .collect();
     // A leader takes a moment to notice that its majority is gone.
     if findings.is_empty() {
         let what = format!(
@@ -35,35 +37,12 @@ pub(crate) fn of_quorum(survey: &ClusterSurvey) -> Option<Problem> {
 }
 
 pub(super) fn problems(survey: &ClusterSurvey) -> Vec<Problem> {
-    let mut problems = foreign_members(survey);
     // A member that was never reached may be in the group under another address.
-    if survey.members.iter().all(|member| member.listed.id.is_some()) {
-        let is_listed = |other: &&RaftMember| survey.members.iter().any(|member| member.is(other));
-        problems.extend(
-            survey.group().iter().filter(|other| !is_listed(other)).map(|other| unlisted(survey, other)),
-        );
+    if survey.members.iter().any(|member| member.listed.id.is_none()) {
+        return Vec::new();
     }
-    problems
-}
-
-/// Returns a problem for each member of another Raft group.
-fn foreign_members(survey: &ClusterSurvey) -> Vec<Problem> {
-    let grouped = survey
-        .members
-        .iter()
-        .filter_map(|member| Some((&member.listed.address, member.status.as_ref()?.raft.group.as_ref()?)));
-    let groups: BTreeSet<_> = grouped.clone().map(|(_, group)| group).collect();
-    let main = survey.authority().and_then(|status| status.raft.group.as_ref()).or(groups.first().copied());
-    let problems = grouped.filter(|(_, group)| Some(*group) != main).map(|(member, group)| {
-        Problem::of_member(
-            Code::GroupsDiffer,
-            member,
-            format!("the members belong to {} different Raft groups; {member} is in {group}", groups.len()),
-            "save the data of each group with `muster backup` or `muster raft export`; only then keep one group, and start \
-             the members of the others with empty data directories",
-        )
-    });
-    problems.collect()
+    let is_listed = |other: &&RaftMember| survey.members.iter().any(|member| member.is(other));
+    survey.group().iter().filter(|other| !is_listed(other)).map(|other| unlisted(survey, other)).collect()
 }
 
 fn unlisted(survey: &ClusterSurvey, RaftMember { id, address, .. }: &RaftMember) -> Problem {

@@ -3,9 +3,10 @@
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::{Finding, Problem};
 use muster_api::access::{ClientAccess, ProviderStatus};
-use muster_api::members::{MemberCondition, RaftCorruption, ServerCertificate, StatusReport};
+use muster_api::members::{RaftCorruption, ServerCertificate, StatusReport};
 use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
+use muster_cluster::ConnectFailure;
 use muster_core::Millis;
 use muster_core::cluster::lag::Lag;
 
@@ -58,10 +59,15 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
             "check its load, its network and its log",
         );
     }
+    if let Some(advice) = &member.advice {
+        let is_foreign = matches!(member.failure, Some(ConnectFailure::ForeignGroup(_)));
+        let code = if is_foreign { Code::GroupsDiffer } else { Code::MemberDown };
+        return Problem::of_member(code, name, format!("{name} is not connected: {reason}"), advice)
+            .with_since(member.last_report())
+            .with_detail(Some(reason));
+    }
     // Removing a member takes a quorum, and is wrong for one that runs.
-    let advice = if let Some(advice) = &member.advice {
-        advice.clone()
-    } else if member.listed.id.is_some_and(|id| survey.comparison.reached.contains(&id)) {
+    let advice = if member.listed.id.is_some_and(|id| survey.comparison.reached.contains(&id)) {
         format!("{START}; if it runs, check the network between it and this member")
     } else if survey.quorum().available {
         format!(
@@ -72,7 +78,6 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
     };
     Problem::of_member(Code::MemberDown, name, format!("{name} is DOWN: {reason}"), advice)
         .with_since(member.last_report())
-        .with_detail(member.advice.as_ref().map(|_| reason))
 }
 
 fn staleness(name: &str, status: &StatusReport) -> Option<Problem> {
@@ -81,53 +86,47 @@ fn staleness(name: &str, status: &StatusReport) -> Option<Problem> {
         Lag::Serving => "serves old data",
         Lag::Withdrawn => "has sent its clients to the others",
     };
-    let reason = status
-        .data_fresh
-        .as_ref()
-        .and_then(|fresh| fresh.reason.as_deref())
-        .unwrap_or("it makes no progress");
+    let reason =
+        status.data_fresh.as_ref().and_then(|fresh| fresh.reason.as_deref()).unwrap_or("it is behind");
     let what = format!("{name} is stale and {consequence}: {reason}");
-    let advice = "remove the cause, and it recovers by itself; see \"Recover a stale member\" in the manual";
+    let advice = "remove the cause, and it recovers by itself; see \"Unfit members\" in the manual";
     Some(Problem::of_member(Code::MemberStale, name, what, advice).with_detail(Some(reason)))
 }
 
 fn readiness(name: &str, status: &StatusReport) -> Option<Problem> {
-    let data =
-        match (status.data_loaded.as_ref().and_then(MemberCondition::failure), status.data_current.failure())
-        {
-            (Some(reason), _) => Some(Finding::new(
-                format!("{name} refuses requests for durable data: {reason}"),
-                "clients use the other members meanwhile; its log shows the progress or the cause",
-            )),
-            (None, Some(reason)) => Some(Finding::new(
-                format!("{name} may serve stale persistent instances from before it started: {reason}"),
-                "make sure that it can reach a leader",
-            )),
-            (None, None) => None,
-        };
-    let reason = status.ready.failure().or_else(|| status.data_current.failure())?;
-    let what = format!("{name} is not ready: {reason}");
-    let mut problem = Problem::of_member(Code::MemberNotReady, name, what, "wait, or check its log");
-    problem.findings.extend(data);
-    Some(problem.with_detail(Some(reason)))
+    let reason = status.ready.failure()?;
+    let advice = match status.fitness.as_deref() {
+        Some("missing-key") => "add the key to its config.encryption.keys, and send SIGHUP",
+        Some("refused" | "removed") => "see \"Unfit members\" in the manual",
+        _ => "wait, or check its log",
+    };
+    let refuses = status.data_loaded.as_ref().is_some_and(|loaded| !loaded.ok);
+    let consequence = if refuses { " and refuses clients" } else { "" };
+    let what = format!("{name} is not ready{consequence}: {reason}");
+    Some(Problem::of_member(Code::MemberNotReady, name, what, advice).with_detail(Some(reason)))
 }
 
 /// Without a quorum, the failures of all members are one problem.
 fn writes(survey: &ClusterSurvey, name: &str, status: &StatusReport) -> Option<Problem> {
     let reason = status.writes_possible.failure().filter(|_| survey.quorum().available)?;
-    let Finding { what, advice } = write_failure(name, reason);
+    let Finding { what, advice } = write_failure(survey, name, reason);
     Some(Problem::of_member(Code::WritesFailing, name, what, advice).with_detail(Some(reason)))
 }
 
 /// Describes failing durable writes. Members report the reason as text, which varies by release.
-pub(super) fn write_failure(members: &str, reason: &str) -> Finding {
+pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, reason: &str) -> Finding {
     let advice = if reason.starts_with("no room") {
         "free space on the disk, or delete configurations, which works on a full disk; writes resume automatically"
-    } else if ["no leader", "nobody leads"].iter().any(|prefix| reason.starts_with(prefix)) {
-        "start the members that are down; only if the quorum is permanently lost, run `muster raft recover` on one \
-         remaining member"
-    } else {
+    } else if !["no leader", "nobody leads"].iter().any(|prefix| reason.starts_with(prefix)) {
         "check the logs of these members"
+    } else if survey.quorum().available {
+        "other members accept writes; check the network between this one and the leader"
+    } else if survey.members.iter().any(|member| member.advice.is_some()) {
+        "repair the members that are not connected, as described below; if their newest data is lost, see \"Recover \
+         from the loss of a quorum\" in the manual"
+    } else {
+        "start the members that are down, or repair the network to them; only if the quorum is permanently lost, run \
+         `muster raft recover` on one remaining member"
     };
     Finding::new(format!("durable writes fail through {members}: {reason}"), advice)
 }

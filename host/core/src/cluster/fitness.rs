@@ -1,0 +1,251 @@
+//! Decides whether a member is fit to serve.
+//!
+//! Readiness, both client protocols, pushes, the ownership of checks and heartbeats, and the status all follow
+//! from one [`Fitness`]. A member with a [`Defect`] *withdraws*: it leaves its clients and checks to the others. It
+//! does so only while a better member is known, so that a fault that all members share takes none out of
+//! service. The exceptions are members that have nothing to serve: those without data, and those whose identity is
+//! rejected.
+
+use super::lag::{Backlog, Lag, STALE_AFTER};
+use crate::Millis;
+use serde::{Deserialize, Serialize};
+
+/// Age of the oldest missing entry below which a stale member has caught up. Under load it is never zero.
+const CAUGHT_UP_WITHIN: Millis = Millis::from_secs(5);
+/// How long the report of a fit member counts. It outlasts an election, during which no member is fit.
+const FIT_PEER_TTL: Millis = Millis::from_secs(5);
+/// Time that a member has to catch up after it first hears of a fit one, as when a partition ends.
+const CATCH_UP_GRACE: Millis = Millis::from_secs(3);
+/// Time without a quorum after which a restarted member stops waiting for one, and is isolated.
+const START_PATIENCE: Millis = Millis::from_secs(15);
+
+/// Why a member is unfit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Defect {
+    /// It has no durable data yet, or has not caught up since its start.
+    Starting,
+    /// It has been missing a committed entry, or a leader that others have, for [`STALE_AFTER`].
+    Stale,
+    /// The others reject its data directory, its secret or its Raft group.
+    Refused,
+    /// It was removed from the Raft group.
+    Removed,
+    /// It lacks an encryption key that a stored secret needs and another member has.
+    MissingKey,
+    /// Its data file is corrupt, or its store has failed.
+    Damaged,
+}
+
+/// Whether a member is fit, and what it serves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Fitness {
+    /// Why it is unfit, if it is.
+    pub defect: Option<Defect>,
+    /// Whether it takes no clients and owns no checks. Only an unfit member withdraws.
+    pub is_withdrawn: bool,
+    /// Whether it is in contact with a leader that has a quorum.
+    pub has_quorum: bool,
+    /// Whether its durable data has been up to date since its start.
+    pub has_caught_up: bool,
+}
+
+impl Default for Fitness {
+    fn default() -> Self {
+        Self::FIT
+    }
+}
+
+impl Fitness {
+    /// A member that is fit.
+    pub const FIT: Self = Self { defect: None, is_withdrawn: false, has_quorum: true, has_caught_up: true };
+    /// A member that has just started.
+    pub const STARTING: Self =
+        Self { defect: Some(Defect::Starting), is_withdrawn: false, has_quorum: false, has_caught_up: false };
+
+    /// Returns whether the member has no defect and a quorum.
+    pub fn is_fit(self) -> bool {
+        self == Self::FIT
+    }
+
+    /// Returns whether the member lacks only a quorum. It serves on.
+    pub const fn is_isolated(self) -> bool {
+        self.defect.is_none() && !self.has_quorum
+    }
+
+    /// Returns whether load balancers should send it clients.
+    pub const fn is_ready(self) -> bool {
+        !self.is_withdrawn && !matches!(self.defect, Some(Defect::Starting | Defect::Damaged))
+    }
+
+    /// Returns whether it may report that something does not exist.
+    pub const fn is_current(self) -> bool {
+        self.has_caught_up && !self.is_withdrawn
+    }
+
+    /// Returns whether nothing suggests that it misses durable writes now.
+    pub const fn is_fresh(self) -> bool {
+        self.is_current() && self.has_quorum && !matches!(self.defect, Some(Defect::Stale))
+    }
+
+    /// Returns whether it may return or push the list of a service. One that `has_ephemeral_instances` does not
+    /// depend on durable data.
+    pub const fn serves_list(self, has_ephemeral_instances: bool) -> bool {
+        !self.is_withdrawn && (self.has_caught_up || has_ephemeral_instances)
+    }
+
+    /// Returns whether it is stale, and what it does about it.
+    pub const fn lag(self) -> Lag {
+        match (self.defect, self.is_withdrawn) {
+            (Some(Defect::Stale), true) => Lag::Withdrawn,
+            (Some(Defect::Stale), false) => Lag::Serving,
+            _ => Lag::None,
+        }
+    }
+
+    /// Returns what it tells a node that it rejects.
+    pub fn standing(self) -> Standing {
+        match (self.is_fit(), self.is_current()) {
+            (true, _) => Standing::Fit,
+            (false, true) => Standing::Proven,
+            (false, false) => Standing::Unproven,
+        }
+    }
+
+    /// Returns the name in the status and the log.
+    pub const fn as_str(self) -> &'static str {
+        match self.defect {
+            None if self.has_quorum => "fit",
+            None => "isolated",
+            Some(Defect::Starting) => "starting",
+            Some(Defect::Stale) => "stale",
+            Some(Defect::Refused) => "refused",
+            Some(Defect::Removed) => "removed",
+            Some(Defect::MissingKey) => "missing-key",
+            Some(Defect::Damaged) => "damaged",
+        }
+    }
+}
+
+/// How sure a member is of its secret and its Raft group. Two members that differ in either reject each other; this
+/// tells which of them must withdraw.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Standing {
+    /// It has had no quorum since its start.
+    Unproven,
+    /// It has had a quorum since its start, and serves.
+    Proven,
+    /// It is fit. Assumed of releases that do not say, since they never withdraw for a rejection.
+    #[default]
+    Fit,
+}
+
+/// The state of a member's durable data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DataState {
+    /// It has not received its group's data yet.
+    Missing,
+    /// Its data is corrupt, or its store has failed.
+    Damaged,
+    /// Another member rejects its data directory as outdated or as a copy.
+    Refused,
+    /// Another member rejects it because it was removed.
+    Removed,
+    /// Its data is complete as of an earlier run.
+    Loaded,
+    /// Its data has been up to date since its start.
+    CaughtUp,
+}
+
+/// What a member knows about itself and the others.
+#[derive(Clone, Debug)]
+pub struct Observation {
+    /// The state of its durable data.
+    pub data: DataState,
+    /// Whether it is in contact with a leader that has a quorum.
+    pub has_quorum: bool,
+    /// The log index that it has applied.
+    pub applied: u64,
+    /// The highest index that another member is known to have applied.
+    pub committed: u64,
+    /// Whether another member has reported that it is fit since the previous observation.
+    pub heard_fit_peer: bool,
+    /// Whether it lacks a key that a stored secret needs and another member has.
+    pub lacks_key: bool,
+    /// The number of listed members, including itself.
+    pub members: usize,
+    /// The listed members that reject its handshake, because of their secret or their Raft group.
+    pub rejected_by: Vec<Standing>,
+}
+
+impl Observation {
+    /// Returns whether the members that reject this one are the cluster, rather than the outsiders.
+    fn is_outsider(&self) -> bool {
+        let count = |least: Standing| self.rejected_by.iter().filter(|peer| **peer >= least).count();
+        match self.data {
+            _ if self.has_quorum => false,
+            // A quorum has accepted it before, so it yields only to another.
+            DataState::CaughtUp => count(Standing::Fit) * 2 > self.members,
+            _ => count(Standing::Proven) > 0,
+        }
+    }
+}
+
+/// Tracks since when a condition has held without interruption.
+#[derive(Debug, Default)]
+struct Streak(Option<Millis>);
+
+impl Streak {
+    /// Returns for how long the condition has held; zero if it does not.
+    fn observe(&mut self, now: Millis, holds: bool) -> Millis {
+        self.0 = holds.then(|| self.0.unwrap_or(now));
+        self.0.map_or(Millis(0), |since| now.since(since))
+    }
+}
+
+/// Derives a member's [`Fitness`] from periodic observations.
+#[derive(Debug, Default)]
+pub struct FitnessTracker {
+    backlog: Backlog,
+    is_stale: bool,
+    fit_peer_heard_at: Option<Millis>,
+    with_fit_peer: Streak,
+    /// The member has no leader although another has.
+    left_out: Streak,
+    /// Neither the member nor any that it hears has a leader.
+    alone: Streak,
+}
+
+impl FitnessTracker {
+    /// Returns the fitness after `seen`. `now` is monotonic.
+    pub fn observe(&mut self, now: Millis, seen: &Observation) -> Fitness {
+        let Observation { data, has_quorum, .. } = *seen;
+        self.fit_peer_heard_at = seen.heard_fit_peer.then_some(now).or(self.fit_peer_heard_at);
+        let has_fit_peer = self.fit_peer_heard_at.is_some_and(|at| now.since(at) <= FIT_PEER_TTL);
+        let had_time_to_catch_up = self.with_fit_peer.observe(now, has_fit_peer) >= CATCH_UP_GRACE;
+        let has_stopped_waiting = self.alone.observe(now, !has_quorum && !has_fit_peer) >= START_PATIENCE;
+        let behind_for = self.backlog.observe(now, seen.applied, seen.committed);
+        let behind_for = behind_for.max(self.left_out.observe(now, !has_quorum && has_fit_peer));
+        self.is_stale = behind_for >= if self.is_stale { CAUGHT_UP_WITHIN } else { STALE_AFTER };
+        let unfit = match data {
+            DataState::Damaged => Some((Defect::Damaged, has_fit_peer)),
+            DataState::Refused => Some((Defect::Refused, true)),
+            DataState::Removed => Some((Defect::Removed, true)),
+            _ if seen.is_outsider() => Some((Defect::Refused, true)),
+            DataState::Missing => Some((Defect::Starting, seen.members > 1)),
+            _ if self.is_stale => Some((Defect::Stale, had_time_to_catch_up)),
+            DataState::Loaded if !has_stopped_waiting => Some((Defect::Starting, had_time_to_catch_up)),
+            _ if seen.lacks_key => Some((Defect::MissingKey, has_fit_peer)),
+            DataState::Loaded | DataState::CaughtUp => None,
+        };
+        Fitness {
+            defect: unfit.map(|(defect, _)| defect),
+            is_withdrawn: unfit.is_some_and(|(_, withdraws)| withdraws),
+            has_quorum,
+            has_caught_up: data == DataState::CaughtUp,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,50 @@
+//! The effects of this member's [`Fitness`] on the registry.
+//!
+//! - A member that has withdrawn owns no checks and no heartbeats.
+//! - A member pushes no list that it would refuse to a query.
+//! - A member that misses durable writes proposes no verdicts: it may be the one that cannot reach the targets.
+//! - A member without a quorum takes the silence of the others for no evidence about their clients. It keeps those
+//!   for [`isolation_grace`](super::NamingOptions::isolation_grace), and expires only its own.
+
+use super::Naming;
+use crate::cluster::fitness::Fitness;
+use crate::time::Millis;
+
+/// Default time for which a member without a quorum keeps the instances of the others.
+pub const ISOLATION_GRACE: Millis = Millis::from_secs(15 * 60);
+/// Time by which the member view shows that a silent member is down.
+const VIEW_DELAY: Millis = Millis::from_secs(30);
+
+impl Naming {
+    /// Records a change of this member's fitness.
+    pub fn set_fitness(&mut self, now: Millis, fitness: Fitness) {
+        let previous = std::mem::replace(&mut self.fitness, fitness);
+        self.no_quorum_since = (!fitness.has_quorum).then(|| self.no_quorum_since.unwrap_or(now));
+        self.set_cut_off(now, !fitness.is_fresh());
+        self.adjust_hold(now);
+        if previous.is_withdrawn != fitness.is_withdrawn {
+            self.update_ring(now);
+        }
+        if [true, false].into_iter().any(|kind| fitness.serves_list(kind) && !previous.serves_list(kind)) {
+            self.repush(now, |_| true);
+        }
+    }
+
+    /// Returns whether the clients of other members must not expire, because this one may be cut off from them.
+    pub(super) fn keeps_clients_of_others(&self, now: Millis) -> bool {
+        self.no_quorum_since.map(|since| now.since(since)).is_some_and(|elapsed| {
+            let may_miss_a_member = self.has_absent_peer() || (self.has_peers() && elapsed < VIEW_DELAY);
+            may_miss_a_member && elapsed < self.options.isolation_grace
+        })
+    }
+
+    /// Drops the results of checks that wait to be proposed, if this member misses durable writes. They would be
+    /// committed when it returns. The next check finds again what still holds.
+    pub(super) fn drop_verdicts_if_cut_off(&mut self) {
+        if self.cut_off_since.is_some() {
+            self.pending_facts.clear();
+            self.pending_transitions.clear();
+            self.findings.clear();
+        }
+    }
+}
