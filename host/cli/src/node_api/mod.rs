@@ -197,8 +197,7 @@ impl NodeClient {
             return self.send_as(request, &CliIdentity::Anonymous).await;
         }
         let identity = CliIdentity::for_server(self.login_url.as_ref().unwrap_or(&self.url));
-        let has_credentials = identity.has_credentials()
-            || request.headers.iter().any(|(name, _)| *name == AUTHORIZATION.as_str());
+        let has_credentials = identity.has_credentials() || request.has_authorization();
         let response = self.send_as(request, &identity).await?;
         let is_redacted = response.headers().contains_key(muster_protocols::access::REDACTED_HEADER);
         let needs_key = is_redacted || response.status() == StatusCode::FORBIDDEN;
@@ -242,7 +241,10 @@ impl NodeClient {
         for (name, value) in headers {
             builder = builder.header(*name, value);
         }
-        if let Some(value) = identity.authorization(method, &target, body) {
+        // Proxies reject a request that has this header twice.
+        if !request.has_authorization()
+            && let Some(value) = identity.authorization(method, &target, body)
+        {
             builder = builder.header(AUTHORIZATION, value);
         }
         let response = self.http()?.send(builder.body(body.clone())?, *timeout).await?;

@@ -43,6 +43,10 @@ impl AdminRequest {
         self
     }
 
+    pub(super) fn has_authorization(&self) -> bool {
+        self.headers.iter().any(|(name, _)| *name == http::header::AUTHORIZATION.as_str())
+    }
+
     pub(crate) fn with_timeout(self, timeout: Duration) -> Self {
         Self { timeout, ..self }
     }
