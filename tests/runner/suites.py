@@ -164,11 +164,18 @@ EXTENDED = [
     ),
     Suite(
         "drills",
-        "clusters under load while members are killed, cut off, replaced and added",
+        "clusters under load while leaders are lost, and members are cloned, replaced and added",
         Lane.COMPUTING,
-        tools=("java-2", "java-3", "go-grpc", "python-http", "python-3"),
+        tools=("java-3", "go-grpc", "python-http", "python-3"),
         tests=("clients::drills::*",),
         steps=(scenarios.drill_table,),
+    ),
+    Suite(
+        "production",
+        "examples/production: its README, the manual's recipes, and the accident drill with real SDKs",
+        Lane.COMPUTING,
+        tools=("production", "java-2", "go-grpc"),
+        tests=("production::*",),
     ),
     Suite(
         "servers",
@@ -282,7 +289,7 @@ CPU_HEAVY = (
 )
 HEAVY_THREADS = 2
 # Tests that start many clusters, or need a quiet machine. They run last, and alone.
-EXCLUSIVE = ("cluster::accidents::*", "cluster::forwarding::*")
+EXCLUSIVE = ("production::accidents::*", "cluster::forwarding::*")
 
 
 EXTENDED_TESTS = [pattern for suite in EXTENDED + ON_REQUEST for pattern in suite.tests]

@@ -3,9 +3,14 @@
 use crate::secrets;
 use crate::wait::Stopwatch;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 use serde_json::Value;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Timeout for a request, from connect to the last byte.
@@ -255,6 +260,69 @@ pub fn uninterrupted<T>(mut read: impl FnMut() -> io::Result<T>) -> io::Result<T
     }
 }
 
+/// Sends one request on a new connection, over the transport that `wrap` makes of it.
+fn exchange<T: Read + Write>(
+    addr: SocketAddr,
+    request: &Request,
+    wrap: impl FnOnce(TcpStream) -> io::Result<T>,
+) -> io::Result<Reply> {
+    let clock = Stopwatch::start();
+    let socket = TcpStream::connect_timeout(&addr, REQUEST_TIMEOUT)?;
+    socket.set_nodelay(true)?;
+    socket.set_write_timeout(Some(REQUEST_TIMEOUT))?;
+    // A TLS handshake reads during the first write.
+    socket.set_read_timeout(Some(request.timeout))?;
+    let mut stream = wrap(socket.try_clone()?)?;
+    stream.write_all(&request.bytes(addr))?;
+    let mut bytes = Vec::new();
+    let mut buffer = [0; 16 * 1024];
+    loop {
+        let remaining = request.timeout.checked_sub(clock.elapsed()).ok_or(io::ErrorKind::TimedOut)?;
+        socket.set_read_timeout(Some(remaining.max(Duration::from_millis(1))))?;
+        match uninterrupted(|| stream.read(&mut buffer)) {
+            Ok(0) => return Reply::parse(&bytes),
+            Ok(n) => bytes.extend_from_slice(&buffer[..n]),
+            // TLS ended without a closure alert. A truncated response fails to parse.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Reply::parse(&bytes),
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Sends requests to one server over TLS, each on a new connection.
+#[derive(Clone, Debug)]
+pub struct Https {
+    /// Address of the server, which its certificate must name.
+    pub addr: SocketAddr,
+    config: Arc<ClientConfig>,
+}
+
+impl Https {
+    /// Creates a client that trusts the CA in this PEM file.
+    ///
+    /// # Panics
+    /// If the file holds no certificate.
+    pub fn new(addr: SocketAddr, ca: &Path) -> Self {
+        let mut roots = RootCertStore::empty();
+        roots.add(CertificateDer::from_pem_file(ca).expect("a certificate")).expect("a root");
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
+        let config = builder.expect("versions").with_root_certificates(roots).with_no_client_auth();
+        Self { addr, config: Arc::new(config) }
+    }
+
+    /// Sends one request and reads the entire response.
+    ///
+    /// # Errors
+    /// Like [`Http::try_send`], and if the handshake fails.
+    pub fn try_send(&self, request: &Request) -> io::Result<Reply> {
+        exchange(self.addr, request, |socket| {
+            let connection = ClientConnection::new(self.config.clone(), self.addr.ip().into());
+            Ok(StreamOwned::new(connection.map_err(io::Error::other)?, socket))
+        })
+    }
+}
+
 /// Sends requests to one node, each on a new connection.
 #[derive(Clone, Copy, Debug)]
 pub struct Http {
@@ -268,21 +336,7 @@ impl Http {
     /// # Errors
     /// Fails if the node is unreachable, or the response is missing, late or truncated.
     pub fn try_send(&self, request: &Request) -> io::Result<Reply> {
-        let clock = Stopwatch::start();
-        let mut stream = TcpStream::connect_timeout(&self.addr, REQUEST_TIMEOUT)?;
-        stream.set_nodelay(true)?;
-        stream.set_write_timeout(Some(REQUEST_TIMEOUT))?;
-        stream.write_all(&request.bytes(self.addr))?;
-        let mut bytes = Vec::new();
-        let mut buffer = [0; 16 * 1024];
-        loop {
-            let remaining = request.timeout.checked_sub(clock.elapsed()).ok_or(io::ErrorKind::TimedOut)?;
-            stream.set_read_timeout(Some(remaining.max(Duration::from_millis(1))))?;
-            match uninterrupted(|| stream.read(&mut buffer))? {
-                0 => return Reply::parse(&bytes),
-                n => bytes.extend_from_slice(&buffer[..n]),
-            }
-        }
+        exchange(self.addr, request, Ok)
     }
 
     /// Sends one request.

@@ -27,6 +27,7 @@ pub mod openapi;
 pub mod ports;
 pub mod postgres;
 pub mod process;
+pub mod production;
 pub mod proxy;
 pub mod redis;
 pub mod secrets;

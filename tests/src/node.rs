@@ -3,7 +3,7 @@
 use crate::config::Config;
 use crate::http::Http;
 use crate::ports::free_port;
-use crate::process::{Process, build_dir, cache_dir, run};
+use crate::process::{Process, build_dir, cache_dir, limit_file_size, run};
 use crate::wait::{eventually, pause};
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -134,11 +134,7 @@ impl Node {
     pub fn limit_file_growth(&self, headroom: Option<u64>) {
         let current_size =
             std::fs::metadata(self.data().join("muster.redb")).expect("the durable data").len();
-        let limit =
-            headroom.map_or_else(|| "unlimited".to_owned(), |headroom| (current_size + headroom).to_string());
-        // Set only the soft limit, so that it can be raised again.
-        let (pid_arg, limit_arg) = (format!("--pid={}", self.id()), format!("--fsize={limit}:"));
-        run(Command::new("prlimit").args([pid_arg, limit_arg]), Duration::from_secs(10));
+        limit_file_size(self.id(), headroom.map(|headroom| current_size + headroom));
     }
 
     /// The port of the HTTP listener.

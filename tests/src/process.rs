@@ -249,6 +249,18 @@ pub fn run(command: &mut Command, deadline: Duration) -> String {
     output
 }
 
+/// Limits the size of the files that a running process writes. `None` removes the limit.
+///
+/// # Panics
+/// If `prlimit` fails.
+#[track_caller]
+pub fn limit_file_size(id: u32, bytes: Option<u64>) {
+    let limit = bytes.map_or_else(|| "unlimited".to_owned(), |bytes| bytes.to_string());
+    // Set only the soft limit, so that it can be raised again.
+    let arguments = [format!("--pid={id}"), format!("--fsize={limit}:")];
+    run(Command::new("prlimit").args(arguments), Duration::from_secs(10));
+}
+
 /// Returns the build directory of this test, such as `target/debug`.
 ///
 /// # Panics

@@ -3,7 +3,7 @@
 use crate::ports::free_port;
 use crate::wait::pause;
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream};
+use std::net::{Ipv4Addr, Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
@@ -45,7 +45,7 @@ impl Proxy {
     /// # Panics
     /// If no ports are free.
     pub fn for_clients(node: u16) -> Self {
-        Self::start(node, CLIENT_OFFSETS)
+        Self::start(Ipv4Addr::LOCALHOST, node, CLIENT_OFFSETS)
     }
 
     /// Starts a proxy for the node's member port.
@@ -53,16 +53,24 @@ impl Proxy {
     /// # Panics
     /// If no ports are free.
     pub fn for_members(node: u16) -> Self {
-        Self::start(node, MEMBER_OFFSETS)
+        Self::for_member_at(Ipv4Addr::LOCALHOST, node)
     }
 
-    fn start(node: u16, offsets: &'static [u16]) -> Self {
+    /// Like [`Proxy::for_members`], for a node at another loopback address.
+    ///
+    /// # Panics
+    /// If no ports are free.
+    pub fn for_member_at(host: Ipv4Addr, node: u16) -> Self {
+        Self::start(host, node, MEMBER_OFFSETS)
+    }
+
+    fn start(host: Ipv4Addr, node: u16, offsets: &'static [u16]) -> Self {
         let port = free_port();
         let state = Arc::new(ProxyState { node: node.into(), ..ProxyState::default() });
         for &offset in offsets {
             let listener = TcpListener::bind(("127.0.0.1", port + offset)).expect("free");
             let state = state.clone();
-            thread::spawn(move || accept(&listener, offset, &state));
+            thread::spawn(move || accept(&listener, host, offset, &state));
         }
         Self { port, offsets, state }
     }
@@ -146,12 +154,12 @@ impl ProxyState {
     }
 }
 
-fn accept(listener: &TcpListener, offset: u16, state: &Arc<ProxyState>) {
+fn accept(listener: &TcpListener, host: Ipv4Addr, offset: u16, state: &Arc<ProxyState>) {
     for client in listener.incoming().flatten() {
         if state.dropped.load(Ordering::SeqCst) {
             return;
         }
-        let Ok(server) = TcpStream::connect(("127.0.0.1", state.node.load(Ordering::SeqCst) + offset)) else {
+        let Ok(server) = TcpStream::connect((host, state.node.load(Ordering::SeqCst) + offset)) else {
             continue;
         };
         if !state.track([&client, &server]) {

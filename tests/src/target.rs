@@ -11,7 +11,7 @@ use tokio::net::TcpSocket;
 /// A listener that can be closed and opened again on the same port.
 #[derive(Debug)]
 pub struct TcpTarget {
-    /// Its port on 127.0.0.1.
+    /// Its port, by default on 127.0.0.1.
     pub port: u16,
     accepted: Arc<AtomicUsize>,
     listener: Arc<TcpListener>,
@@ -29,7 +29,11 @@ impl TcpTarget {
         Self::listen(SocketAddr::from(([127, 0, 0, 1], port)))
     }
 
-    fn listen(addr: SocketAddr) -> Self {
+    /// Listens on this address.
+    ///
+    /// # Panics
+    /// If it is in use.
+    pub fn listen(addr: SocketAddr) -> Self {
         let listener = Arc::new(TcpListener::bind(addr).expect("the port is free"));
         let port = listener.local_addr().expect("bound").port();
         let accepted = Arc::<AtomicUsize>::default();

@@ -195,6 +195,10 @@ func version() string {
 func told(servers, namespace string) (param vo.NacosClientParam, err error) {
 	var nodes []constant.ServerConfig
 	for _, server := range strings.Split(servers, ",") {
+		scheme := "http"
+		if address, found := strings.CutPrefix(server, "https://"); found {
+			scheme, server = "https", address
+		}
 		host, port, err := net.SplitHostPort(server)
 		if err != nil {
 			return param, err
@@ -203,7 +207,7 @@ func told(servers, namespace string) (param vo.NacosClientParam, err error) {
 		if err != nil {
 			return param, err
 		}
-		nodes = append(nodes, constant.ServerConfig{IpAddr: host, Port: number})
+		nodes = append(nodes, constant.ServerConfig{Scheme: scheme, IpAddr: host, Port: number})
 	}
 	home := os.Getenv("HOME")
 	return vo.NacosClientParam{

@@ -16,6 +16,7 @@ use crate::wait::{ensure, eventually};
 use serde_json::{Value, json};
 use slots::ClientSlot;
 use std::io::Write;
+use std::path::Path;
 use std::process::ChildStdin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -49,7 +50,7 @@ pub struct Client {
     input: Mutex<CommandPipe>,
     output: Mutex<ParsedOutput>,
     // Declared after `process`, so that it is dropped after the process has exited.
-    _home: TempDir,
+    home: TempDir,
     _slot: ClientSlot,
 }
 
@@ -160,6 +161,26 @@ impl Client {
         Self::start_from_specs(specs.iter().map(to_spec).collect())
     }
 
+    /// Starts clients that log in, and use TLS for both HTTP and gRPC. Each gets `https://` addresses, separated by
+    /// commas.
+    ///
+    /// # Panics
+    /// Like [`Client::start`], and for SDKs other than Java's and Go's.
+    #[track_caller]
+    pub fn start_secured(
+        specs: &[(&'static Sdk, &str)],
+        namespace: &str,
+        (user, password): (&str, &str),
+        ca: &Path,
+    ) -> Vec<Self> {
+        let to_spec = |&(sdk, servers): &(&'static Sdk, &str)| {
+            let mut environment = sdk.https_env(&ca.to_string_lossy()).expect("the driver supports HTTPS");
+            environment.extend([("CLIENT_USER", user.to_owned()), ("CLIENT_PASSWORD", password.to_owned())]);
+            (sdk, servers.to_owned(), namespace, environment)
+        };
+        Self::start_from_specs(specs.iter().map(to_spec).collect())
+    }
+
     #[track_caller]
     fn start_from_specs(specs: Vec<ClientSpec<'_>>) -> Vec<Self> {
         let slots = slots::acquire(specs.len());
@@ -183,7 +204,7 @@ impl Client {
         let mut process = Process::start_with_input(command.arg(nodes).arg(namespace), home.path());
         let pipe = process.input().expect("input is piped");
         let input = Mutex::new(CommandPipe { pipe, next_id: 1 });
-        Self { sdk, process, input, output: Mutex::default(), _home: home, _slot: slot }
+        Self { sdk, process, input, output: Mutex::default(), home, _slot: slot }
     }
 
     /// Returns the tail of the driver's output, for failure messages.
@@ -191,6 +212,15 @@ impl Client {
         let text = self.process.log.text();
         let lines: Vec<&str> = text.lines().collect();
         format!("{}: ...\n{}", self.sdk.name, lines[lines.len().saturating_sub(60)..].join("\n"))
+    }
+
+    /// Copies the SDK's logs and caches, and the driver's output, into a directory.
+    ///
+    /// # Panics
+    /// If it cannot be written.
+    pub fn save_logs(&self, to: &Path) {
+        crate::node::copy_dir(self.home.path(), to);
+        std::fs::write(to.join("output.log"), self.process.log.text()).expect("the output is written");
     }
 
     /// Parses any new output and returns all messages so far.
@@ -238,8 +268,12 @@ impl Client {
         self.send(action, args).get("ok").cloned()
     }
 
+    /// Sends a command and returns the driver's whole response.
+    ///
+    /// # Panics
+    /// If the driver does not respond.
     #[track_caller]
-    fn send(&self, action: &str, mut command: Value) -> Value {
+    pub fn send(&self, action: &str, mut command: Value) -> Value {
         let mut input = self.input.lock().unwrap_or_else(PoisonError::into_inner);
         let id = input.next_id;
         input.next_id += 1;

@@ -156,6 +156,27 @@ impl Sdk {
         }
     }
 
+    /// Returns the environment that enables TLS for both HTTP and gRPC and trusts the file `ca`, or `None` if the
+    /// driver does not support that.
+    pub(super) fn https_env(&self, ca: &str) -> Option<Vec<(&'static str, String)>> {
+        match self.program {
+            DriverKind::Native if self.name == GO_GRPC.name => Some(vec![
+                ("nacos_remote_client_rpc_tls_enable", "true".to_owned()),
+                ("nacos_remote_client_rpc_tls_trustCollectionChainPath", ca.to_owned()),
+                ("SSL_CERT_FILE", ca.to_owned()),
+            ]),
+            DriverKind::Java => {
+                let grpc = "-Dnacos.remote.client.rpc.tls";
+                let options = format!(
+                    "{grpc}.enable=true {grpc}.trustAll=false {grpc}.trustCollectionChainPath=file:{ca} \
+                     -Dtls.enable=true -Dtls.client.authServer=true -Dtls.client.trustCertPath={ca}"
+                );
+                Some(vec![("JAVA_TOOL_OPTIONS", options)])
+            }
+            DriverKind::Native | DriverKind::Node | DriverKind::Python(_) => None,
+        }
+    }
+
     /// Returns the command that starts the driver, without arguments.
     ///
     /// `home` receives caches and logs. It must not be shared: SDKs suppress notifications that match their

@@ -1,4 +1,4 @@
-//! Data directory drills: replaced, deleted, cloned, rolled back and full.
+//! Data directory drills: deleted, cloned, rolled back and full.
 
 use super::drill;
 use super::load::{DrillLoad, poll_during};
@@ -55,18 +55,6 @@ fn assert_rejected(node: &Node, reason: &str) {
         ensure(log.contains("takes no part in its group") && log.contains(reason), || log.clone())
     });
     never(OBSERVATION_TIME, || ensure(!is_ready(node), || "it is ready".to_owned()));
-}
-
-#[test]
-fn rolling_disk_replacement() {
-    drill("replace the disk of each of three", start_cluster(), &[], |cluster, load| {
-        for node in 0..3 {
-            load.record_event();
-            cluster.stop(node);
-            cluster.wipe_data(node);
-            rejoin_with_empty_disk(cluster, load, node);
-        }
-    });
 }
 
 #[test]

@@ -1,10 +1,9 @@
-//! Network drills: links that are cut during a write, are slow, or lead to an unauthenticated node.
+//! Network drills: links that are cut during a write, or are slow.
 
-use super::data_dirs::is_ready;
 use super::drill;
 use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, wait_all_up, wait_for_leader};
 use muster_tests::wait::ensure;
-use muster_tests::{Cluster, Node, Request, eventually, name, never};
+use muster_tests::{Cluster, Node, Request, eventually, name};
 use serde_json::Value;
 use std::time::Duration;
 
@@ -111,22 +110,5 @@ fn large_content_does_not_block_other_writes() {
         let write_gap = load.max_write_gap();
         others.iter().for_each(|slow| cluster.throttle(*slow, None));
         assert!(write_gap < Duration::from_secs(10), "no durable write for {write_gap:?}");
-    });
-}
-
-#[test]
-fn node_with_wrong_secret_is_rejected() {
-    let cluster = Cluster::start_partial(3, 4);
-    wait_for_leader(&cluster, 3);
-    drill("start a node with another secret", cluster, &[], |cluster, load| {
-        load.record_event();
-        let config = cluster.invite(3).text("cluster", "secret", "Marked-Secret of others");
-        // The load also writes to and reads from this node.
-        let outsider = Node::with(config);
-        never(Duration::from_secs(3), || ensure(!is_ready(&outsider), || "it is ready".to_owned()));
-        let list = format!("/nacos/v1/ns/instance/list?serviceName={}", name("db"));
-        outsider.get(list).has(503, "the durable data of this node is not up to date");
-        load.write_many(cluster, 50);
-        wait_for_leader(cluster, 3);
     });
 }

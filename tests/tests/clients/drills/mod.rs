@@ -1,5 +1,5 @@
-//! Failure and maintenance drills under real client load: nodes are killed, partitioned, restarted, replaced
-//! and added.
+//! Failure and maintenance drills under real client load: leaders are lost, and nodes are cloned, replaced
+//! and added. The accident drill in `tests/production` covers the other faults.
 //!
 //! Each drill writes a report for `tests/drills`: acknowledged and lost writes, total and incorrect lists,
 //! convergence time, and the longest gap between durable writes.
@@ -9,21 +9,17 @@ mod cutover;
 mod data_dirs;
 mod links;
 mod load;
-mod new_disk;
 mod upgrade;
 
 use crate::changes::subscribe_and_wait;
 use crate::common::healthy_host;
 use configs::ConfigLoad;
 use load::{DrillLoad, StableService};
-use muster_tests::client::{Client, GO_GRPC, JAVA_2, JAVA_3, PYTHON_3, Sdk};
+use muster_tests::client::{Client, GO_GRPC, JAVA_3, PYTHON_3, Sdk};
 use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::{Cluster, Request, addr, name};
 use serde_json::json;
 use std::time::Duration;
-
-/// Minimum downtime of a node; longer than member reports and elections take.
-const MIN_DOWNTIME: Duration = Duration::from_secs(6);
 
 /// The SDKs of a provider and a consumer.
 type SdkPair = (&'static Sdk, &'static Sdk);
@@ -66,22 +62,6 @@ fn drill(title: &str, mut cluster: Cluster, pairs: &[SdkPair], work: impl FnOnce
     load.report(title);
 }
 
-#[test]
-fn each_node_is_killed_and_rejoins() {
-    let cluster = Cluster::start(3);
-    wait_all_up(&cluster);
-    let first = wait_for_leader(&cluster, 3);
-    drill("kill and restart each of three", cluster, &[(&JAVA_3, &GO_GRPC)], |cluster, load| {
-        for node in (0..3).map(|offset| (first + offset) % 3) {
-            load.record_event();
-            cluster.kill(node);
-            load.wait_for_progress_during(MIN_DOWNTIME);
-            cluster.revive(node);
-            load.wait_converged(cluster);
-        }
-    });
-}
-
 /// Durable writes wait for an election, which is over before a client would notice.
 #[test]
 fn writes_resume_after_the_leader_is_killed() {
@@ -119,38 +99,6 @@ fn run_leader_loss_drill(title: &str, stop_node: fn(&mut Cluster, usize)) {
             "no durable write for {:?}",
             load.max_write_gap()
         );
-    });
-}
-
-#[test]
-fn partitioned_node_rejoins() {
-    let cluster = Cluster::start(3);
-    wait_all_up(&cluster);
-    let first = wait_for_leader(&cluster, 3);
-    drill("partition one of three and heal", cluster, &[(&GO_GRPC, &PYTHON_3)], |cluster, load| {
-        // The leader first.
-        for node in [first, (first + 1) % 3] {
-            load.record_event();
-            cluster.isolate(node);
-            load.wait_for_progress_during(MIN_DOWNTIME);
-            cluster.heal(node);
-            load.wait_converged(cluster);
-        }
-    });
-}
-
-#[test]
-fn rolling_restart() {
-    let cluster = Cluster::start(3);
-    let pairs = [(&JAVA_3, &JAVA_2), (&GO_GRPC, &PYTHON_3)];
-    drill("rolling restart of three", cluster, &pairs, |cluster, load| {
-        for node in 0..3 {
-            load.record_event();
-            cluster.stop(node);
-            load.wait_for_progress();
-            cluster.revive(node);
-            load.wait_converged(cluster);
-        }
     });
 }
 

@@ -6,9 +6,10 @@ use super::{drill, wait_all_up, wait_for_leader};
 use muster_tests::client::{GO_GRPC, JAVA_3};
 use muster_tests::node::binary;
 use muster_tests::wait::{ensure, eventually, never};
-use muster_tests::{Cluster, Request, name};
+use muster_tests::{Cluster, Http, Node, Request, name};
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::Mutex;
 use std::time::Duration;
 
 /// Path of the last release's binary, which `tests/run upgrade` builds.
@@ -67,20 +68,31 @@ fn rolling_upgrade_from_the_previous_release() {
     wait_for_leader(&cluster, 3);
     drill("upgrade three members in turn", cluster, &[(&JAVA_3, &GO_GRPC)], |cluster, load| {
         assert_eq!(publish_everywhere(cluster), PUBLISHES);
-        for node in 0..3 {
-            load.record_event();
-            let others = [1, 2].map(|step| cluster.node((node + step) % 3).http());
-            let assert_ready = || others.iter().for_each(|other| assert!(is_ready(other), "{}", other.addr));
-            poll_during(assert_ready, || {
+        // Every member must be ready all the time, except from its own stop until it is first ready again.
+        let members: Vec<Http> = cluster.all().map(Node::http).collect();
+        let restarting = Mutex::new(None);
+        let set_restarting = |node| *restarting.lock().expect("no member has lost its readiness") = node;
+        let assert_ready = || {
+            let restarting = restarting.lock().expect("not poisoned");
+            for (_, member) in members.iter().enumerate().filter(|(node, _)| Some(*node) != *restarting) {
+                assert!(is_ready(member), "{} has lost its readiness", member.addr);
+            }
+        };
+        poll_during(assert_ready, || {
+            for node in 0..3 {
+                load.record_event();
+                set_restarting(Some(node));
                 cluster.upgrade(node);
+                cluster.wait_all_ready();
+                set_restarting(None);
                 wait_for_leader(cluster, 3);
                 wait_all_up(cluster);
                 load.wait_converged(cluster);
                 assert_no_alarm(cluster);
-            });
-            assert_eq!(publish_everywhere(cluster), PUBLISHES);
-            wait_history_len(cluster, PUBLISHES * (node + 2));
-        }
+                assert_eq!(publish_everywhere(cluster), PUBLISHES);
+                wait_history_len(cluster, PUBLISHES * (node + 2));
+            }
+        });
         let data_id = name("upgraded");
         let publish = format!("/nacos/v1/cs/configs?dataId={data_id}&group=G&content=after");
         eventually(Duration::from_secs(60), || {

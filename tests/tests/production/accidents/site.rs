@@ -1,0 +1,158 @@
+//! The deployment on its machines, and what an operator does with it.
+
+use super::machine::Machine;
+use muster_tests::http::Https;
+use muster_tests::node::START_DEADLINE;
+use muster_tests::observe::ELECTION_TIMEOUT;
+use muster_tests::process::Process;
+use muster_tests::production::{Deployment, MEMBERS};
+use muster_tests::wait::ensure;
+use muster_tests::{Proxy, Reply, Request, encode, eventually};
+use serde_json::Value;
+use std::time::Duration;
+
+/// A frozen member never responds.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Selects the namespace with the approval rule, the validator, the filter and the hook, and the group of the SDK drivers.
+pub(super) const CONFIGS: &str = "/v1/cs/configs?tenant=prod&group=G";
+
+pub(super) struct Site {
+    pub(super) deployment: Deployment,
+    pub(super) machines: [Machine; 3],
+    pub(super) members: [Https; 3],
+    pub(super) proxy: Https,
+    /// The administrator's token.
+    pub(super) administrator: String,
+    /// The API key that may change everything in `prod`.
+    pub(super) pipeline: String,
+}
+
+impl Site {
+    pub(super) fn start() -> Self {
+        let deployment = Deployment::reserve();
+        let machines = Machine::all(&deployment);
+        deployment.start_all(|member| deployment.start(MEMBERS[member], &machines[member].environment));
+        Self {
+            members: MEMBERS.map(|member| deployment.https(member)),
+            proxy: deployment.https("nginx"),
+            administrator: deployment.log_in(MEMBERS[0], "nacos").expect("the administrator logs in"),
+            pipeline: deployment.secret("deploy.key"),
+            machines,
+            deployment,
+        }
+    }
+
+    pub(super) fn start_member(&self, member: usize) {
+        self.deployment.start(MEMBERS[member], &self.machines[member].environment);
+    }
+
+    /// Stops a member, and starts it again after `meanwhile`.
+    pub(super) fn restart(&self, member: usize, meanwhile: impl FnOnce()) {
+        self.deployment.stop(MEMBERS[member]);
+        meanwhile();
+        self.start_member(member);
+    }
+
+    /// Returns the path of one of a member's files.
+    pub(super) fn file(&self, member: usize, name: &str) -> std::path::PathBuf {
+        self.deployment.path(MEMBERS[member]).join(name)
+    }
+
+    pub(super) fn wipe_data(&self, member: usize) {
+        std::fs::remove_dir_all(self.file(member, "data")).expect("the data is removed");
+    }
+
+    /// Returns the links that lead to and from a member.
+    pub(super) fn links_of(&self, member: usize) -> impl Iterator<Item = &Proxy> {
+        others(member).into_iter().flat_map(move |other| self.links_between(member, other))
+    }
+
+    pub(super) fn links_between(&self, one: usize, other: usize) -> [&Proxy; 2] {
+        [&self.machines[one].links[other], &self.machines[other].links[one]]
+    }
+
+    /// Runs a command of the CLI as the administrator. Returns its output, as an error unless it exits with 0.
+    pub(super) fn cli(&self, member: usize, arguments: &[&str]) -> Result<String, String> {
+        let mut command = self.deployment.cli(MEMBERS[member], &self.administrator, arguments);
+        let (status, output) = Process::start(&mut command, None).finish(START_DEADLINE);
+        if status.success() { Ok(output) } else { Err(output) }
+    }
+
+    /// Waits until `muster status` exits with 0 at every member.
+    pub(super) fn wait_healthy(&self, deadline: Duration) {
+        eventually(deadline, || {
+            (0..MEMBERS.len()).try_for_each(|member| self.cli(member, &["status"]).map(drop))
+        });
+    }
+
+    pub(super) fn leader(&self) -> usize {
+        eventually(ELECTION_TIMEOUT, || {
+            let node = get(&self.administrator, &self.members[0], "/v1/core/cluster/self")?;
+            let leader = &node["data"]["extendInfo"]["raftMetaData"]["metaDataMap"]["naming_persistent_service_v2"]
+                ["leader"];
+            (0..MEMBERS.len())
+                .find(|member| *leader == self.raft_address(*member))
+                .ok_or_else(|| node.to_string())
+        })
+    }
+
+    pub(super) fn raft_address(&self, member: usize) -> String {
+        let address = self.members[member].addr;
+        format!("{}:{}", address.ip(), address.port() - 1000)
+    }
+
+    /// Publishes a configuration through a member, as the pipeline.
+    pub(super) fn publish(&self, member: usize, id: &str, content: &str) -> Result<(), String> {
+        let form = format!("accessToken={}&content={}", encode(&self.pipeline), encode(content));
+        let request = Request::new("POST", format!("/nacos{CONFIGS}&dataId={id}")).form(form);
+        let reply = self.members[member].try_send(&request.timeout(REQUEST_TIMEOUT));
+        successful(reply.map_err(|error| error.to_string())?).map(drop)
+    }
+
+    /// Reads a configuration at a member, as the pipeline.
+    pub(super) fn read(&self, member: usize, id: &str) -> Result<String, String> {
+        call(&self.pipeline, &self.members[member], "GET", &format!("{CONFIGS}&dataId={id}"))
+    }
+
+    /// Returns the sorted `ip:port=healthy` of a service's instances at a member.
+    pub(super) fn list(&self, member: usize, service: &str) -> Result<Vec<String>, String> {
+        let target = format!("/v1/ns/instance/list?namespaceId=prod&serviceName={service}");
+        let list = get(&self.pipeline, &self.members[member], &target)?;
+        let text = |host: &Value| {
+            format!("{}:{}={}", host["ip"].as_str().unwrap_or("?"), host["port"], host["healthy"])
+        };
+        let mut hosts: Vec<_> = list["hosts"].as_array().into_iter().flatten().map(text).collect();
+        hosts.sort();
+        Ok(hosts)
+    }
+}
+
+/// Returns the two other members.
+pub(super) fn others(member: usize) -> [usize; 2] {
+    [1, 2].map(|step| (member + step) % MEMBERS.len())
+}
+
+/// Sends a request with a token or API key, or with none if it is empty. Fails only without a response.
+pub(super) fn send(credential: &str, server: &Https, method: &str, target: &str) -> Result<Reply, String> {
+    let mut request = Request::new(method, format!("/nacos{target}")).timeout(REQUEST_TIMEOUT);
+    if !credential.is_empty() {
+        request = request.header("Authorization", &format!("Bearer {credential}"));
+    }
+    server.try_send(&request).map_err(|error| format!("{}: {error}", server.addr))
+}
+
+/// Like [`send`], but returns the body, and fails unless the status is 200.
+pub(super) fn call(credential: &str, server: &Https, method: &str, target: &str) -> Result<String, String> {
+    successful(send(credential, server, method, target)?)
+        .map_err(|error| format!("{} {target}: {error}", server.addr))
+}
+
+/// Like [`call`], for a `GET` of JSON.
+pub(super) fn get(credential: &str, server: &Https, target: &str) -> Result<Value, String> {
+    serde_json::from_str(&call(credential, server, "GET", target)?).map_err(|error| error.to_string())
+}
+
+fn successful(reply: Reply) -> Result<String, String> {
+    ensure(reply.status == 200, || format!("{} {}", reply.status, reply.body))?;
+    Ok(reply.body)
+}

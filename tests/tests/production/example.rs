@@ -1,0 +1,131 @@
+//! The example as its reader meets it.
+
+use crate::pages::{blocks, root};
+use muster_tests::eventually;
+use muster_tests::node::{START_DEADLINE, STOP_DEADLINE};
+use muster_tests::process::{Process, run};
+use muster_tests::production::{Deployment, MEMBERS, SERVERS, example_dir};
+use muster_tests::wait::ensure;
+use std::path::Path;
+use std::process::Command;
+use toml::{Table, Value};
+
+/// The script that runs all parts. It gets `SIGTERM` on drop, because `SIGKILL` would leave them running.
+struct Script(Process);
+
+impl Script {
+    fn start(deployment: &Deployment) -> Self {
+        let mut script = Self(Process::start(&mut deployment.script(), None));
+        eventually(START_DEADLINE, || {
+            assert_eq!(script.0.exit_status(), None, "{}", script.0.log.text());
+            ensure(script.0.log.line("Ready.").is_some(), || script.0.log.text())
+        });
+        script
+    }
+}
+
+impl Drop for Script {
+    fn drop(&mut self) {
+        if self.0.exit_status().is_none() {
+            self.0.terminate();
+            self.0.wait(STOP_DEADLINE);
+        }
+    }
+}
+
+fn read(path: &Path) -> String {
+    std::fs::read_to_string(path).expect("a readable file")
+}
+
+#[test]
+fn readme_works_and_data_survives_a_clean_stop() {
+    let deployment = Deployment::reserve();
+    let mut script = Script::start(&deployment);
+    let (status, output) = Process::start(&mut deployment.script(), None).finish(START_DEADLINE);
+    assert!(!status.success() && output.contains("is already running"), "{output}");
+
+    let mut tour = blocks(&example_dir().join("README.md"));
+    tour.retain(|block| block.language == "sh" && block.session.is_some());
+    assert!(!tour.is_empty(), "the README has no commands");
+    let commands = deployment.localize(&tour.into_iter().map(|block| block.text).collect::<String>());
+    let mut shell = Command::new("timeout");
+    shell.args(["120", "bash", "-euxo", "pipefail", "-c", &commands]).current_dir(deployment.path(""));
+    run(shell.env("XDG_CONFIG_HOME", deployment.path("")).env_remove("MUSTER_TOKEN"), START_DEADLINE);
+
+    let ids = MEMBERS.iter().chain(&SERVERS).map(|part| read(&deployment.path(&format!("{part}.pid"))));
+    let processes: Vec<_> = ids.map(|id| Path::new("/proc").join(id.trim())).collect();
+    assert!(processes.iter().all(|process| process.exists()), "{processes:?}");
+    script.0.terminate();
+    assert!(script.0.wait(STOP_DEADLINE).success(), "{}", script.0.log.text());
+    assert!(!processes.iter().any(|process| process.exists()), "{processes:?}");
+
+    let _script = Script::start(&deployment);
+    let mut get = deployment.cli(
+        "nginx",
+        &deployment.secret("deploy.key"),
+        &["config", "get", "orders.yaml", "-n", "prod"],
+    );
+    assert!(run(&mut get, START_DEADLINE).contains("pool-size: 50"));
+}
+
+#[test]
+fn script_refuses_addresses_beyond_loopback() {
+    let deployment = Deployment::reserve();
+    let mut command = deployment.script();
+    command.args(["--network", "10.0.0", "prepare"]);
+    let (status, output) = Process::start(&mut command, None).finish(START_DEADLINE);
+    assert!(!status.success() && output.contains("loopback address"), "{output}");
+    assert!(!deployment.path("secrets").exists());
+}
+
+/// Returns the first block in `language` on a page of the manual that contains `text`.
+fn recipe(page: &str, language: &str, text: &str) -> String {
+    let mut blocks = blocks(&root().join("host/docs").join(page)).into_iter();
+    blocks.find(|block| block.language == language && block.text.contains(text)).expect("the recipe").text
+}
+
+#[test]
+fn nginx_recipe_of_the_manual_is_the_examples_file() {
+    // The manual leaves out comments, and what only this machine needs.
+    let directives = |text: &str| -> Vec<String> {
+        let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default().trim());
+        let is_local = |line: &str| ["_temp_path ", "proxy_bind "].iter().any(|name| line.contains(name));
+        let lines =
+            lines.skip_while(|line| *line != "http {").filter(|line| !line.is_empty() && !is_local(line));
+        lines.map(str::to_owned).collect()
+    };
+    let file =
+        read(&example_dir().join("nginx.conf")).replace("127.0.2.10:", "").replace("127.0.2.1", "10.0.0.");
+    assert_eq!(directives(&recipe("operations/clustering.md", "nginx", "upstream")), directives(&file));
+}
+
+/// Returns whether `whole` has everything in `part`. Values of the keys in `own` may differ.
+fn contains(whole: &Value, part: &Value, own: &[&str]) -> bool {
+    match (whole, part) {
+        (Value::Table(whole), Value::Table(part)) => part.iter().all(|(key, value)| {
+            whole.get(key).is_some_and(|found| own.contains(&key.as_str()) || contains(found, value, own))
+        }),
+        (Value::Array(whole), Value::Array(part)) => {
+            part.iter().all(|value| whole.iter().any(|found| contains(found, value, own)))
+        }
+        _ => whole == part,
+    }
+}
+
+#[test]
+fn settings_recipes_of_the_manual_are_in_the_examples_file() {
+    let parse = |text: &str| Value::Table(text.parse::<Table>().expect("valid TOML"));
+    let settings = parse(&read(&example_dir().join("muster.toml")));
+    for (page, section) in [
+        ("applications/approval.md", "[[config.approval]]"),
+        ("applications/secrets.md", "[config.encryption]"),
+        ("applications/validators.md", "[[validator]]"),
+        ("operations/client-authentication.md", "[access]"),
+        ("operations/security.md", "[http.tls]"),
+        ("operations/security.md", "proxies"),
+        ("operations/single-sign-on.md", "[access.ldap]"),
+    ] {
+        let recipe = recipe(page, "toml", section);
+        assert!(contains(&settings, &parse(&recipe), &["urls", "proxies"]), "{page} differs:\n{recipe}");
+    }
+}
