@@ -89,6 +89,16 @@ impl ClusterHub {
         if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }
     }
 
+    /// Returns whether this node would join the group of a peer that its member list does not lead to, such as
+    /// a restored copy of the cluster that still lists this address.
+    fn would_join_unlisted_group(&self, hello: &PeerHello) -> bool {
+        let group = hello.claim.as_ref().and_then(|claim| claim.group);
+        let state = self.state();
+        let is_listed = state.members.peers().contains_key(&hello.address)
+            || state.reports.values().any(|report| report.group == group);
+        group.is_some() && self.store().group().is_none() && !is_listed
+    }
+
     /// Returns whether the process that sent `hello` has a connection already.
     fn is_connected(&self, hello: &PeerHello) -> bool {
         self.links().get(NodeId(hello.id)).is_some_and(|link| link.incarnation == hello.incarnation)
@@ -243,6 +253,12 @@ impl ClusterHub {
         let result = secure::respond(stream, &self.options().psk, &self.hello().await?).await;
         let session = result.map_err(|error| error.to_string())?;
         self.ensure_same_group(&session.0).map_err(|error| error.to_string())?;
+        if self.would_join_unlisted_group(&session.0) {
+            let address = &session.0.address;
+            return Err(format!(
+                "{address} is not in the member list, so this node does not join its Raft group"
+            ));
+        }
         Ok(session)
     }
 

@@ -90,6 +90,7 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_cluster::subject", &["muster_cluster::request_handlers"]),
     ("muster_access::guard", &["muster_access::authenticator"]),
     ("muster_server::overview", &["muster_server::status"]),
+    ("muster_raft::store::lag", &["muster_server::node::fitness"]),
 ];
 
 /// Validated and normalised directives for `EnvFilter`.

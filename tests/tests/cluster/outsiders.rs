@@ -82,6 +82,20 @@ fn clusters_that_share_a_secret_and_list_each_other_exchange_no_data() {
 }
 
 #[test]
+fn empty_node_joins_only_a_cluster_that_it_lists() {
+    let cluster = Cluster::start_partial(2, 3);
+    let settings = cluster.invite(2);
+    cluster.write_member_list(2, &[2]);
+    let empty = Node::with(settings);
+    never(Duration::from_secs(4), || {
+        let status = empty.get(READINESS).status;
+        ensure(status == 503, || format!("readiness is {status}"))
+    });
+    cluster.write_member_list(2, &[0, 1, 2]);
+    wait_for_fitness(&empty, "fit");
+}
+
+#[test]
 fn removed_member_that_still_runs_withdraws_and_all_say_why() {
     let cluster = Cluster::start_with(3, |config| config.text("access", "clients", "login"));
     let index = wait_for_leader(&cluster, 3);
