@@ -23,8 +23,7 @@ fn member_that_has_not_joined_refuses_remote_administration() {
     let config = cluster.invite(1).text("access", "clients", "login");
     let outsider = Node::with(config.text("cluster", "secret", "Marked-Secret of another cluster"));
     let members = "/nacos/v3/admin/core/cluster/node/list";
-    // It cannot know yet who may log in.
-    assert_eq!(send_as_remote(&outsider, "GET", members), 503);
+    assert_eq!(send_as_remote(&outsider, "GET", members), 403);
     assert_eq!(outsider.get(members).status, 200);
 }
 
