@@ -100,7 +100,7 @@ fn manifest_value(manifest: &str, key: &str) -> Option<String> {
 
 /// Tells Cargo to rerun this script when an input of a component changes.
 fn watch_inputs(root: &Path, plugins: &[PluginCrate]) {
-    for path in ["Cargo.toml", "Cargo.lock", "wit", "sdk/src", "sdk/wit", "sdk/Cargo.toml"] {
+    for path in ["Cargo.toml", "Cargo.lock", "wit", "sdk/src", "sdk/wit", "sdk/Cargo.toml", "host/spring"] {
         println!("cargo::rerun-if-changed={}", root.join(path).display());
     }
     for plugin in plugins {

@@ -3,48 +3,40 @@
 //! The reference is the parser that Java clients use, not the format's standard: content that it reads is
 //! never an error. Spring parses first and resolves placeholders afterwards, so a placeholder is ordinary
 //! text here. The references are:
-//! - YAML: Spring Boot 3.2 and later, with SnakeYAML 2
-//! - JSON: Spring Cloud Alibaba, with Jackson
-//! - properties: `java.util.Properties.load`
+//! - YAML, JSON and properties: see [`muster_spring::Format`]
 //! - XML: the JDK's parser, without namespaces
 //! - TOML: the standard, with placeholders allowed; Spring has no parser for it
 //!
 //! Aliases and entities are not expanded, so time and memory are linear in the content. Only TOML is parsed
 //! into a tree, so its size is limited. `cases.rs` has the expected results, and
-//! `tests/tests/java_parsers.rs` compares them, and random edits of them, with the real parsers.
+//! `tests/tests/java_parsers` compares them, and random edits of them, with the real parsers.
 
 #[cfg(test)]
 mod cases;
-mod error;
-mod json;
-mod properties;
 mod toml;
 mod xml;
-mod yaml;
 
-pub use error::ContentSyntaxError;
 use muster_core::config::ConfigType;
-
-/// Maximum number of keys, attributes, anchors or entities tracked per table. Errors among later ones are not
-/// detected.
-const MAX_TRACKED_NAMES: usize = 50_000;
+pub use muster_spring::ContentSyntaxError;
+use muster_spring::{Format, check};
 
 /// Returns a syntax error that would keep clients from parsing `text` as `kind`, if one is found.
 pub fn find_error(kind: ConfigType, text: &str) -> Option<ContentSyntaxError> {
-    let check = match kind {
-        ConfigType::Json => json::check,
-        ConfigType::Yaml => yaml::check,
-        ConfigType::Xml => xml::check,
-        ConfigType::Toml => toml::check,
-        ConfigType::Properties => properties::check,
+    let checked = match kind {
+        ConfigType::Json => check(Format::Json, text),
+        ConfigType::Yaml => check(Format::Yaml, text),
+        ConfigType::Properties => check(Format::Properties, text),
+        ConfigType::Xml => xml::check(text),
+        ConfigType::Toml => toml::check(text),
         ConfigType::Text | ConfigType::Html | ConfigType::Unset => return None,
     };
-    check(text).err().map(|error| error.locate(text))
+    checked.err().map(|error| error.locate(text))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use muster_spring::MAX_TRACKED_NAMES;
     use proptest::prelude::*;
 
     fn position(kind: ConfigType, text: &str) -> Option<(usize, usize)> {

@@ -1,10 +1,14 @@
 //! Applies a compiled schema to a document.
 
-use crate::node::{MAX_DEPTH, Node, Value, parse_number};
+mod keys;
+
+use crate::convert::{convert, has_type};
 use crate::schema::{Bound, Measure, Rule, Schema, SchemaId};
+use crate::shape::Shape;
 use muster_sdk::config_validator::Finding;
+use muster_spring::{MAX_DEPTH, Node, Value};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::{Display, Write as _};
 
 /// Maximum number of nested subschemas. Only a cycle of references reaches it.
@@ -12,23 +16,43 @@ const MAX_NESTED_SCHEMAS: usize = 5 * MAX_DEPTH;
 /// Maximum length of a value in a message.
 const MAX_QUOTED_CHARS: usize = 80;
 
-/// Returns the errors in `document`. If `converts`, text becomes the type that the schema asks for, and text with a
-/// placeholder is always valid.
-pub(crate) fn evaluate(schema: &Schema<'_>, document: &Node, converts: bool) -> Result<Vec<Finding>, String> {
-    let (path, findings) = (String::new(), Vec::new());
-    let mut run =
-        Evaluation { schema, converts, path, findings, placeholders: 0, depth: 0, has_cycle: false };
+/// Returns the errors in `document`. If it `is_partial`, a missing key is none.
+pub(crate) fn evaluate(
+    schema: &Schema<'_>,
+    document: &Node,
+    is_partial: bool,
+) -> Result<Vec<Finding>, String> {
+    let mut run = Evaluation {
+        schema,
+        converts: schema.is_spring,
+        is_partial,
+        path: String::new(),
+        findings: Vec::new(),
+        unset: BTreeSet::new(),
+        unknowns: 0,
+        depth: 0,
+        has_cycle: false,
+    };
     run.check(0, document);
+    if !run.unset.is_empty() {
+        // Only now does every `required` know which keys count as missing.
+        run.findings.clear();
+        run.check(0, document);
+    }
     if run.has_cycle { Err("a $ref refers to itself".to_owned()) } else { Ok(run.findings) }
 }
 
 struct Evaluation<'a> {
     schema: &'a Schema<'a>,
+    /// Whether values become the type that the schema asks for.
     converts: bool,
+    is_partial: bool,
     path: String,
     findings: Vec<Finding>,
-    /// Number of values that have passed because they are placeholders.
-    placeholders: usize,
+    /// The lines and names of the empty entries that Spring does not bind.
+    unset: BTreeSet<(usize, String)>,
+    /// Number of checks that have passed because a value is not known.
+    unknowns: usize,
     depth: usize,
     has_cycle: bool,
 }
@@ -41,33 +65,9 @@ fn quote(value: &impl Display) -> String {
     text
 }
 
-fn has_type(value: &Value, name: &str) -> bool {
-    match value {
-        Value::Null => name == "null",
-        Value::Bool(_) => name == "boolean",
-        Value::Number(number) => name == "number" || (name == "integer" && number.fract() == 0.0),
-        Value::Text(_) => name == "string",
-        Value::List(_) => name == "array",
-        Value::Map(_) => name == "object",
-    }
-}
-
-/// Converts text to a type as Spring does. Returns `None` for strings.
-fn convert(text: &str, line: usize, name: &str) -> Option<Value> {
-    let text = text.trim();
-    let is_any = |words: [&str; 4]| words.iter().any(|word| text.eq_ignore_ascii_case(word));
-    Some(match name {
-        "integer" | "number" => Value::Number(parse_number(text)?),
-        "boolean" if is_any(["true", "yes", "on", "1"]) => Value::Bool(true),
-        "boolean" if is_any(["false", "no", "off", "0"]) => Value::Bool(false),
-        "null" if text.is_empty() => Value::Null,
-        "object" if text.is_empty() => Value::Map(BTreeMap::new()),
-        "array" => {
-            let item = |item: &str| Node { line, value: Value::Text(item.trim().to_owned()) };
-            Value::List(text.split(',').filter(|_| !text.is_empty()).map(item).collect())
-        }
-        _ => return None,
-    })
+/// Explains a value that YAML has changed.
+fn origin(node: &Node) -> String {
+    node.written.as_ref().map(|written| format!(" (written as {})", quote(written))).unwrap_or_default()
 }
 
 impl Evaluation<'_> {
@@ -76,43 +76,50 @@ impl Evaluation<'_> {
     }
 
     fn reject(&mut self, node: &Node, expected: &str) {
-        self.fail(node, format!("must {expected}, not {}", quote(&node.value)));
+        self.fail(node, format!("must {expected}, not {}{}", quote(&node.value), origin(node)));
     }
 
-    fn at_key(&mut self, key: &str, check: impl FnOnce(&mut Self)) {
-        let length = self.path.len();
-        self.path.extend([if length == 0 { "" } else { "." }, key]);
-        check(self);
-        self.path.truncate(length);
-    }
-
-    /// Returns whether `node` is valid, or `None` if that depends on a placeholder.
+    /// Returns whether `node` is valid, or `None` if that depends on an unknown value.
     fn is_valid(&mut self, id: SchemaId, node: &Node) -> Option<bool> {
-        let (findings, placeholders) = (self.findings.len(), self.placeholders);
+        let (findings, unknowns) = (self.findings.len(), self.unknowns);
         self.check(id, node);
         let is_valid = self.findings.drain(findings..).count() == 0;
-        (!is_valid || self.placeholders == placeholders).then_some(is_valid)
+        (!is_valid || self.unknowns == unknowns).then_some(is_valid)
     }
 
     fn check(&mut self, id: SchemaId, node: &Node) {
         self.has_cycle |= self.depth > MAX_NESTED_SCHEMAS;
-        let subschema = &self.schema.subschemas[id];
+        let (subschema, shape) = (&self.schema.subschemas[id], self.schema.shapes[id]);
         if self.has_cycle {
             return;
-        } else if let [Rule::Never] = subschema.rules[..] {
+        } else if subschema.is_never() {
             return self.fail(node, "is not allowed by the schema".to_owned());
         }
         let mut node = Cow::Borrowed(node);
-        if let (true, Value::Text(text)) = (self.converts, &node.value) {
-            if text.split_once("${").is_some_and(|(_, rest)| rest.contains('}')) {
-                self.placeholders += 1;
-                return;
+        if self.converts {
+            let types: &[&str] = match (&subschema.types[..], shape) {
+                ([], Shape::List) => &["array"],
+                ([], Shape::Map) => &["object"],
+                (types, _) => types,
+            };
+            match (&node.value, node.get("")) {
+                (Value::Unknown(_), _) => return self.unknowns += 1,
+                (Value::Either(values), _) => return values.iter().for_each(|value| self.check(id, value)),
+                (_, Some(value)) if !matches!(shape, Shape::Map | Shape::Any) => {
+                    return self.check(id, value);
+                }
+                _ => {}
             }
-            let names = subschema.types.iter().take_while(|name| **name != "string");
-            let mut converted =
-                names.filter_map(|name| convert(text, node.line, name).filter(|value| has_type(value, name)));
-            if let Some(value) = converted.next() {
-                node = Cow::Owned(Node { line: node.line, value });
+            let keeps_type = |name: &str| matches!(name, "string" | "object") && has_type(&node.value, name);
+            if let Some(value) =
+                types.iter().take_while(|name| !keeps_type(name)).find_map(|name| convert(&node, name))
+            {
+                node = Cow::Owned(node.with_value(value));
+            } else if shape == Shape::List
+                && node.children().iter().all(Node::has_index)
+                && let Some(index) = node.first_gap()
+            {
+                return self.fail(&node, format!("must have indices without gaps, but [{index}] is missing"));
             }
         }
         if !subschema.types.is_empty() && !subschema.types.iter().any(|name| has_type(&node.value, name)) {
@@ -154,7 +161,7 @@ impl Evaluation<'_> {
                 branch.into_iter().for_each(|id| self.check(id, node));
             }
             (_, Value::List(items)) => self.apply_to_list(rule, node, items),
-            (_, Value::Map(entries)) => self.apply_to_map(rule, node, entries),
+            (_, Value::Map(_)) => self.apply_to_map(rule, node),
             _ => {}
         }
     }
@@ -192,50 +199,21 @@ impl Evaluation<'_> {
         }
     }
 
-    fn apply_to_map(&mut self, rule: &Rule<'_>, node: &Node, entries: &BTreeMap<String, Node>) {
-        match rule {
-            Rule::Properties { named, patterns, rest } => {
-                for (key, child) in entries {
-                    let matching =
-                        patterns.iter().filter(|(pattern, _)| pattern.is_match(key)).map(|(_, id)| id);
-                    let own = named
-                        .binary_search_by_key(&key.as_str(), |(name, _)| name)
-                        .ok()
-                        .map(|at| &named[at].1);
-                    let mut schemas = own.into_iter().chain(matching).peekable();
-                    let rest = rest.as_ref().filter(|_| schemas.peek().is_none());
-                    self.at_key(key, |run| schemas.chain(rest).for_each(|id| run.check(*id, child)));
-                }
-            }
-            Rule::PropertyNames(id) => {
-                for (key, child) in entries {
-                    self.at_key(key, |run| {
-                        run.check(*id, &Node { line: child.line, value: Value::Text(key.clone()) })
-                    });
-                }
-            }
-            Rule::Required { keys, with } if with.is_none_or(|with| entries.contains_key(with)) => {
-                for key in keys.iter().filter(|key| !entries.contains_key(**key)) {
-                    let message =
-                        with.map_or("is required".to_owned(), |with| format!("is required with {with}"));
-                    self.at_key(key, |run| run.fail(node, message));
-                }
-            }
-            Rule::DependentSchema(key, id) if entries.contains_key(*key) => self.check(*id, node),
-            _ => {}
-        }
-    }
-
     fn check_limit(&mut self, node: &Node, measure: Measure, bound: Bound, limit: f64) {
         let (actual, unit) = match (measure, &node.value) {
-            (Measure::Number, Value::Number(number)) => (Some(*number), ""),
-            (Measure::Number, Value::Text(text)) if self.converts => (parse_number(text.trim()), ""),
-            (Measure::Characters, Value::Text(text)) => (Some(text.chars().count() as f64), " characters"),
-            (Measure::Items, Value::List(items)) => (Some(items.len() as f64), " items"),
-            (Measure::Keys, Value::Map(entries)) => (Some(entries.len() as f64), " keys"),
+            (Measure::Number, Value::Number(number)) => (*number, ""),
+            (Measure::Number, Value::Text(_)) if self.converts => match convert(node, "number") {
+                Some(Value::Number(number)) => (number, ""),
+                _ => return,
+            },
+            (Measure::Characters, Value::Text(text)) => (text.chars().count() as f64, " characters"),
+            (Measure::Items, Value::List(items)) => (items.len() as f64, " items"),
+            (Measure::Keys, Value::Map(_)) if self.is_partial && matches!(bound, Bound::AtLeast) => {
+                return self.unknowns += 1;
+            }
+            (Measure::Keys, Value::Map(_)) => (self.entries(node).len() as f64, " keys"),
             _ => return,
         };
-        let Some(actual) = actual else { return };
         let (holds, relation) = match bound {
             Bound::AtLeast => (actual >= limit, "at least"),
             Bound::AtMost => (actual <= limit, "at most"),
@@ -246,25 +224,29 @@ impl Evaluation<'_> {
         };
         if !holds {
             let verb = if unit.is_empty() { "be" } else { "have" };
-            self.fail(node, format!("must {verb} {relation} {limit}{unit}, not {actual}"));
+            self.fail(node, format!("must {verb} {relation} {limit}{unit}, not {actual}{}", origin(node)));
         }
     }
 
     fn equals(&self, node: &Node, expected: &Value) -> bool {
         match (&node.value, expected) {
             (Value::Text(text), Value::Text(other)) => text == other,
-            (Value::Text(text), _) if self.converts => {
+            (Value::Unknown(_), _) => true,
+            (Value::Either(values), _) => values.iter().all(|value| self.equals(value, expected)),
+            (Value::Text(_), _) if self.converts => {
                 let name =
                     ["number", "boolean", "null", "array"].into_iter().find(|name| has_type(expected, name));
-                let converted = name.and_then(|name| convert(text, node.line, name));
-                converted.is_some_and(|value| self.equals(&Node { line: node.line, value }, expected))
+                let converted = name.and_then(|name| convert(node, name));
+                converted.is_some_and(|value| self.equals(&node.with_value(value), expected))
             }
             (Value::List(items), Value::List(others)) => {
                 items.len() == others.len() && items.iter().zip(others).all(|(a, b)| self.equals(a, &b.value))
             }
             (Value::Map(entries), Value::Map(others)) => {
-                entries.keys().eq(others.keys())
-                    && entries.values().zip(others.values()).all(|(a, b)| self.equals(a, &b.value))
+                let has = |other: &Node| {
+                    self.entry(node, &other.key).is_some_and(|own| self.equals(own, &other.value))
+                };
+                entries.len() == others.len() && others.iter().all(has)
             }
             (Value::Number(number), Value::Number(other)) => number == other,
             (Value::Bool(value), Value::Bool(other)) => value == other,

@@ -3,18 +3,17 @@
 //! The schema is evaluated here, because the existing crates bring URL and Unicode tables that would make the
 //! component several times larger, and can neither report lines nor convert scalars as Spring does.
 
+mod convert;
 mod evaluate;
-mod json;
-mod node;
-mod properties;
+mod mistakes;
 mod schema;
-mod spring;
-mod yaml;
+mod shape;
 
+use evaluate::evaluate;
 use muster_sdk::config_validator::*;
-use node::{Node, SyntaxError};
+use muster_spring::{ContentSyntaxError, Format, Node, Profile, read_plain, read_profiles};
 use schema::Schema;
-use std::collections::BinaryHeap;
+use std::collections::BTreeSet;
 
 /// Maximum number of findings. One more gives the number of the rest.
 const MAX_FINDINGS: usize = 1_000;
@@ -25,7 +24,7 @@ pub struct JsonSchema;
 impl ConfigValidator for JsonSchema {
     fn describe() -> Descriptor {
         let summary = "checks YAML, properties and JSON against a JSON Schema";
-        let style = "spring nests dotted keys and converts values; plain does neither";
+        let style = "spring checks the values that Spring binds; plain those that are written";
         Descriptor::new("json-schema", env!("CARGO_PKG_VERSION"), summary)
             .setting(Setting::choice("style", &["spring", "plain"], style).default("spring"))
     }
@@ -34,76 +33,89 @@ impl ConfigValidator for JsonSchema {
         let Some(rules) = &change.rules else {
             return Err(Fault::Unsupported("there is no schema; set `rules` in the [[validator]]".into()));
         };
-        let invalid = |reason| Fault::Unsupported(format!("the schema is invalid: {reason}"));
         let source = parse_schema(rules).map_err(invalid)?;
-        let schema = Schema::compile(&source).map_err(invalid)?;
+        let schema = Schema::compile(&source, settings.text("style") != "plain").map_err(invalid)?;
+        let mistake = mistakes::find(&schema);
         if change.content.is_empty() {
-            return Ok(Vec::new());
+            return mistake.map_or(Ok(Vec::new()), |mistake| Err(invalid(mistake)));
         }
-        let is_spring = settings.text("style") != "plain";
-        let documents = match parse_content(change, is_spring)? {
-            Ok(documents) => documents,
-            Err(SyntaxError { line, message }) => {
-                return Ok(vec![Finding::error("", format!("cannot be parsed: {message}")).at_line(line)]);
+        let Some(format) = Format::of(&change.data_id, &change.format) else {
+            let reason =
+                format!("cannot read the type {}; publish it as yaml, properties or json", change.format);
+            return Err(Fault::Unsupported(reason));
+        };
+        let mut findings = match find_errors(&schema, format, &change.content) {
+            Ok(findings) => findings,
+            Err(Failure::Schema(reason)) => return Err(invalid(reason)),
+            Err(Failure::Content(ContentSyntaxError { line, message, .. })) => {
+                vec![Finding::error("", format!("cannot be parsed: {message}")).at_line(line)]
             }
         };
-        // A heap needs less code than a sort.
-        let mut sorted = BinaryHeap::new();
-        for document in documents {
-            for Finding { line, path, message, .. } in
-                evaluate::evaluate(&schema, &document, is_spring).map_err(invalid)?
-            {
-                sorted.push((line, path, message));
-            }
-        }
-        let to_finding = |(line, path, message)| Finding { is_error: true, line, path, message };
-        let mut findings: Vec<_> = sorted.into_sorted_vec().into_iter().map(to_finding).collect();
-        // Later documents repeat the errors of the first.
-        findings.dedup();
         if findings.len() > MAX_FINDINGS {
             let rest = findings.drain(MAX_FINDINGS..).count();
             findings.push(Finding::error("", format!("has {rest} more errors")));
         }
+        // A stored schema keeps working as it did.
+        findings.extend(
+            mistake.map(|mistake| Finding::warning("", format!("the schema has a mistake: {mistake}"))),
+        );
         Ok(findings)
     }
 }
 
 muster_sdk::export_config_validator!(JsonSchema);
 
-fn without_byte_order_mark(text: &str) -> &str {
-    text.trim_start_matches('\u{feff}')
+fn invalid(reason: String) -> Fault {
+    Fault::Unsupported(format!("the schema is invalid: {reason}"))
 }
 
 fn parse_schema(text: &str) -> Result<Node, String> {
-    let text = without_byte_order_mark(text);
-    let parsed =
-        if text.trim_start().starts_with('{') { json::parse(text, true) } else { yaml::parse(text, true) };
-    let documents = parsed.map_err(|SyntaxError { line, message }| format!("line {line}: {message}"))?;
+    let is_json = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
+    let parsed = read_plain(if is_json { Format::Json } else { Format::Yaml }, text);
+    let documents =
+        parsed.map_err(|ContentSyntaxError { line, message, .. }| format!("line {line}: {message}"))?;
     let [document] = documents.try_into().map_err(|_| "it must be one document")?;
     Ok(document)
 }
 
-type Documents = Box<dyn Iterator<Item = Node>>;
-
-fn parse_content(change: &Change, is_spring: bool) -> Result<Result<Documents, SyntaxError>, Fault> {
-    let text = without_byte_order_mark(&change.content);
-    let parse = |format: &str| match format {
-        "yaml" | "yml" => Some(yaml::parse(text, !is_spring)),
-        "json" => Some(json::parse(text, !is_spring)),
-        "properties" => Some(properties::parse(text, is_spring)),
-        _ => None,
-    };
-    // Applications go by the extension, whatever type the publisher chose.
-    let extension = change.data_id.rsplit_once('.').map(|(_, extension)| extension.to_ascii_lowercase());
-    let Some(parsed) = extension.as_deref().and_then(parse).or_else(|| parse(&change.format)) else {
-        let reason =
-            format!("cannot read the type {}; publish it as yaml, properties or json", change.format);
-        return Err(Fault::Unsupported(reason));
-    };
-    Ok(parsed.and_then(|documents| -> Result<Documents, _> {
-        Ok(if is_spring { Box::new(spring::profiles(documents)?) } else { Box::new(documents.into_iter()) })
-    }))
+enum Failure {
+    Schema(String),
+    Content(ContentSyntaxError),
 }
 
+/// Returns the errors in the order of their lines. One that only a profile has names the profile.
+fn find_errors(schema: &Schema<'_>, format: Format, text: &str) -> Result<Vec<Finding>, Failure> {
+    let mut errors = BTreeSet::new();
+    let mut check = |root: &Node, profile: &str, is_partial| {
+        for Finding { line, path, message, .. } in
+            evaluate(schema, root, is_partial).map_err(Failure::Schema)?
+        {
+            let mut error = (line, path, message);
+            if !profile.is_empty() && !errors.contains(&error) {
+                error.2 += &format!(" in the profile {profile}");
+            }
+            errors.insert(error);
+        }
+        Ok(())
+    };
+    if schema.is_spring {
+        for profile in read_profiles(format, text).map_err(Failure::Content)? {
+            let Profile { name, is_partial, root } = profile.map_err(Failure::Content)?;
+            check(&root, &name, is_partial)?;
+        }
+    } else {
+        read_plain(format, text)
+            .map_err(Failure::Content)?
+            .iter()
+            .try_for_each(|root| check(root, "", false))?;
+    }
+    Ok(errors
+        .into_iter()
+        .map(|(line, path, message)| Finding { is_error: true, line, path, message })
+        .collect())
+}
+
+#[cfg(test)]
+mod cases;
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,9 @@
 //! Checks a JSON Schema (draft 7 to 2020-12) and compiles it to rules.
 
-use crate::node::{Node, Value};
+use crate::shape::{self, Shape};
+use muster_spring::{Node, Value, canonical, elements};
 use regex_lite::Regex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BinaryHeap};
 
 /// Index of a subschema. The root is 0.
 pub(crate) type SchemaId = usize;
@@ -14,6 +15,13 @@ pub(crate) struct Subschema<'a> {
     /// The allowed types, in the order in which text is converted to them. Empty allows all.
     pub(crate) types: Vec<&'static str>,
     pub(crate) rules: Vec<Rule<'a>>,
+}
+
+impl Subschema<'_> {
+    /// Returns whether this is the schema `false`.
+    pub(crate) fn is_never(&self) -> bool {
+        matches!(self.rules[..], [Rule::Never])
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -49,12 +57,7 @@ pub(crate) enum Rule<'a> {
         max: f64,
     },
     UniqueItems,
-    Properties {
-        /// Sorted by key.
-        named: Vec<(&'a str, SchemaId)>,
-        patterns: Vec<(Regex, SchemaId)>,
-        rest: Option<SchemaId>,
-    },
+    Properties(Properties),
     PropertyNames(SchemaId),
     /// Keys that are required, always or if another one is present.
     Required {
@@ -75,12 +78,42 @@ pub(crate) enum Rule<'a> {
     },
 }
 
+pub(crate) struct Properties {
+    /// Sorted by key, which is [`relaxed`] in the style `spring`.
+    named: Vec<(String, SchemaId)>,
+    pub(crate) patterns: Vec<(Regex, SchemaId)>,
+    pub(crate) rest: Option<SchemaId>,
+}
+
+impl Properties {
+    fn named_from(&self, key: &str) -> &[(String, SchemaId)] {
+        &self.named[self.named.partition_point(|(other, _)| other.as_str() < key)..]
+    }
+
+    pub(crate) fn named(&self, key: &str) -> impl Iterator<Item = SchemaId> {
+        self.named_from(key).iter().take_while(move |(other, _)| other == key).map(|(_, id)| *id)
+    }
+
+    pub(crate) fn has_keys_below(&self, key: &str) -> bool {
+        let prefix = format!("{key}.");
+        self.named_from(&prefix).first().is_some_and(|(other, _)| other.starts_with(&prefix))
+    }
+}
+
+/// Returns the form that all spellings of a dotted key share.
+pub(crate) fn relaxed(key: &str) -> String {
+    elements(key).map(canonical).collect::<Vec<_>>().join(".")
+}
+
 pub(crate) struct Schema<'a> {
+    /// Whether it is applied to the values that Spring binds.
+    pub(crate) is_spring: bool,
     pub(crate) subschemas: Vec<Subschema<'a>>,
+    pub(crate) shapes: Vec<Shape>,
     root: &'a Node,
     /// The source of each subschema, by address and in order. Some may not be compiled yet.
     ids: BTreeMap<usize, SchemaId>,
-    sources: Vec<&'a Node>,
+    pub(crate) sources: Vec<&'a Node>,
 }
 
 fn invalid(node: &Node, problem: &str) -> String {
@@ -91,7 +124,7 @@ fn list(node: &Node) -> Result<&[Node], String> {
     if let Value::List(items) = &node.value { Ok(items) } else { Err(invalid(node, "expected an array")) }
 }
 
-fn map(node: &Node) -> Result<&BTreeMap<String, Node>, String> {
+fn map(node: &Node) -> Result<&[Node], String> {
     if let Value::Map(entries) = &node.value { Ok(entries) } else { Err(invalid(node, "expected an object")) }
 }
 
@@ -109,6 +142,17 @@ fn texts(node: &Node) -> Result<Vec<&str>, String> {
 
 fn regex(node: &Node, pattern: &str) -> Result<Regex, String> {
     Regex::new(pattern).map_err(|error| invalid(node, &format!("unsupported pattern: {error}")))
+}
+
+fn percent_decode(text: &str) -> String {
+    let mut parts = text.split('%');
+    let mut bytes = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        let byte = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        bytes.push(byte.unwrap_or(b'%'));
+        bytes.extend_from_slice(&part.as_bytes()[if byte.is_some() { 2 } else { 0 }..]);
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
 }
 
 fn types(node: &Node) -> Result<Vec<&'static str>, String> {
@@ -137,13 +181,15 @@ fn limit(keyword: &str) -> Option<(Measure, Bound)> {
 }
 
 impl<'a> Schema<'a> {
-    pub(crate) fn compile(root: &'a Node) -> Result<Self, String> {
-        let mut schema = Self { subschemas: Vec::new(), root, ids: BTreeMap::new(), sources: Vec::new() };
+    pub(crate) fn compile(root: &'a Node, is_spring: bool) -> Result<Self, String> {
+        let (subschemas, shapes, sources) = (Vec::new(), Vec::new(), Vec::new());
+        let mut schema = Self { is_spring, subschemas, shapes, root, ids: BTreeMap::new(), sources };
         schema.id(root);
         while let Some(&source) = schema.sources.get(schema.subschemas.len()) {
             let compiled = schema.subschema(source)?;
             schema.subschemas.push(compiled);
         }
+        schema.shapes = shape::infer(&schema.subschemas);
         Ok(schema)
     }
 
@@ -169,11 +215,11 @@ impl<'a> Schema<'a> {
             compiled.rules.extend((!is_allowed).then_some(Rule::Never));
             return Ok(compiled);
         }
-        for (keyword, value) in map(node)? {
+        for value @ Node { key: keyword, .. } in map(node)? {
             match keyword.as_str() {
                 "type" => compiled.types = types(value)?,
                 "dependencies" | "dependentRequired" | "dependentSchemas" => {
-                    for (key, dependent) in map(value)? {
+                    for dependent @ Node { key, .. } in map(value)? {
                         compiled.rules.push(match dependent.value {
                             Value::List(_) => Rule::Required { keys: texts(dependent)?, with: Some(key) },
                             _ => Rule::DependentSchema(key, self.id(dependent)),
@@ -235,16 +281,22 @@ impl<'a> Schema<'a> {
     fn properties(&mut self, node: &'a Node) -> Result<Option<Rule<'a>>, String> {
         let entries =
             |keyword| node.get(keyword).map(map).transpose().map(|entries| entries.into_iter().flatten());
-        let (mut named, mut patterns) = (Vec::new(), Vec::new());
-        for (key, schema) in entries("properties")? {
-            named.push((key.as_str(), self.id(schema)));
+        // A heap needs less code than a sort.
+        let (mut named, mut patterns) = (BinaryHeap::new(), Vec::new());
+        for schema in entries("properties")? {
+            let key = if self.is_spring { relaxed(&schema.key) } else { schema.key.clone() };
+            named.push((key, self.id(schema)));
         }
-        for (pattern, schema) in entries("patternProperties")? {
-            patterns.push((regex(schema, pattern)?, self.id(schema)));
+        for schema in entries("patternProperties")? {
+            patterns.push((regex(schema, &schema.key)?, self.id(schema)));
         }
         let rest = self.child(node, "additionalProperties");
         let is_empty = named.is_empty() && patterns.is_empty() && rest.is_none();
-        Ok((!is_empty).then_some(Rule::Properties { named, patterns, rest }))
+        Ok((!is_empty).then_some(Rule::Properties(Properties {
+            named: named.into_sorted_vec(),
+            patterns,
+            rest,
+        })))
     }
 
     /// Follows a JSON pointer within this schema.
@@ -254,7 +306,7 @@ impl<'a> Schema<'a> {
         let pointer = pointer
             .ok_or_else(|| invalid(reference, "$ref must point into this schema, like #/$defs/port"))?;
         let step = |node: &'a Node, key: &str| node.get(&key.replace("~1", "/").replace("~0", "~"));
-        let target = pointer.split('/').skip(1).try_fold(self.root, step);
+        let target = percent_decode(pointer).split('/').skip(1).try_fold(self.root, step);
         target.ok_or_else(|| invalid(reference, &format!("#{pointer} does not exist")))
     }
 }

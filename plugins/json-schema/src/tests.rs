@@ -21,7 +21,7 @@ fn run(style: &str, schema: &str, name: &str, content: &str) -> Result<Vec<Strin
     let findings = JsonSchema::inspect(&Change::new(name, content).with_rules(schema), &settings)?;
     Ok(findings
         .iter()
-        .map(|found| format!("{} {}: {}", found.line.unwrap(), found.path, found.message))
+        .map(|found| format!("{} {}: {}", found.line.unwrap_or(0), found.path, found.message))
         .collect())
 }
 
@@ -56,6 +56,8 @@ fn every_spelling_of_the_same_settings_gets_the_same_findings() {
 fn spring_style_converts_text_and_accepts_placeholders() {
     let content = "db.url=${URL}\ndb.pool-size=${PORT:80}\ndb.tls=Yes\ndb.ports=\nlog.a=1\nlog.a.b=2";
     assert_eq!(spring("a.properties", content), [""; 0]);
+    let list = r##"{"additionalProperties": {"$ref": "#/$defs/list"}, "$defs": {"list": {"items": {"maximum": 1}}}}"##;
+    assert_eq!(run("spring", list, "a.yaml", "a.b: 1,2").unwrap(), ["1 a.b[1]: must be at most 1, not 2"]);
     let plain = run("plain", SCHEMA, "a.yaml", "db: {url: 'jdbc:', pool-size: '5'}\ndb.tls: 7");
     assert_eq!(plain.unwrap(), ["1 db.pool-size: must be of type integer, not \"5\""]);
     let schema = r#"{"additionalProperties": {"not": {"const": 1}, "oneOf": [{"type": "integer"}, {"type": "string"}]}}"#;
@@ -63,16 +65,58 @@ fn spring_style_converts_text_and_accepts_placeholders() {
 }
 
 #[test]
-fn later_documents_are_merged_over_the_first() {
-    let yaml = "db: {url: 'jdbc:', ports: [1, 0]}\n---\ndb.pool-size: 0\n---\ndb: {ports: [300]}\n---\n";
+fn verdicts_follow_what_spring_binds() {
+    for (kind, schema, content, expected) in cases::CASES {
+        let findings = run("spring", schema, &format!("a.{kind}"), content).unwrap().join("\n");
+        assert!(
+            findings.contains(expected) && findings.is_empty() == expected.is_empty(),
+            "{content:?}: {findings}"
+        );
+    }
+}
+
+#[test]
+fn each_profile_is_checked_over_the_documents_without_one() {
+    let on =
+        |profiles: &str, rest: &str| format!("---\nspring.config.activate.on-profile: {profiles}\n{rest}\n");
+    let yaml = [
+        "db.ports: [1, 0]\n",
+        &on("a, b", "db.pool-size: 0"),
+        &on("a | c", "db: {url: 'jdbc:', ports: [300]}"),
+        &on("'!a & b'", "db.tls: 7"),
+        "---\ndb.tls: true\n---\n",
+    ];
     let expected = [
         "1 db.ports[1]: must be at least 1, not 0",
-        "3 db.pool-size: must be at least 1, not 0",
-        "5 db.ports[0]: must be at most 200, not 300",
+        "4 db.pool-size: must be at least 1, not 0 in the profile a",
+        "4 db.pool-size: must be at least 1, not 0 in the profile b",
+        "7 db.ports[0]: must be at most 200, not 300 in the profile a",
+        "7 db.ports[0]: must be at most 200, not 300 in the profile c",
+        "12 db.url: is required in the profile b",
     ];
-    assert_eq!(spring("a.yaml", yaml), expected);
-    let properties = "db.url=x\n#---\ndb.url=jdbc:";
-    assert_eq!(spring("a.properties", properties), ["1 db.url: must match ^jdbc:, not \"x\""]);
+    assert_eq!(spring("a.yaml", &yaml.concat()), expected);
+    assert_eq!(spring("a.properties", "db.url=x\n#---\ndb.url=jdbc:"), [""; 0]);
+    let legacy = "db.url=jdbc:\n#---\nspring.profiles=a\ndb.url=x\n#---\nspring.profiles=b\ndb.url=jdbc:";
+    assert_eq!(spring("a.properties", legacy), ["4 db.url: must match ^jdbc:, not \"x\" in the profile a"]);
+}
+
+#[test]
+fn dotted_keys_of_the_schema_and_of_maps_span_levels() {
+    let schema = r#"{"additionalProperties": false, "required": ["a.tls.max-age"],
+        "properties": {"a.tls": {"type": "boolean"}, "a.tls.max-age": {"type": "integer"}, "a.ids[0]": {"const": 1},
+            "lists": {"additionalProperties": {"type": "array", "maxItems": 1}}},
+        "patternProperties": {"^x\\..*size$": {"maximum": 5}}}"#;
+    let findings = |content| run("spring", schema, "a.properties", content).unwrap();
+    assert_eq!(findings("a.tls=on\na.tls.maxAge=1\na.ids[0]=1\nx.y.size=5\nlists.b.c[0]=1"), [""; 0]);
+    let expected = [
+        "1 a.tls: must be of type boolean, not \"2\"",
+        "1 a.tls.max-age: is required",
+        "3 a.tls.b: is not allowed by the schema",
+        "4 x.y.size: must be at most 5, not 6",
+        "5 x.z: is not allowed by the schema",
+        "6 lists.b.c: must have at most 1 items, not 2",
+    ];
+    assert_eq!(findings("a.tls=2\na.tls.maxAge=\na.tls.b=1\nx.y.size=6\nx.z=1\nlists.b.c=1,2"), expected);
 }
 
 #[test]
@@ -111,6 +155,7 @@ fn each_keyword_accepts_and_rejects() {
         (r#""anyOf": [{"const": 1}, {"const": 2}]"#, "2", "3"),
         (r#""oneOf": [{"minimum": 1}, {"minimum": 2}]"#, "1", "2"),
         (r#""if": {"minimum": 5}, "then": {"const": 7}, "else": {"const": 1}"#, "7", "2"),
+        (r##""$ref": "#/$defs/a%20b~1%25", "$defs": {"a b/%": {"const": 1}}"##, "1", "2"),
         (r##""type": "array", "items": {"$ref": "#"}"##, "[[[]]]", "[[1]]"),
     ] {
         let count = |content| run("plain", &format!("{{{schema}}}"), "a.json", content).unwrap().len();
@@ -121,13 +166,18 @@ fn each_keyword_accepts_and_rejects() {
 #[test]
 fn a_schema_that_cannot_be_enforced_is_a_fault() {
     for (schema, expected) in [
-        ("{\n\"type\": }", "line 2: expected a value"),
+        ("{\n\"type\": }", "line 2: expected value"),
         ("type: int", "type must be one of"),
         (r#"{"properties": {"a": {"maximum": "5"}}}"#, "expected a number"),
         (r#"{"pattern": "(?=a)"}"#, "unsupported pattern"),
         (r#"{"$ref": "other.json"}"#, "must point into this schema"),
         (r##"{"$ref": "#/$defs/a"}"##, "does not exist"),
         (r#"{"unevaluatedProperties": false}"#, "is not supported"),
+        (r#"{"properties": {}}, "required": ["a"]}"#, "trailing characters"),
+        (r#"{"properties": {"a": {"maximun": 5}}}"#, "maximun is not a keyword; did you mean maximum?"),
+        ("aditionalProperites: false", "did you mean additionalProperties?"),
+        (r##"{"$ref": "#"}"##, "refers to itself"),
+        (r##"{"items": {"anyOf": [{"not": {"$ref": "#/items"}}]}}"##, "refers to itself"),
     ] {
         let fault = format!("{:?}", run("spring", schema, "a.yaml", "").unwrap_err());
         assert!(fault.contains(expected), "{fault}");
@@ -137,15 +187,60 @@ fn a_schema_that_cannot_be_enforced_is_a_fault() {
 }
 
 #[test]
+fn a_stored_schema_with_a_misspelt_keyword_keeps_working() {
+    let change = Change::new("a.yaml", "a: 1").with_rules("requierd: [b]");
+    let findings = JsonSchema::inspect(&change, &Settings::default()).unwrap();
+    assert!(matches!(&findings[..], [one] if !one.is_error && one.message.ends_with("mean required?")));
+    let annotated =
+        "{id: a, x-type: b, note: c, title: d, default: 1, format: e, properties: {maximun: true}}";
+    assert_eq!(run("spring", &format!("--- {annotated}"), "a.yaml", "").unwrap(), [""; 0]);
+}
+
+#[test]
+fn large_content_within_the_limits_is_checked() {
+    let numbered = |piece: fn(usize) -> String| (0..30_000).map(piece).collect::<String>();
+    for (name, content) in [
+        ("a.yaml", numbered(|n| format!("k{n}: ${{db.url}}\n---\n")) + "db.url: 'jdbc:'\ndb.tls: 7"),
+        ("a.properties", numbered(|n| format!("db.ports[{n}]=1\n")) + "db.url=jdbc:\ndb.tls=7"),
+    ] {
+        let findings = spring(name, &content);
+        assert!(
+            findings.len() == 1 && findings[0].contains("db.tls: must be of type boolean"),
+            "{findings:?}"
+        );
+    }
+}
+
+#[test]
 fn unreadable_content_is_a_finding() {
     let level = |n: usize| format!("a{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9));
     let aliases = format!("a0: &a0 x\n{}", (1..12).map(level).collect::<String>());
+    let lines = |count, line: fn(usize) -> String| (1..=count).map(line).collect::<String>();
+    let profiles = |count| lines(count, |n| format!("#---\nspring.profiles=p{n}\n"));
     for (name, content, expected) in [
+        (
+            "a.yaml",
+            "a0: &a0 []\n".to_owned() + &lines(200, |n| format!("a{n}: &a{n} [*a{}]\n", n - 1)),
+            "deeper than",
+        ),
+        (
+            "a.yaml",
+            "a0: &a0 {}\n".to_owned()
+                + &lines(40, |n| format!("a{n}: &a{n} {{<<: [*a{0}, *a{0}]}}\n", n - 1)),
+            "too many values",
+        ),
+        ("a.properties", lines(40, |n| format!("a{n}=${{a{}}}\n", n + 1)), "placeholders nest"),
+        ("a.properties", lines(30, |n| format!("a{n}=${{a{0}:}}${{a{0}:}}\n", n + 1)), "too many values"),
+        ("a.properties", format!("a={}\nb={}", "x".repeat(2_000), "${a}".repeat(2_000)), "more than 1 MiB"),
+        ("a.properties", profiles(101), "more than 100 profiles"),
+        ("a.properties", format!("a={}\n{}", "x".repeat(1 << 20), profiles(100)), "too many values"),
+        ("a.properties", "a".repeat(5_000), "longer than 4 KiB"),
+        ("a.yaml", "a: 1\na: 2".to_owned(), "duplicate key"),
         ("a.yaml", aliases, "too many values"),
         ("a.yaml", "a: &a [*a]".to_owned(), "its own parent"),
         ("a.yaml", "a: [".to_owned(), "cannot be parsed"),
-        ("a.json", "[".repeat(10_000), "deeper than"),
-        ("a.json", "{\"a\": 1,}".to_owned(), "expected a key"),
+        ("a.json", "[".repeat(10_000), "levels of nesting"),
+        ("a.json", "{\"a\": 1,}".to_owned(), "trailing comma"),
         ("a.properties", "a.".repeat(10_000), "deeper than"),
         ("a.properties", "a=\\u12".to_owned(), "four hexadecimal digits"),
     ] {

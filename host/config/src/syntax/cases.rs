@@ -1,4 +1,4 @@
-//! Contents with the verdict of the Java parser for their type. `tests/tests/java_parsers.rs` includes this file and
+//! Contents with the verdict of the Java parser for their type. `tests/tests/java_parsers` includes this file and
 //! checks the verdicts against the real parsers.
 
 /// The type, and content that Java reads.

@@ -1,6 +1,6 @@
 //! TOML by its standard. Placeholders (`${…}`, `@…@`) may stand for keys and values.
 
-use super::error::{ParseResult, fail};
+use muster_spring::{ParseResult, fail};
 use std::borrow::Cow;
 use std::iter::{once, successors};
 use toml::de::DeTable;

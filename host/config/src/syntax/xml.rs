@@ -2,8 +2,7 @@
 //!
 //! Declarations in a DOCTYPE are only searched for the names of entities, and no entity is expanded or fetched.
 
-use super::MAX_TRACKED_NAMES;
-use super::error::{ParseResult, fail};
+use muster_spring::{MAX_TRACKED_NAMES, ParseResult, fail};
 use std::collections::HashSet;
 
 const PREDEFINED_ENTITIES: [&str; 5] = ["amp", "lt", "gt", "quot", "apos"];

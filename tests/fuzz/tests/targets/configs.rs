@@ -6,6 +6,7 @@ use muster_config::syntax::find_error;
 use muster_core::config::{ConfigKey, ConfigType, PublishMetadata};
 use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
+use muster_spring::{Format, Node, check, read_plain, read_profiles};
 use std::io::{Cursor, Write};
 
 /// Calls `property` with the index of one of `literals` and a mutation of it.
@@ -92,20 +93,39 @@ fn mutated_group_keys() {
     });
 }
 
+fn assert_children_are_found(node: &Node) {
+    for child in node.children() {
+        assert!(node.get(&child.key).is_some_and(|found| std::ptr::eq(found, child)), "{node:?}");
+        assert_children_are_found(child);
+    }
+}
+
+/// Asserts that values are read only from content that passes the syntax check, and that each has a key of its own.
+fn assert_values_are_consistent(format: Format, text: &str) {
+    let profiles = read_profiles(format, text).into_iter().flatten().flatten().map(|profile| profile.root);
+    for root in profiles.chain(read_plain(format, text).unwrap_or_default()) {
+        assert!(check(format, text.trim_start_matches('\u{feff}')).is_ok());
+        assert_children_are_found(&root);
+    }
+}
+
 #[test]
 fn mutated_content() {
     const KINDS: [ConfigType; 5] =
         [ConfigType::Json, ConfigType::Yaml, ConfigType::Xml, ConfigType::Toml, ConfigType::Properties];
     const LITERALS: [&str; 5] = [
         r#"{"a": [1, "\u00e9", {"b": "${B:1}"} /* c */]} // d"#,
-        "a: &x {b: [1, '@v@']}\nc: *x\nd: |\n  é\n---\n- ? e\n  : f\n",
+        "a: &x {b: [1_0, '@v@']}\nc.A[0]: *x\nd: |\n  é\n---\nspring.profiles: p|!q\n<<: {g: \"\\u00e9${a.b[0]:${d}}\"}\nc:\n- ? e\n  : 1:30.5\n",
         "<?xml version=\"1.0\"?>\n<!DOCTYPE a [<!ENTITY e 'x'>]>\n<a b=\"${c}\">&e;<![CDATA[é]]></a>",
         "[a.b]\nc = [1, \"é\", {d = ${D}}]\n[[e]]\nf = 1979-05-27\n",
-        "a = \\u00e9 \\\n  ${b}\n",
+        "a = \\u00e9 \\\n  ${b}\nb[0].c=${a:1}\n#---\nspring.profiles=p\nB.0=1\n",
     ];
     assert!(KINDS.into_iter().zip(LITERALS).all(|(kind, literal)| find_error(kind, literal).is_none()));
     fuzz_mutations!(LITERALS, |which: usize, text: &str| {
         let lines = text.split(['\n', '\r']).count() + 1;
         assert!(find_error(KINDS[which], text).is_none_or(|error| (1..=lines).contains(&error.line)));
+        if let Some(format) = Format::of("", KINDS[which].as_str()) {
+            assert_values_are_consistent(format, text);
+        }
     });
 }

@@ -1,8 +1,10 @@
-//! Compares the node's syntax check with the parsers of Java clients. Needs `java` and the jars that
-//! `clients/spring-cloud` installs.
+//! Compares the node's syntax check with the parsers of Java clients, and `json-schema` with Spring's binder. Needs `java`
+//! and the jars that `clients/spring-cloud` installs.
 
-#[path = "../../host/config/src/syntax/cases.rs"]
+mod binder;
+#[path = "../../../host/config/src/syntax/cases.rs"]
 mod cases;
+mod generate;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -23,8 +25,28 @@ const INSERTIONS: &[&str] = &[
     "<!--", "//", "/*",
 ];
 
-/// Returns, for each type and content, `ok` or the error of Java's parser.
-fn java_verdicts(contents: &[(&str, String)]) -> Vec<String> {
+/// A xorshift generator with a fixed seed.
+struct Random(u64);
+
+impl Random {
+    fn new() -> Self {
+        Self(SEED)
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        self.0 as usize % limit
+    }
+
+    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        choices[self.below(choices.len())]
+    }
+}
+
+/// Runs a Java program of this directory, and returns its line for each type and content.
+fn run_java(program: &str, contents: &[(&str, String)]) -> Vec<String> {
     let jars = build_dir().parent().expect("target/<profile>").join("clients/spring-cloud/dependency");
     assert!(jars.exists(), "no {}: tests/run installs the clients", jars.display());
     let dir = TempDir::with_prefix("muster-parsers-").expect("a temporary directory");
@@ -33,7 +55,7 @@ fn java_verdicts(contents: &[(&str, String)]) -> Vec<String> {
     std::fs::write(&input, lines.collect::<String>()).expect("written");
     let mut java = Command::new("java");
     java.args(["-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp"]).arg(jars.join("*"));
-    java.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/java_parsers/Verdicts.java"))
+    java.arg(format!("{}/tests/java_parsers/{program}.java", env!("CARGO_MANIFEST_DIR")))
         .arg(&input)
         .arg(&output);
     run(&mut java, JAVA_DEADLINE);
@@ -56,7 +78,7 @@ fn publish(node: &Node, kind: &str, text: &str) -> Reply {
 fn java_and_the_node_agree_with_the_table() {
     let readable = READABLE.iter().map(|(kind, text)| (*kind, (*text).to_owned()));
     let unreadable = UNREADABLE.iter().map(|(kind, text, ..)| (*kind, (*text).to_owned()));
-    let verdicts = java_verdicts(&readable.chain(unreadable).collect::<Vec<_>>());
+    let verdicts = run_java("Verdicts", &readable.chain(unreadable).collect::<Vec<_>>());
     let (readable_verdicts, unreadable_verdicts) = verdicts.split_at(READABLE.len());
     let node = strict_node();
     for ((kind, text), verdict) in READABLE.iter().zip(readable_verdicts) {
@@ -71,29 +93,19 @@ fn java_and_the_node_agree_with_the_table() {
 
 #[test]
 fn edited_content_that_java_reads_is_never_refused() {
-    let mut state = SEED;
-    // xorshift
-    let mut random_below = |limit: usize| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state as usize % limit
-    };
+    let mut random = Random::new();
     let mut contents = Vec::new();
     for _ in 0..EDITED_CONTENTS {
-        let (kind, text) = READABLE[random_below(READABLE.len())];
+        let (kind, text) = random.pick(READABLE);
         // Strip the byte order mark: the node rejects it before a properties key, although Java accepts it.
         let mut text: Vec<char> = text.trim_start_matches('\u{feff}').chars().collect();
-        for _ in 0..=random_below(2) {
-            let start = random_below(text.len() + 1);
-            text.splice(
-                start..text.len().min(start + random_below(3)),
-                INSERTIONS[random_below(INSERTIONS.len())].chars(),
-            );
+        for _ in 0..=random.below(2) {
+            let start = random.below(text.len() + 1);
+            text.splice(start..text.len().min(start + random.below(3)), random.pick(INSERTIONS).chars());
         }
         contents.push((kind, String::from_iter(text)));
     }
-    let verdicts = java_verdicts(&contents);
+    let verdicts = run_java("Verdicts", &contents);
     let readable: Vec<_> = contents.iter().zip(verdicts).filter(|(_, verdict)| verdict == "ok").collect();
     assert!(readable.len() > EDITED_CONTENTS / 10, "Java reads only {} of them", readable.len());
     let node = strict_node();

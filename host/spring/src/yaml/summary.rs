@@ -1,11 +1,13 @@
 //! A summary of a parsed node: enough to detect duplicate keys and invalid merges.
 
+use crate::scalar::{boolean, is_null};
+
 /// Longer keys are not compared, because aliases could make that take quadratic time.
 const MAX_COMPARED_KEY_BYTES: usize = 1024;
 
 /// Two scalars that are equal here are equal keys in Java. The reverse does not always hold, as for `1` and `0x1`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) enum Node<'a> {
+pub(super) enum Summary<'a> {
     Null,
     Bool(bool),
     /// The key `<<`.
@@ -17,16 +19,14 @@ pub(super) enum Node<'a> {
     Other,
 }
 
-impl<'a> Node<'a> {
+impl<'a> Summary<'a> {
     /// Resolves a scalar without quotes by the rules of YAML 1.1.
     pub(super) fn plain(text: &'a str) -> Self {
         match text {
-            "" | "~" | "null" | "Null" | "NULL" => Self::Null,
-            "true" | "True" | "TRUE" | "yes" | "Yes" | "YES" | "on" | "On" | "ON" => Self::Bool(true),
-            "false" | "False" | "FALSE" | "no" | "No" | "NO" | "off" | "Off" | "OFF" => Self::Bool(false),
+            _ if is_null(text) => Self::Null,
             "<<" => Self::Merge,
             _ if text.starts_with(|c| matches!(c, '0'..='9' | '+' | '-' | '.')) => Self::Raw(text),
-            _ => Self::String(text),
+            _ => boolean(text).map_or(Self::String(text), Self::Bool),
         }
     }
 

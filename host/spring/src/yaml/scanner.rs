@@ -1,6 +1,6 @@
 //! The lexical part of YAML: white space, comments and scalars.
 
-use crate::syntax::error::{ParseResult, fail};
+use crate::error::{ParseResult, fail};
 
 /// A position in the content.
 #[derive(Clone, Copy)]
@@ -9,6 +9,15 @@ pub(super) struct Mark {
     pub(super) line: usize,
     /// Starts at 1, so that 0 is the indentation of the document itself.
     pub(super) column: usize,
+}
+
+/// The parts of a scalar that starts with `|` or `>`.
+#[derive(Clone, Copy)]
+pub(super) struct BlockScalar<'a> {
+    /// The indicators, such as `|-`.
+    pub(super) header: &'a str,
+    pub(super) indentation: usize,
+    pub(super) body: &'a str,
 }
 
 pub(super) struct Scanner<'a> {
@@ -162,9 +171,12 @@ impl<'a> Scanner<'a> {
     }
 
     /// Scans a scalar that starts with `|` or `>`, in a collection at `indent`.
-    pub(super) fn block_scalar(&mut self, indent: usize) -> ParseResult {
+    pub(super) fn block_scalar(&mut self, indent: usize) -> ParseResult<BlockScalar<'a>> {
         let min_column = indent.max(1) + 1;
-        let column = match self.block_scalar_header()? {
+        let header = self.rest().split(is_blank).next().unwrap_or_default();
+        let increment = self.block_scalar_header()?;
+        let start = self.mark.offset;
+        let column = match increment {
             Some(increment) => min_column + increment - 1,
             None => self.detect_indentation().max(min_column),
         };
@@ -172,9 +184,10 @@ impl<'a> Scanner<'a> {
             while self.mark.column < column && self.eat(' ') {}
             match self.peek() {
                 Some(c) if self.mark.column == column || is_break(c) => self.skip_line(),
-                _ => return Ok(()),
+                _ => break,
             }
         }
+        Ok(BlockScalar { header, indentation: column - 1, body: &self.text[start..self.mark.offset] })
     }
 
     /// Returns the indentation indicator, if there is one.
@@ -209,6 +222,8 @@ impl<'a> Scanner<'a> {
 
     fn skip_line(&mut self) {
         self.take_while(|c| !is_break(c));
-        self.advance();
+        if self.advance() == Some('\r') {
+            self.eat('\n');
+        }
     }
 }

@@ -1,16 +1,18 @@
-//! YAML as Spring Boot reads it with SnakeYAML: a recursive-descent parser that builds nothing.
+//! YAML as Spring Boot reads it with SnakeYAML: a recursive-descent parser.
 //!
 //! SnakeYAML differs from YAML 1.2, and from libyaml, in what it accepts: tabs, escapes, the indentation of quoted and
 //! bracketed values, names of anchors, `?` and `:` in brackets. No library predicts it in both directions.
 
-mod node;
 mod scanner;
+mod summary;
+mod text;
 
-use super::MAX_TRACKED_NAMES;
-use super::error::{ParseResult, fail};
-use node::Node;
+use crate::MAX_TRACKED_NAMES;
+use crate::error::{ParseResult, fail};
+use crate::tree::{ItemId, Kind, Tree};
 use scanner::{Mark, Scanner, is_blank, is_break};
 use std::collections::{HashMap, HashSet};
+use summary::Summary;
 
 /// SnakeYAML's default `nestingDepthLimit`, plus the root. It also bounds the recursion here.
 const MAX_OPEN_COLLECTIONS: usize = 51;
@@ -35,7 +37,7 @@ const STANDARD_TAGS: [&str; 13] = [
 
 const MISPLACED: &str = "unexpected text; check the indentation, and the quotes of the value before it";
 
-pub(super) fn check(text: &str) -> ParseResult {
+pub(crate) fn parse(text: &str, tree: &mut Tree) -> ParseResult {
     if let Some(offset) = text.find(|c| !is_printable(c)) {
         return fail(offset, "YAML does not allow this control character");
     }
@@ -43,7 +45,7 @@ pub(super) fn check(text: &str) -> ParseResult {
     // Spring's decoder skips one byte order mark, and SnakeYAML another.
     let _ = scanner.eat('\u{feff}') && scanner.eat('\u{feff}');
     let anchors = HashMap::new();
-    YamlParser { scanner, anchors, depth: 0, last_line: 0, is_merging: false, has_tag_directive: false }
+    YamlParser { scanner, tree, anchors, depth: 0, last_line: 0, is_merging: false, has_tag_directive: false }
         .stream()
 }
 
@@ -55,12 +57,12 @@ fn is_printable(c: char) -> bool {
 #[derive(Clone, Copy, Default)]
 struct NodeProperties<'a> {
     anchor: Option<&'a str>,
-    has_tag: bool,
+    tag: Option<&'a str>,
 }
 
 impl NodeProperties<'_> {
     fn is_empty(self) -> bool {
-        self.anchor.is_none() && !self.has_tag
+        self.anchor.is_none() && self.tag.is_none()
     }
 }
 
@@ -77,9 +79,12 @@ enum BlockContext {
     ExplicitIndicator,
 }
 
+/// Each function that returns a [`Summary`] also pushes that node onto the tree.
 struct YamlParser<'a> {
     scanner: Scanner<'a>,
-    anchors: HashMap<&'a str, Node<'a>>,
+    tree: &'a mut Tree,
+    /// An anchor has no item until its node is complete.
+    anchors: HashMap<&'a str, (Summary<'a>, Option<ItemId>)>,
     /// Number of open collections.
     depth: usize,
     /// The line on which the previous token ended.
@@ -116,23 +121,24 @@ impl<'a> YamlParser<'a> {
     }
 
     /// Parses a node of the block collection at column `indent`.
-    fn block_node(&mut self, indent: usize, after: BlockContext) -> ParseResult<Node<'a>> {
+    fn block_node(&mut self, indent: usize, after: BlockContext) -> ParseResult<Summary<'a>> {
         let mut properties = NodeProperties::default();
         loop {
-            let start = self.scanner.mark;
+            let (start, height) = (self.scanner.mark, self.tree.height());
             let is_compact = matches!(after, BlockContext::Dash | BlockContext::ExplicitIndicator)
                 && properties.is_empty();
             let may_open = self.starts_line() || is_compact;
             if !self.continues_block(indent, after) {
-                return Ok(self.finish(properties, Node::Null));
+                let node = self.empty();
+                return Ok(self.finish(properties, node));
             }
             if may_open && self.scanner.is_at("-") {
-                self.nested(|parser| parser.block_sequence(start.column))?;
-                return Ok(self.finish(properties, Node::Other));
+                self.nested(start, height, Kind::List, |parser| parser.block_sequence(start.column))?;
+                return Ok(self.finish(properties, Summary::Other));
             }
             if may_open && self.scanner.is_at("?") {
-                self.nested(|parser| parser.block_mapping(start.column, None))?;
-                return Ok(self.finish(properties, Node::Other));
+                self.nested(start, height, Kind::Map, |parser| parser.block_mapping(start.column, None))?;
+                return Ok(self.finish(properties, Summary::Other));
             }
             // Properties on the line of a key belong to the key, and earlier ones to its mapping.
             let same_line = self.properties(true)?;
@@ -149,8 +155,10 @@ impl<'a> YamlParser<'a> {
                     .fail("unexpected ':'; quote a value that contains ': ', or check the indentation");
             }
             let key = self.finish(same_line, node);
-            self.nested(|parser| parser.block_mapping(start.column, Some((start, key))))?;
-            return Ok(self.finish(properties, Node::Other));
+            self.nested(start, height, Kind::Map, |parser| {
+                parser.block_mapping(start.column, Some((start, key)))
+            })?;
+            return Ok(self.finish(properties, Summary::Other));
         }
     }
 
@@ -171,7 +179,7 @@ impl<'a> YamlParser<'a> {
     }
 
     /// Parses a mapping. `first` is its first key, if that had to be parsed to recognise the mapping.
-    fn block_mapping(&mut self, column: usize, first: Option<(Mark, Node<'a>)>) -> ParseResult {
+    fn block_mapping(&mut self, column: usize, first: Option<(Mark, Summary<'a>)>) -> ParseResult {
         let mut keys = HashSet::new();
         let value =
             |parser: &mut Self| parser.consume(1).and_then(|()| parser.block_node(column, BlockContext::Key));
@@ -201,7 +209,7 @@ impl<'a> YamlParser<'a> {
     }
 
     /// Parses `? key` and its optional `: value`.
-    fn explicit_entry(&mut self, keys: &mut HashSet<Node<'a>>, column: usize) -> ParseResult {
+    fn explicit_entry(&mut self, keys: &mut HashSet<Summary<'a>>, column: usize) -> ParseResult {
         let start = self.scanner.mark;
         self.consume(1)?;
         let key = self.block_node(column, BlockContext::ExplicitIndicator)?;
@@ -213,7 +221,7 @@ impl<'a> YamlParser<'a> {
                 // SnakeYAML takes a scalar for the value even without the colon.
                 parser.block_content(column, NodeProperties::default())
             } else {
-                Ok(Node::Null)
+                Ok(parser.empty())
             }
         })
     }
@@ -229,10 +237,10 @@ impl<'a> YamlParser<'a> {
     /// Checks the key of a mapping's entry, and parses its value.
     fn entry(
         &mut self,
-        keys: &mut HashSet<Node<'a>>,
+        keys: &mut HashSet<Summary<'a>>,
         start: Mark,
-        key: Node<'a>,
-        value: impl FnOnce(&mut Self) -> ParseResult<Node<'a>>,
+        key: Summary<'a>,
+        value: impl FnOnce(&mut Self) -> ParseResult<Summary<'a>>,
     ) -> ParseResult {
         let mut is_new =
             || if keys.len() < MAX_TRACKED_NAMES { keys.insert(key) } else { !keys.contains(&key) };
@@ -240,25 +248,26 @@ impl<'a> YamlParser<'a> {
             return fail(start.offset, "duplicate key");
         }
         let was_merging = self.is_merging;
-        self.is_merging |= key == Node::Merge;
+        self.is_merging |= key == Summary::Merge;
         let value = value(self)?;
         self.is_merging = was_merging;
-        if key == Node::Merge && value != Node::Other && !was_merging {
+        if key == Summary::Merge && value != Summary::Other && !was_merging {
             return fail(start.offset, "'<<' needs a mapping, such as *name");
         }
         Ok(())
     }
 
     /// Parses what follows the properties of a node in a block, unless that is a block collection.
-    fn block_content(&mut self, indent: usize, properties: NodeProperties<'a>) -> ParseResult<Node<'a>> {
+    fn block_content(&mut self, indent: usize, properties: NodeProperties<'a>) -> ParseResult<Summary<'a>> {
         match self.scanner.peek() {
             Some('|' | '>') => {
-                self.scanner.block_scalar(indent)?;
+                let (offset, scalar) = (self.scanner.mark.offset, self.scanner.block_scalar(indent)?);
+                self.tree.push(offset, || Kind::Text(text::block(scalar)));
                 // It has consumed its last line break.
                 self.last_line = 0;
-                self.scanner.skip_to_token().map(|()| Node::Other)
+                self.scanner.skip_to_token().map(|()| Summary::Other)
             }
-            _ if !properties.is_empty() && self.scanner.is_at(":") => Ok(Node::Null),
+            _ if !properties.is_empty() && self.scanner.is_at(":") => Ok(self.empty()),
             _ => self.content(indent, false, properties),
         }
     }
@@ -269,28 +278,49 @@ impl<'a> YamlParser<'a> {
         indent: usize,
         is_in_flow: bool,
         properties: NodeProperties<'a>,
-    ) -> ParseResult<Node<'a>> {
-        let start = self.scanner.mark;
+    ) -> ParseResult<Summary<'a>> {
+        let (start, height) = (self.scanner.mark, self.tree.height());
         let node = match self.scanner.peek() {
-            Some('[') => self.nested(|parser| parser.flow_collection(']')).map(|()| Node::Other)?,
-            Some('{') => self.nested(|parser| parser.flow_collection('}')).map(|()| Node::Other)?,
-            Some('"' | '\'') => Node::quoted(self.scanner.quoted_scalar()?),
-            Some('*') if properties.is_empty() => {
-                let name = self.anchor_name()?;
-                let unknown =
-                    || fail(start.offset, "no anchor has this name; quote a value that starts with '*'");
-                let untracked = (self.anchors.len() >= MAX_TRACKED_NAMES).then_some(Node::Other);
-                self.anchors.get(name).copied().or(untracked).map_or_else(unknown, Ok)?
+            Some(open @ ('[' | '{')) => {
+                let (kind, close): (fn(_) -> _, _) =
+                    if open == '[' { (Kind::List, ']') } else { (Kind::Map, '}') };
+                self.nested(start, height, kind, |parser| parser.flow_collection(close))?;
+                Summary::Other
             }
+            Some('"' | '\'') => {
+                let raw = self.scanner.quoted_scalar()?;
+                self.tree.push(start.offset, || Kind::Text(text::quoted(raw)));
+                Summary::quoted(raw)
+            }
+            Some('*') if properties.is_empty() => self.alias()?,
             Some('@') => return self.fail("quote a value that starts with '@'; only Maven replaces @name@"),
             _ if self.starts_plain_scalar(is_in_flow) => {
-                let text = self.scanner.plain_scalar(indent, is_in_flow);
-                self.last_line = start.line + text.matches(is_break).count();
-                return self.scanner.skip_to_token().map(|()| Node::plain(text));
+                let raw = self.scanner.plain_scalar(indent, is_in_flow);
+                self.tree.push(start.offset, || Kind::Literal(text::fold(raw, None)));
+                self.last_line = start.line + raw.matches(is_break).count();
+                return self.scanner.skip_to_token().map(|()| Summary::plain(raw));
             }
             _ => return self.fail("expected a value; quote one that starts with this character"),
         };
         self.consume(0).map(|()| node)
+    }
+
+    fn empty(&mut self) -> Summary<'a> {
+        self.tree.push(self.scanner.mark.offset, || Kind::Literal(String::new()));
+        Summary::Null
+    }
+
+    fn alias(&mut self) -> ParseResult<Summary<'a>> {
+        let (offset, name) = (self.scanner.mark.offset, self.anchor_name()?);
+        let untracked = (!self.has_room_for_anchor()).then_some((Summary::Other, None));
+        let Some((node, item)) = self.anchors.get(name).copied().or(untracked) else {
+            return fail(offset, "no anchor has this name; quote a value that starts with '*'");
+        };
+        match item {
+            Some(item) => self.tree.stack.push(item),
+            None => self.tree.push(offset, || Kind::Recursion),
+        }
+        Ok(node)
     }
 
     fn starts_plain_scalar(&self, is_in_flow: bool) -> bool {
@@ -324,8 +354,8 @@ impl<'a> YamlParser<'a> {
         Ok(())
     }
 
-    fn flow_entry(&mut self, keys: &mut HashSet<Node<'a>>, close: char) -> ParseResult {
-        let start = self.scanner.mark;
+    fn flow_entry(&mut self, keys: &mut HashSet<Summary<'a>>, close: char) -> ParseResult {
+        let (start, height) = (self.scanner.mark, self.tree.height());
         let is_explicit = self.scanner.peek() == Some('?');
         if is_explicit {
             self.consume(1)?;
@@ -334,21 +364,25 @@ impl<'a> YamlParser<'a> {
         let has_value = self.scanner.peek() == Some(':') && (is_explicit || self.is_at_colon_of(start));
         let value = |parser: &mut Self| match has_value {
             true => parser.consume(1).and_then(|()| parser.flow_node(true)),
-            false => Ok(Node::Null),
+            false => Ok(parser.empty()),
         };
         match close {
             '}' => self.entry(keys, start, key, value),
             // In a sequence, each pair is a mapping of its own.
-            _ if has_value => self.entry(&mut HashSet::new(), start, key, value),
+            _ if has_value || is_explicit => {
+                self.entry(&mut HashSet::new(), start, key, value)?;
+                self.tree.collect(height, start.offset, Kind::Map);
+                Ok(())
+            }
             _ => Ok(()),
         }
     }
 
-    fn flow_node(&mut self, may_be_empty: bool) -> ParseResult<Node<'a>> {
+    fn flow_node(&mut self, may_be_empty: bool) -> ParseResult<Summary<'a>> {
         let properties = self.properties(false)?;
         let is_empty = matches!(self.scanner.peek(), Some(',' | ':' | ']' | '}'));
         let node = match is_empty && (may_be_empty || !properties.is_empty()) {
-            true => Node::Null,
+            true => self.empty(),
             false => self.content(0, true, properties)?,
         };
         Ok(self.finish(properties, node))
@@ -362,10 +396,10 @@ impl<'a> YamlParser<'a> {
                 Some('&') if properties.anchor.is_none() => {
                     let name = self.anchor_name()?;
                     // The node may refer to itself.
-                    self.define_anchor(name, Node::Other);
+                    self.define_anchor(name, Summary::Other, None);
                     properties.anchor = Some(name);
                 }
-                Some('!') if !properties.has_tag => properties.has_tag = self.tag().map(|()| true)?,
+                Some('!') if properties.tag.is_none() => properties.tag = Some(self.tag()?),
                 _ => break,
             }
             self.consume(0)?;
@@ -378,27 +412,36 @@ impl<'a> YamlParser<'a> {
         later: NodeProperties<'a>,
         start: Mark,
     ) -> ParseResult<NodeProperties<'a>> {
-        if earlier.anchor.and(later.anchor).is_some() || (earlier.has_tag && later.has_tag) {
+        if earlier.anchor.and(later.anchor).is_some() || earlier.tag.and(later.tag).is_some() {
             return fail(start.offset, "a value can have only one anchor and one tag");
         }
-        Ok(NodeProperties {
-            anchor: earlier.anchor.or(later.anchor),
-            has_tag: earlier.has_tag || later.has_tag,
-        })
+        Ok(NodeProperties { anchor: earlier.anchor.or(later.anchor), tag: earlier.tag.or(later.tag) })
     }
 
     /// Applies the properties to a node that has been parsed.
-    fn finish(&mut self, properties: NodeProperties<'a>, node: Node<'a>) -> Node<'a> {
-        let node = if properties.has_tag { Node::Other } else { node };
-        if let Some(name) = properties.anchor.filter(|_| node != Node::Other) {
-            self.define_anchor(name, node);
+    fn finish(&mut self, properties: NodeProperties<'a>, node: Summary<'a>) -> Summary<'a> {
+        match properties.tag {
+            Some("str") => self.tree.retag(Kind::Text),
+            Some("!" | "null" | "bool" | "int" | "float" | "merge") => self.tree.retag(Kind::Literal),
+            _ => {}
+        }
+        let node = if properties.tag.is_some() { Summary::Other } else { node };
+        // An anchor within the node may have taken over the name.
+        if let Some(name) = properties.anchor
+            && self.anchors.get(name).is_none_or(|anchor| *anchor == (Summary::Other, None))
+        {
+            self.define_anchor(name, node, self.tree.stack.last().copied());
         }
         node
     }
 
-    fn define_anchor(&mut self, name: &'a str, node: Node<'a>) {
-        if self.anchors.len() < MAX_TRACKED_NAMES || self.anchors.contains_key(name) {
-            self.anchors.insert(name, node);
+    fn has_room_for_anchor(&self) -> bool {
+        self.anchors.len() < MAX_TRACKED_NAMES || self.tree.is_building()
+    }
+
+    fn define_anchor(&mut self, name: &'a str, node: Summary<'a>, item: Option<ItemId>) {
+        if self.has_room_for_anchor() || self.anchors.contains_key(name) {
+            self.anchors.insert(name, (node, item));
         }
     }
 
@@ -413,25 +456,33 @@ impl<'a> YamlParser<'a> {
         Ok(name)
     }
 
-    fn tag(&mut self) -> ParseResult {
+    /// Parses a tag, and returns it without the prefix of the standard ones.
+    fn tag(&mut self) -> ParseResult<&'a str> {
         let start = self.scanner.mark.offset;
         let tag = self.scanner.take_while(|c| !is_blank(c));
         let verbatim = || tag.strip_prefix("!<tag:yaml.org,2002:")?.strip_suffix('>');
-        let is_standard =
-            tag.strip_prefix("!!").or_else(verbatim).is_some_and(|name| STANDARD_TAGS.contains(&name));
-        if tag == "!" || is_standard || self.has_tag_directive || self.is_merging {
-            return Ok(());
+        let standard = tag.strip_prefix("!!").or_else(verbatim).filter(|name| STANDARD_TAGS.contains(name));
+        if tag == "!" || standard.is_some() || self.has_tag_directive || self.is_merging {
+            return Ok(standard.unwrap_or(tag));
         }
         fail(start, "Spring does not know this tag; quote a value that starts with '!'")
     }
 
-    fn nested(&mut self, collection: impl FnOnce(&mut Self) -> ParseResult) -> ParseResult {
+    /// Parses a collection at `start`, whose children are on the tree above `height`.
+    fn nested(
+        &mut self,
+        start: Mark,
+        height: usize,
+        kind: fn(Vec<ItemId>) -> Kind,
+        collection: impl FnOnce(&mut Self) -> ParseResult,
+    ) -> ParseResult {
         if self.depth == MAX_OPEN_COLLECTIONS {
             return self.fail("Spring does not read more than 50 levels of nesting");
         }
         self.depth += 1;
         collection(self)?;
         self.depth -= 1;
+        self.tree.collect(height, start.offset, kind);
         Ok(())
     }
 

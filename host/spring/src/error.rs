@@ -14,6 +14,12 @@ pub struct ContentSyntaxError {
     pub message: String,
 }
 
+impl ContentSyntaxError {
+    pub(crate) fn at_line(line: usize, message: &str) -> Self {
+        Self { line, column: 1, message: message.to_owned() }
+    }
+}
+
 impl fmt::Display for ContentSyntaxError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "line {}, column {}: {}", self.line, self.column, self.message)
@@ -22,20 +28,25 @@ impl fmt::Display for ContentSyntaxError {
 
 /// A syntax error at a byte offset. The message never quotes the content, which may hold secrets.
 #[derive(Debug)]
-pub(super) struct OffsetError {
+pub struct OffsetError {
     offset: usize,
     message: Cow<'static, str>,
 }
 
-pub(super) type ParseResult<T = ()> = Result<T, OffsetError>;
+/// The result of a parser.
+pub type ParseResult<T = ()> = Result<T, OffsetError>;
 
-pub(super) fn fail<T>(offset: usize, message: impl Into<Cow<'static, str>>) -> ParseResult<T> {
+/// Fails at a byte offset.
+///
+/// # Errors
+/// Always.
+pub fn fail<T>(offset: usize, message: impl Into<Cow<'static, str>>) -> ParseResult<T> {
     Err(OffsetError { offset, message: message.into() })
 }
 
 impl OffsetError {
     /// Converts the offset in `text` to a line and a column. Lines end with LF, CR LF or CR.
-    pub(super) fn locate(self, text: &str) -> ContentSyntaxError {
+    pub fn locate(self, text: &str) -> ContentSyntaxError {
         let (mut line, mut column, mut previous) = (1, 1, '\0');
         for (_, c) in text.char_indices().take_while(|(offset, _)| *offset < self.offset) {
             match c {
