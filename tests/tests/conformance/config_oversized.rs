@@ -77,7 +77,7 @@ fn syntax_checks_take_bounded_memory() {
         ("list.toml", format!("a=[{}]\na=1", repeated("1,")), "cannot be checked"),
         ("attributes.xml", format!("<a{}>", numbered(|n| format!(" a{n}=''"))), "not closed"),
         ("deep.xml", repeated("<a>"), "not closed"),
-        ("deep.json", repeated("["), "EOF"),
+        ("deep.json", repeated("["), "levels of nesting"),
         ("lines.properties", repeated("a\n") + "\\u", "hexadecimal"),
     ] {
         let request =
