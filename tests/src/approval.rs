@@ -1,10 +1,14 @@
 //! An approval rule for the group `G`, and the users who work under it.
 
 use crate::login::UserSession;
-use crate::{Config, Reply, encode};
+use crate::{Config, Reply, Request, encode};
+use serde_json::Value;
 
 /// The route of proposals.
 pub const RELEASE: &str = "/nacos/v3/admin/muster/config/release";
+
+/// The route of changes. Its dry run is at `/check` below it.
+pub const CHANGE: &str = "/nacos/v3/admin/muster/config/change";
 
 /// Adds the rule: `bob` approves, and `robot` and the key `deploy` are exempt.
 pub fn with_rule(config: Config) -> Config {
@@ -29,4 +33,11 @@ pub fn propose(author: &UserSession<'_>, data_id: &str, content: &str) -> String
 /// Asks to approve the proposal `id`.
 pub fn approve(approver: &UserSession<'_>, data_id: &str, id: &str) -> Reply {
     approver.send("PUT", &format!("{RELEASE}?groupName=G&dataId={data_id}&id={id}"))
+}
+
+/// Posts the JSON `body` as `user`.
+pub fn post_json(user: &UserSession<'_>, path: &str, body: &Value) -> Reply {
+    user.node.send(
+        &Request::new("POST", path).json(body).header("Authorization", &format!("Bearer {}", user.token)),
+    )
 }

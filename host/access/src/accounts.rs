@@ -287,6 +287,10 @@ impl AccountIndex {
         self.users.iter().map(|entry| (entry.key().clone(), entry.value().clone())).collect()
     }
 
+    pub(crate) fn has_role(&self, name: &str) -> bool {
+        self.roles.read().contains_key(name)
+    }
+
     pub(crate) fn roles(&self) -> BTreeMap<String, Role> {
         self.roles.read().clone()
     }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// Account name of the CLI when it signs with the node's key file.
-const CLI_ACCOUNT: &str = "command line";
+pub(crate) const CLI_ACCOUNT: &str = "command line";
 
 impl AccessControl {
     /// Returns whether anonymous remote callers may administer the cluster.

@@ -113,6 +113,18 @@ impl AccessControl {
         &self.0.renewals
     }
 
+    /// Returns whether a user or a provider's group has the role `name`.
+    pub fn is_role_assigned(&self, name: &str) -> bool {
+        self.0.accounts.has_role(name)
+    }
+
+    /// Returns whether the user or API key `name` no longer exists. That is not known of a provider's users.
+    pub fn is_removed(&self, name: &str) -> bool {
+        name != authenticator::CLI_ACCOUNT
+            && muster_core::access::Provider::of_account(name).is_none()
+            && self.0.accounts.account(name, self.0.clock.date()).is_none()
+    }
+
     /// Records the permission that each gRPC request requires, for display.
     pub fn set_grpc_requests(&self, grpc_requests: impl Iterator<Item = (&'static str, AccessRequirement)>) {
         self.0.grpc_requests.get_or_init(|| grpc_requests.collect());

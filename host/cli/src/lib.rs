@@ -342,10 +342,10 @@ mod tests {
     fn commands_that_print_data_have_an_output_format() {
         /// Commands that print only progress, a confirmation, or the content of a file.
         const ACTIONS: &str = "serve init completion man login logout backup restore create update delete \
-            service/check register deregister enable disable reset set rollback export bootstrap add remove password \
+            service/check register deregister enable disable drain reset set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
             accept rollout quarantine bind unbind label unlabel rebuild recover encrypt \
-            release/approve release/abort migration/switch migration/overwrite migration/end";
+            proposal/approve proposal/reject migration/switch migration/overwrite migration/end";
         fn visit(command: &clap::Command, parent: &str) {
             let name = command.get_name();
             let is_action = |action| action == name || action == format!("{parent}/{name}");

@@ -49,6 +49,11 @@ impl NodeError {
         matches!(self, Self::Rejected { status, .. } if [404, 405, 501].contains(&status.as_u16()))
     }
 
+    /// Returns whether the node has refused the request with `expected`.
+    pub(crate) fn has_code(&self, expected: muster_protocols::http::codes::ResultCode) -> bool {
+        matches!(self, Self::Rejected { code, .. } if *code == Some(expected.number.into()))
+    }
+
     pub(crate) fn is_not_found(&self) -> bool {
         // The client API reports it with status 200.
         matches!(self, Self::Rejected { status: StatusCode::OK | StatusCode::NOT_FOUND, code, .. }

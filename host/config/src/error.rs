@@ -3,13 +3,18 @@
 use crate::syntax::ContentSyntaxError;
 use muster_api::configs::ConfigFinding;
 use muster_core::approval::{ApprovalDenied, ApprovalRequired};
-use muster_core::config::{ConfigKey, ConfigType, InvalidConfig, QuotaExceeded};
+use muster_core::config::{
+    ConfigKey, ConfigType, InvalidConfig, MAX_CHANGE_BYTES, MAX_CHANGE_EDITS, MAX_PROPOSAL_BYTES,
+    MAX_PROPOSALS, QuotaExceeded,
+};
 use muster_core::migration::ReadOnly;
 use muster_core::validate::InvalidParam;
 use muster_raft::{GetError, ProposeError};
 
 /// Maximum number of findings in an error message or a header.
 const MAX_SUMMARISED_FINDINGS: usize = 5;
+/// Replaces a plugin's message about a secret, which may quote a value.
+pub(crate) const HIDDEN: &str = "the validator's message is hidden, because it may quote a secret";
 
 /// Formats the first findings on one line.
 pub(crate) fn summarise_findings(findings: &[ConfigFinding]) -> String {
@@ -19,9 +24,31 @@ pub(crate) fn summarise_findings(findings: &[ConfigFinding]) -> String {
     parts.join("; ")
 }
 
+/// Omits the keys in a secret: errors are logged, and in a malformed content a password may be taken for a key.
+fn summarise_refusal(findings: &[ConfigFinding]) -> String {
+    let mut findings = findings.to_vec();
+    findings.iter_mut().filter(|finding| finding.message == HIDDEN).for_each(|finding| finding.path.clear());
+    summarise_findings(&findings)
+}
+
 /// Error from publishing or another write.
 #[derive(Debug, thiserror::Error)]
 pub enum PublishError {
+    /// One of several edits is refused.
+    #[error("{0}: {1}")]
+    InEdit(ConfigKey, Box<Self>),
+    /// A change has two edits of one version.
+    #[error("it is listed twice")]
+    ListedTwice,
+    /// A change is too large to be atomic.
+    #[error(
+        "a change of several configurations can have at most {MAX_CHANGE_EDITS} edits and {} MiB: split it",
+        MAX_CHANGE_BYTES >> 20
+    )]
+    ChangeTooLarge,
+    /// The version to edit does not exist.
+    #[error("config data not exist")]
+    NotFound,
     /// The settings do not allow the name.
     #[error(transparent)]
     Name(#[from] InvalidParam),
@@ -37,7 +64,7 @@ pub enum PublishError {
         syntax_error: ContentSyntaxError,
     },
     /// A validator refuses the content.
-    #[error("validation failed: {}", summarise_findings(.0))]
+    #[error("validation failed: {}", summarise_refusal(.0))]
     Validation(Vec<ConfigFinding>),
     /// The blocking task that checks or hashes the content failed.
     #[error("failed to check the content's syntax")]
@@ -58,25 +85,21 @@ pub enum PublishError {
     #[error("approving your own proposal is for emergencies: give a reason, which the audit log records")]
     ReasonRequired,
     /// No waiting proposal has the id.
-    #[error(
-        "no proposal with this id is waiting: it was replaced, decided or superseded. See `muster config release show`"
-    )]
+    #[error("no proposal with this id is waiting: it has ended. See `muster config proposal show`")]
     ProposalOutdated,
-    /// Another author's proposal is waiting.
+    /// Another author's proposal is waiting, and a voter allows only one.
     #[error(
-        "another user's proposal for this configuration is waiting: it must be approved or aborted first"
+        "another user's proposal for this configuration is waiting: until every member is upgraded, it must end first"
     )]
     ProposalExists,
     /// The maximum number of proposals are waiting.
     #[error(
-        "at most {} proposals can wait, and half as many of one account: approve or abort some first",
-        muster_core::config::MAX_PROPOSALS
+        "at most {MAX_PROPOSALS} proposals with {} MiB can wait, and half of that from one account: approve or reject some first",
+        MAX_PROPOSAL_BYTES >> 20
     )]
     TooManyProposals,
     /// A voter may be unable to apply the change, for this reason.
-    #[error(
-        "comments, promotions, proposals and secrets need every member to be upgraded, so nothing was changed: {0}"
-    )]
+    #[error("this kind of change needs every member to be upgraded, so nothing was changed: {0}")]
     UpgradeRequired(String),
     /// The content is a secret, and cannot be encrypted.
     #[error(transparent)]
@@ -133,7 +156,7 @@ pub enum SecretError {
     },
     /// A proposal is older than the rule that selects its configuration.
     #[error(
-        "the proposal was stored in plain text, before this became a secret: propose it again, or reject it"
+        "the proposal was stored in plain text, before this became a secret: run `muster config encrypt` first"
     )]
     PlainProposal,
     /// The content exceeds the limit for secrets.

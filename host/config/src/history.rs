@@ -41,9 +41,13 @@ impl ConfigService {
         number: u64,
     ) -> Result<Option<(HistoryRecord, String)>, ReadError> {
         let Some(mut record) = self.stored_record(key, number).await? else { return Ok(None) };
-        integrity::verify_history(&self.store, number, &record).await?;
-        self.index.keyring().open_version(key, &mut record.version);
+        integrity::verify_history(&self.store, key, number).await?;
         let text = self.store.get(&RowKey::HistoryContent(number)).await?;
+        // If it was encrypted meanwhile, the text may not be that of this seal.
+        if self.stored_record(key, number).await?.is_some_and(|now| now.version.seal != record.version.seal) {
+            return Err(ReadError::Busy);
+        }
+        self.index.keyring().open_version(key, &mut record.version);
         Ok(match text {
             Some(Row::Text(text)) => {
                 let seal = record.version.seal.as_deref().filter(|_| !text.is_empty());

@@ -8,8 +8,8 @@ use crate::proposal_index::ProposalIndex;
 use arcstr::ArcStr;
 use dashmap::DashMap;
 use muster_core::config::{
-    ClientVersionStatus, Config, ConfigKey, ConfigReader, Md5, Namespace, Quota, QuotaExceeded, QuotaScope,
-    Quotas,
+    ClientVersionStatus, Config, ConfigKey, ConfigReader, Md5, Namespace, ProposedChange, Quota,
+    QuotaExceeded, QuotaScope, Quotas,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
@@ -136,10 +136,12 @@ impl RowObserver for ConfigIndex {
                     self.migration.set_base(key, Some(md5))
                 }
                 (RowKey::MigrationBase(key), _) => self.migration.set_base(key, None),
-                (RowKey::Proposal(key), Some(Row::Proposal(proposal))) => {
-                    self.proposals.set(key, Some(*proposal))
+                (RowKey::Proposal(key), Some(Row::Proposal(slot))) => {
+                    self.proposals
+                        .set(RowKey::Proposal(key.clone()), Some(ProposedChange::from_slot(key, *slot)));
                 }
-                (RowKey::Proposal(key), _) => self.proposals.set(key, None),
+                (key, Some(Row::ProposedChange(proposal))) => self.proposals.set(key, Some(*proposal)),
+                (key @ (RowKey::Proposal(_) | RowKey::ProposedChange(_)), _) => self.proposals.set(key, None),
                 _ => {}
             }
         }
@@ -373,6 +375,11 @@ impl ConfigIndex {
     pub fn by_ids(&self, ids: &HashSet<u64>) -> Vec<ConfigKey> {
         let matching = self.configs.iter().filter(|config| ids.contains(&config.id));
         matching.map(|config| config.key().clone()).collect()
+    }
+
+    /// Returns the display name of the namespace `id`, if it is declared.
+    pub fn namespace_name(&self, id: &str) -> Option<Box<str>> {
+        Some(self.namespaces.read().get(id)?.name.clone())
     }
 
     pub(super) fn namespaces(&self) -> Vec<(String, Namespace)> {

@@ -1,7 +1,7 @@
 //! Reports stored content that does not match its MD5 as corruption.
 
 use crate::{md5_of, version_of};
-use muster_core::config::{ConfigKey, HistoryRecord};
+use muster_core::config::ConfigKey;
 use muster_core::persist::{Row, RowKey};
 use muster_raft::{GetError, Store};
 
@@ -25,19 +25,26 @@ pub(crate) async fn verify_content(store: &Store, key: &ConfigKey, gray: &str) -
 }
 
 /// Checks the content of history record `number` against its MD5. A record may have been stored without its content.
-pub(crate) async fn verify_history(
-    store: &Store,
-    number: u64,
-    record: &HistoryRecord,
-) -> Result<(), GetError> {
-    let md5 = record.version.md5;
-    let check = move |rows: Vec<Option<Row>>| match &rows[..] {
-        [Some(Row::Text(content))] if !content.is_empty() && md5_of(content) != md5 => {
-            Err(format!("the content of history record {number} does not match its MD5"))
+///
+/// The rows are read atomically, because encrypting a record changes both.
+pub(crate) async fn verify_history(store: &Store, key: &ConfigKey, number: u64) -> Result<(), GetError> {
+    let keys = vec![
+        RowKey::HistoryLocator(number),
+        RowKey::History(key.clone(), number),
+        RowKey::HistoryContent(number),
+    ];
+    let check = move |rows: Vec<Option<Row>>| {
+        let (record, content) = match &rows[..] {
+            [Some(Row::Appended(appended)), _, Some(Row::Text(content))] => (&appended.record, content),
+            [_, Some(Row::History(record)), Some(Row::Text(content))] => (&**record, content),
+            _ => return Ok(()),
+        };
+        if !content.is_empty() && md5_of(content) != record.version.md5 {
+            return Err(format!("the content of history record {number} does not match its MD5"));
         }
-        _ => Ok(()),
+        Ok(())
     };
-    store.verify(vec![RowKey::HistoryContent(number)], Box::new(check)).await
+    store.verify(keys, Box::new(check)).await
 }
 
 #[cfg(test)]

@@ -6,7 +6,8 @@
 use crate::md5_of;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use muster_core::config::{Config, ConfigKey, ConfigVersion, Md5, Seal, SecretRule};
+use muster_core::config::{Config, ConfigKey, ConfigVersion, Md5, Seal};
+use muster_core::scope::Scope;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 
@@ -57,10 +58,14 @@ impl EncryptionKey {
 
     /// Encrypts the content of `name`. Fails only for a length that no content has.
     pub(crate) fn seal(&self, name: &ConfigKey, content: String) -> Option<SealedContent> {
-        let digest = [&md5_of(&content).0[..], &(content.len() as u64).to_be_bytes()].concat();
-        let digest = self.encrypt(DIGEST, name, digest)?.into();
-        let seal = Seal { key: self.fingerprint.clone(), digest, is_open: false };
+        let seal = self.seal_digest(name, md5_of(&content), content.len() as u64)?;
         Some(SealedContent { text: self.encrypt(CONTENT, name, content.into_bytes())?, seal })
+    }
+
+    /// Encrypts the MD5 and the size of a plain text.
+    pub(crate) fn seal_digest(&self, name: &ConfigKey, md5: Md5, size: u64) -> Option<Seal> {
+        let digest = self.encrypt(DIGEST, name, [&md5.0[..], &size.to_be_bytes()].concat())?.into();
+        Some(Seal { key: self.fingerprint.clone(), digest, is_open: false })
     }
 
     /// Decrypts a content of `name`. Fails if another key or name was used, or if it was altered.
@@ -89,7 +94,7 @@ pub struct Keyring {
     /// All decrypt. The first that all members have encrypts.
     pub keys: Vec<EncryptionKey>,
     /// The configurations to encrypt.
-    pub rules: Vec<SecretRule>,
+    pub rules: Vec<Scope>,
 }
 
 impl Keyring {
@@ -103,7 +108,7 @@ impl Keyring {
     }
 
     pub(crate) fn selects(&self, name: &ConfigKey) -> bool {
-        self.rules.iter().any(|rule| rule.matches(name))
+        self.rules.iter().any(|rule| rule.covers_config(name))
     }
 
     /// Returns the MD5 and the size of the plain text.

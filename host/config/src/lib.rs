@@ -4,8 +4,10 @@
 //! Contents are read from the store on demand, into a bounded cache. Changes reach the index before the
 //! writer gets its response, so a client reads its own writes on the same node.
 
+mod admission;
 pub mod archive;
 mod cache;
+mod change;
 pub mod encoding;
 mod error;
 mod gauge;
@@ -27,17 +29,21 @@ mod name_index;
 mod options;
 mod poll;
 mod proposal_index;
+mod proposals;
 mod read;
-mod release;
+mod reseal;
 mod rotation;
-pub mod rule_scopes;
+mod rules;
 mod secrets;
+mod stored_errors;
 pub mod syntax;
 pub mod transfer;
 mod upload;
 mod validation;
 mod write;
 
+pub use admission::PublishWarnings;
+pub use change::{Author, Publication};
 pub use error::{PublishError, ReadError, SecretError};
 pub use gauge::ListenerCounts;
 pub use index::{ConfigIndex, ConfigListener, ListenerClient, ListenerInfo};
@@ -47,9 +53,9 @@ pub use options::ConfigOptions;
 pub use poll::{PollClient, WatchedConfig};
 pub use proposal_index::ProposalIndex;
 pub use read::LoadedVersion;
+pub use rules::ConfigRules;
 pub use secrets::KEY_QUERY;
 pub use validation::ValidatorPlugins;
-pub use write::{Author, Publication, PublishWarnings};
 
 use cache::ContentCache;
 use history_limit::HistoryLimit;
@@ -92,6 +98,7 @@ pub struct ConfigService {
     peer_keys: Arc<secrets::PeerKeys>,
     clock: Clock,
     options: ConfigOptions,
+    rules: Arc<parking_lot::RwLock<Arc<ConfigRules>>>,
 }
 
 impl std::fmt::Debug for ConfigService {
@@ -114,6 +121,7 @@ impl ConfigService {
             syntax_checks: Arc::new(Semaphore::new(MAX_SYNTAX_CHECKS)),
             validators: Arc::default(),
             peer_keys: Arc::default(),
+            rules: Arc::default(),
             store,
             uploader: Arc::default(),
             history_append_enabled: Arc::default(),

@@ -2,6 +2,7 @@
 //!
 //! Limits and quotas apply as to any write. The syntax check does not: clients already use this content.
 
+pub use crate::admission::PlannedCounts;
 use crate::cache::LARGE_CONTENT_BYTES;
 use crate::{Author, ConfigService, PublishError, ReadError, md5_of, offload_if, version_of};
 use futures_util::future::join_all;
@@ -10,8 +11,7 @@ use muster_core::access::Principal;
 use muster_core::config::{
     CIPHER_PREFIX, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion,
     EditTerms, GrayRule, HistoryOp, HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5,
-    Namespace, NamespaceOp, PublishMetadata, QuotaExceeded, QuotaScope, canonical_namespace, check,
-    check_metadata,
+    Namespace, NamespaceOp, PublishMetadata, canonical_namespace, check, check_metadata,
 };
 use muster_core::ids::PUBLIC;
 use muster_core::import::{ImportResult, ImportStatus};
@@ -78,9 +78,6 @@ pub struct SourceVersion {
     /// Time of the last change, since the Unix epoch.
     pub modified: Option<Millis>,
 }
-
-/// The number of configurations that earlier requests of a dry run would add, for each scope with a quota.
-pub type PlannedCounts = BTreeMap<String, u64>;
 
 impl SourceVersion {
     fn gray_name(&self) -> String {
@@ -176,7 +173,7 @@ impl ConfigService {
         for (item, result) in items.iter().zip(&mut results) {
             if let Some(key) = item.key().filter(|_| result.status.is_written(overwrite))
                 && let Some(rule) =
-                    self.options.approval.resolve(key).filter(|rule| !rule.may_publish(caller))
+                    self.rules().approval.resolve(key).filter(|rule| !rule.may_publish(caller))
             {
                 let reason = format!(
                     "its changes need approval by the role {}: propose them in Muster, or import with an account that \
@@ -186,19 +183,23 @@ impl ConfigService {
                 *result = ImportResult::refused("approval-required", reason);
             } else if let ConfigItem::Version(version) | ConfigItem::History(_, version) = item
                 && result.status.is_written(true)
-                && self.is_current_secret(&version.key)
-                && let Err(error) = self.admit_secret(usize::try_from(version.size).unwrap_or(usize::MAX))
             {
-                *result = ImportResult::refused("secret", error);
-            } else if let ConfigItem::Version(version) = item
-                && result.status.is_written(true)
-            {
-                if let Err(exceeded) = self.plan_quota(version, planned) {
-                    *result = ImportResult::refused("quota", exceeded);
+                let (key, bytes) = (&version.key, usize::try_from(version.size).unwrap_or(usize::MAX));
+                let (is_secret, is_history) =
+                    (self.is_current_secret(key), matches!(item, ConfigItem::History(..)));
+                let is_new = version.gray.is_none() && self.index.get(key).is_none();
+                let admitted = match is_history {
+                    true if is_secret => self.admit_secret(bytes).map_err(Into::into),
+                    true => Ok(()),
+                    false => self.check_capacity(key, bytes, is_secret, is_new, planned),
+                };
+                if let Err(error) = admitted {
+                    let code = if matches!(error, PublishError::Secret(_)) { "secret" } else { "quota" };
+                    *result = ImportResult::refused(code, error);
                 } else if result.code.is_empty()
-                    && version.key.data_id().starts_with(CIPHER_PREFIX)
+                    && key.data_id().starts_with(CIPHER_PREFIX)
                     && version.metadata.encrypted_key.is_empty()
-                    && !self.is_current_secret(&version.key)
+                    && !(is_secret || is_history)
                 {
                     *result = result.status.because("not-encrypted");
                 }
@@ -215,30 +216,6 @@ impl ConfigService {
             return Ok(Some((content, source.md5)));
         }
         self.stored_form(&source.key, content, &mut source.metadata, true).await.map(Some)
-    }
-
-    fn plan_quota(&self, version: &SourceVersion, planned: &mut PlannedCounts) -> Result<(), QuotaExceeded> {
-        let key = &version.key;
-        self.index.check_quota(key, usize::try_from(version.size).unwrap_or(usize::MAX))?;
-        if version.gray.is_some() || self.index.get(key).is_some() {
-            return Ok(());
-        }
-        let mut limited = Vec::new();
-        for scope in [QuotaScope::Cluster, QuotaScope::for_key(key)] {
-            let (limits, usage) = self.index.quota(&scope);
-            if limits.quota == 0 {
-                continue;
-            }
-            let name = scope.to_string();
-            if planned.get(&name).copied().unwrap_or_default().saturating_add(usage as u64) >= limits.quota {
-                return Err(QuotaExceeded::Count { scope, limit: limits.quota });
-            }
-            limited.push(name);
-        }
-        for name in limited {
-            *planned.entry(name).or_default() += 1;
-        }
-        Ok(())
     }
 
     async fn assess(&self, item: &ConfigItem) -> Result<ImportResult, ReadError> {
@@ -401,7 +378,7 @@ impl ConfigService {
                 self.history_limit.before_write(self.largest_version(&key)).await;
                 let op = ConfigOp::Remove { gray: (!gray.is_empty()).then_some(gray) };
                 let edit = edit(key, op, now, Author::default());
-                self.commit(ConfigImport::Edit { edit, created: now, overwrite }).await
+                self.commit_import(ConfigImport::Edit { edit, created: now, overwrite }).await
             }
             ConfigItem::History(operation, mut source) => {
                 let Some((content, md5)) = self.take_stored(&mut source).await? else {
@@ -422,9 +399,10 @@ impl ConfigService {
                     gray,
                     comment: None,
                     approver: None,
+                    emergency: false,
                     appended: Vec::new(),
                 };
-                self.commit(ConfigImport::History { key: source.key, record, content }).await
+                self.commit_import(ConfigImport::History { key: source.key, record, content }).await
             }
             ConfigItem::Version(mut source) => {
                 let Some((content, md5)) = self.take_stored(&mut source).await? else {
@@ -450,12 +428,12 @@ impl ConfigService {
                 };
                 let at = modified.unwrap_or(now);
                 let (edit, created) = (edit(key, op, at, author), created.unwrap_or(at));
-                self.commit(ConfigImport::Edit { edit, created, overwrite }).await
+                self.commit_import(ConfigImport::Edit { edit, created, overwrite }).await
             }
         }
     }
 
-    async fn commit(&self, import: ConfigImport) -> Result<Option<ImportResult>, PublishError> {
+    async fn commit_import(&self, import: ConfigImport) -> Result<Option<ImportResult>, PublishError> {
         match self.store.execute(import.command()).await? {
             PublishOutcome::Done => Ok(None),
             // A client wrote it after the comparison.

@@ -1,7 +1,5 @@
-//! Limits and syntax checks of the configuration centre.
+//! Limits of the configuration centre.
 
-use muster_core::approval::ApprovalRules;
-use muster_core::config::SyntaxRules;
 use muster_core::name_rules::NameRules;
 use std::time::Duration;
 
@@ -16,10 +14,6 @@ pub struct ConfigOptions {
     pub cache_bytes: u64,
     /// Maximum number of listeners per client address.
     pub max_listeners_per_client: usize,
-    /// Which contents are syntax-checked before publishing.
-    pub syntax: SyntaxRules,
-    /// The configurations whose changes need approval.
-    pub approval: ApprovalRules,
     /// Which names may be published.
     pub names: NameRules,
 }
@@ -31,8 +25,6 @@ impl Default for ConfigOptions {
             history_bytes: 256 << 20,
             cache_bytes: 32 << 20,
             max_listeners_per_client: 500_000,
-            syntax: SyntaxRules::default(),
-            approval: ApprovalRules::default(),
             names: NameRules::Strict,
         }
     }

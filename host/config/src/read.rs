@@ -53,6 +53,8 @@ pub(crate) const SEARCH_BATCH_SIZE: usize = 256;
 const MAX_READ_ATTEMPTS: u32 = 50;
 
 const READ_RETRY_DELAY: Duration = Duration::from_millis(2);
+const ELECTION_WAIT: Duration = Duration::from_secs(10);
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 impl ConfigService {
     /// Waits until this node has applied every write acknowledged by any member so far.
@@ -61,6 +63,19 @@ impl ConfigService {
     /// Fails without a quorum.
     pub async fn read_barrier(&self) -> Result<(), ProposeError> {
         self.store.read_barrier().await
+    }
+
+    /// Like `read_barrier`, but waits for an election, as the write that follows would.
+    pub(crate) async fn read_barrier_before_write(&self) -> Result<(), ProposeError> {
+        let wait = async {
+            loop {
+                match self.read_barrier().await {
+                    Err(ProposeError::NoLeader) => tokio::time::sleep(LEADER_POLL_INTERVAL).await,
+                    result => return result,
+                }
+            }
+        };
+        tokio::time::timeout(ELECTION_WAIT, wait).await.unwrap_or(Err(ProposeError::NoLeader))
     }
 
     /// Returns the chosen version of `key` from memory, or `None` on a cache miss.

@@ -4,11 +4,15 @@ use crate::error::{PublishError, ReadError, SecretError};
 use crate::secrets::members_without;
 use crate::{Author, ConfigService};
 use futures_util::{StreamExt, stream};
-use muster_api::configs::{EncryptionProgress, EncryptionReport, EncryptionStatus, KeyUsage, StoredContents};
+use muster_api::configs::{
+    EncryptionProgress, EncryptionReport, EncryptionStatus, KeyUsage, StoredContents, UnmatchedPattern,
+};
 use muster_cluster::missing_members;
 use muster_core::config::{
     ConfigKey, ConfigVersion, EditTerms, ExpectedVersion, MAX_SECRET_BYTES, PublishMetadata, Seal,
 };
+use muster_core::scope::{RuleScope, ScopeTarget};
+use muster_core::unmatched::Unmatched;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of versions that one request encrypts.
@@ -58,26 +62,24 @@ impl ConfigService {
         tokio::task::spawn_blocking(list).await.map_err(|_| ReadError::Busy)
     }
 
-    /// Counts the stored contents of secrets by key. Reads every history record.
+    /// Counts the stored contents of secrets by key. Reads every history record and audit log entry.
     pub(crate) async fn encryption_report(&self) -> Result<EncryptionReport, ReadError> {
-        let service = self.clone();
-        let counted = self.store.fold_history(ContentsByKey::default(), move |counts, key, record| {
-            let seal = &record.version.seal;
-            if seal.is_some() || service.is_current_secret(key) {
-                counts.of(seal.as_deref()).history_records += 1;
-            }
-        });
-        let (mut counts, mut plain_configs) = (counted.await?, BTreeSet::new());
+        let (mut counts, mut plain_configs) = (ContentsByKey::default(), BTreeSet::new());
+        let history = self.secret_history().await?;
+        history.records.iter().for_each(|record| counts.of(record.seal.as_deref()).history_records += 1);
+        let (plain_digests, _) = self.plain_digests(&history).await?;
+        let unmatched = self.unmatched_patterns().await?;
         for (key, _, version) in self.secret_versions().await? {
             counts.of(version.seal.as_deref()).versions += 1;
             if version.seal.is_none() && plain_configs.len() < MAX_LISTED {
                 plain_configs.insert(key.to_string());
             }
         }
-        for (key, proposal) in self.index.proposals().waiting() {
-            let seal = &proposal.metadata.seal;
-            if seal.is_some() || self.is_current_secret(&key) {
-                counts.of(seal.as_deref()).proposals += 1;
+        for text in &history.proposed {
+            let counts = counts.of(text.seal.as_deref());
+            match text.proposal.decision {
+                None => counts.proposals += 1,
+                Some(_) => counts.history_records += 1,
             }
         }
         let (own, responses) = (self.index.keyring().fingerprints(), self.peer_keys.query().await);
@@ -100,13 +102,33 @@ impl ConfigService {
             keys: keys.collect(),
             plain: counts.0.get(&None).copied().unwrap_or_default(),
             plain_configs: plain_configs.into_iter().collect(),
+            plain_digests,
+            unmatched,
             missing_members: missing_members(responses.missing.clone()),
         })
     }
 
-    /// Encrypts some of the versions that are in plain text or under another key with the first key.
+    async fn unmatched_patterns(&self) -> Result<Vec<UnmatchedPattern>, ReadError> {
+        let rule = |(scope, position): (_, usize)| RuleScope {
+            rule: format!("config.encryption.match number {position}"),
+            target: ScopeTarget::Configs,
+            scope,
+        };
+        let rules: Vec<_> = self.index.keyring().rules.iter().cloned().zip(1..).map(rule).collect();
+        let service = self.clone();
+        let unmatched = tokio::task::spawn_blocking(move || service.inventory().unmatched(&rules)).await;
+        let view = |Unmatched { what, advice, has_unknown_namespace }| UnmatchedPattern {
+            what,
+            advice,
+            unknown_namespace: has_unknown_namespace,
+        };
+        Ok(unmatched.map_err(|_| ReadError::Busy)?.into_iter().map(view).collect())
+    }
+
+    /// Encrypts some of the versions and records that are in plain text or under another key with the first key.
     pub(crate) async fn encrypt_outdated(&self, author: &Author) -> Result<EncryptionProgress, PublishError> {
-        let key = self.index.keyring().fingerprints().into_iter().next().ok_or(SecretError::NoKey)?;
+        let cipher = self.index.keyring().keys.first().cloned().ok_or(SecretError::NoKey)?;
+        let key = cipher.fingerprint().to_owned();
         let responses = self.peer_keys.query().await;
         if let Some(silent) = responses.missing.first() {
             return Err(SecretError::KeysUnknown {
@@ -123,8 +145,14 @@ impl ConfigService {
         let mut outdated = self.secret_versions().await?;
         outdated.retain(|(.., version)| version.seal.as_ref().is_none_or(|seal| *seal.key != key));
         let remaining = outdated.len() as u64;
-        let mut progress =
-            EncryptionProgress { key, encrypted: 0, were_plain: 0, remaining, failures: Vec::new() };
+        let mut progress = EncryptionProgress {
+            key,
+            encrypted: 0,
+            were_plain: 0,
+            records: 0,
+            remaining,
+            failures: Vec::new(),
+        };
         // Those that must fail come last, so that they cannot fill every batch.
         outdated.sort_by_key(|(.., version)| version.is_locked() || version.size > MAX_SECRET_BYTES as u64);
         let mut writes = Vec::new();
@@ -148,12 +176,7 @@ impl ConfigService {
                 Err(error) => progress.failures.push(format!("{key}: {error}")),
             }
         }
-        for (key, proposal) in self.index.proposals().waiting() {
-            if proposal.metadata.seal.is_none() && self.is_current_secret(&key) {
-                progress.remaining += 1;
-                progress.failures.push(format!("{key}: {}", SecretError::PlainProposal));
-            }
-        }
+        Box::pin(self.reseal_records(&cipher, &mut progress)).await?;
         progress.failures.truncate(MAX_LISTED);
         Ok(progress)
     }
@@ -168,7 +191,8 @@ impl ConfigService {
             rule: rule.as_ref().map(|rule| rule.expression().into()),
         };
         let comment = Some("encrypted with the current key".into());
-        let terms = EditTerms { expected: vec![expected], comment, proposal: None, is_reencryption: true };
+        let terms =
+            EditTerms { expected: vec![expected], comment, is_reencryption: true, ..EditTerms::default() };
         let publication = crate::Publication {
             key: key.clone(),
             content: found.content().to_string(),

@@ -36,6 +36,11 @@ fn watched(md5: &str) -> Vec<WatchedConfig> {
     vec![WatchedConfig { key: key(), md5: md5.into() }]
 }
 
+pub(crate) fn check_syntax(configs: &ConfigService, fallback: SyntaxCheck) {
+    let syntax = muster_core::config::SyntaxRules { fallback, rules: Vec::new() };
+    configs.set_rules(ConfigRules { syntax, ..ConfigRules::default() });
+}
+
 #[tokio::test]
 async fn c108_published_content_is_readable_immediately() {
     let (_dir, configs) = test_service().await;
@@ -71,7 +76,7 @@ async fn appended_record_is_not_returned_for_another_key() {
 
 #[tokio::test]
 async fn syntax_error_is_reported_or_rejected() {
-    let (_dir, mut configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     let json = || Publication {
         metadata: PublishMetadata { kind: Some(ConfigType::Json), ..PublishMetadata::default() },
         ..publication("{\n  a}")
@@ -83,7 +88,7 @@ async fn syntax_error_is_reported_or_rejected() {
         configs.publish(again, Author::default()).await.unwrap().syntax_error.is_some(),
         "it is still JSON"
     );
-    configs.options.syntax.fallback = SyntaxCheck::Reject;
+    check_syntax(&configs, SyntaxCheck::Reject);
     let long =
         Publication { content: format!("{{\"a\": \"{}\"", "x".repeat(2 * LARGE_CONTENT_BYTES)), ..json() };
     for invalid in [json(), long] {

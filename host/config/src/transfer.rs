@@ -1,13 +1,13 @@
 //! Bulk export to an archive, and import from an archive or another namespace.
 
+use crate::admission::{Admission, PublishWarnings, Purpose, Run};
 use crate::archive::{self, ArchiveItem, MetadataFormat};
+use crate::change::{Author, Change, Publication};
 use crate::error::summarise_findings;
 use crate::syntax::ContentSyntaxError;
-use crate::{Author, ConfigService, Publication, PublishError, PublishWarnings, ReadError};
+use crate::{ConfigService, PublishError, ReadError};
 use futures_util::future::join_all;
-use muster_core::config::{ConfigKey, ConfigVersion, PublishMetadata, QuotaScope, check};
-use muster_core::name_rules::NameRules;
-use std::collections::{BTreeMap, HashSet};
+use muster_core::config::{ConfigKey, ConfigVersion, PublishMetadata};
 use std::fmt;
 use std::io::{self, Write};
 use std::str::FromStr;
@@ -53,11 +53,24 @@ impl FromStr for ConflictPolicy {
     }
 }
 
+/// How to import.
+#[derive(Clone, Debug, Default)]
+pub struct ImportOptions {
+    /// What to do with the configurations that exist.
+    pub policy: ConflictPolicy,
+    /// Whether to stop after the checks.
+    pub dry_run: bool,
+    /// If set, the configurations become one proposal with this note.
+    pub propose: Option<Box<str>>,
+}
+
 /// Result of an import.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImportSummary {
-    /// Number of published configurations.
+    /// Number of published or proposed configurations.
     pub imported: usize,
+    /// The id of the proposal.
+    pub proposal: Option<Box<str>>,
     /// The configurations that passed validation and were to be published.
     pub planned: Vec<ConfigKey>,
     /// Configurations that were left unchanged or not processed.
@@ -76,6 +89,12 @@ pub enum ImportError {
     /// Validation failed, so nothing was written. Each problem starts with the name of its configuration.
     #[error("{}. Nothing was imported", summary(.0))]
     Invalid(Vec<String>),
+    /// Like [`ImportError::Invalid`], when an approval rule is among the reasons.
+    #[error("{}. Nothing was imported; to propose it, send propose=NOTE (--propose)", summary(.0))]
+    ApprovalRequired(Vec<String>),
+    /// The checks or the proposal failed as a whole.
+    #[error(transparent)]
+    Change(#[from] PublishError),
     /// A write failed after validation.
     #[error("the import stopped at {name} after publishing {published} of {total}: {error}")]
     Publish {
@@ -100,10 +119,31 @@ fn display_name(key: &ConfigKey) -> String {
     format!("{}/{}", key.group(), key.data_id())
 }
 
-/// Validates the name and the limits of an item.
-fn validate_item(item: &ArchiveItem, names: NameRules) -> Result<(), String> {
-    names.config(&item.group, &item.data_id).map_err(|problem| problem.to_string())?;
-    check(&item.content, &item.metadata, None).map_err(|error| error.to_string())
+/// Adds the warnings of `admission` to `summary`, and fails with all of its refusals.
+fn report(admission: &Admission, is_direct: bool, summary: &mut ImportSummary) -> Result<(), ImportError> {
+    let (mut problems, mut needs_approval) = (Vec::new(), false);
+    for (edit, verdict) in admission.change.edits.iter().zip(&admission.verdicts) {
+        let (key, PublishWarnings { syntax_error, findings }) = (&edit.key, verdict.warnings());
+        summary.planned.push(key.clone());
+        summary.syntax_errors.extend(syntax_error.map(|error| (key.clone(), error)));
+        summary.findings.extend((!findings.is_empty()).then(|| (key.clone(), summarise_findings(&findings))));
+        // One that was created meanwhile is left to the policy.
+        let refusal = verdict.refusal.as_ref().filter(|error| !matches!(error, PublishError::Conflict));
+        problems.extend(refusal.map(|error| format!("{}: {error}", display_name(key))));
+        if let Some(rule) = verdict.approval.as_ref().filter(|_| is_direct) {
+            needs_approval = true;
+            problems.push(format!(
+                "{}: its changes need approval by the role {}",
+                display_name(key),
+                rule.approvers()
+            ));
+        }
+    }
+    match () {
+        () if needs_approval => Err(ImportError::ApprovalRequired(problems)),
+        () if problems.is_empty() => Ok(()),
+        () => Err(ImportError::Invalid(problems)),
+    }
 }
 
 /// Returns the metadata needed to publish a copy of `version`.
@@ -124,7 +164,7 @@ fn metadata_of(version: &ConfigVersion) -> PublishMetadata {
 }
 
 impl ConfigService {
-    /// Validates all `items`, then publishes them in `namespace`, in order. A dry run stops after validation.
+    /// Checks all `items` as one change, then publishes them in `namespace`, in order, or proposes them.
     ///
     /// # Errors
     /// See [`ImportError`].
@@ -132,73 +172,50 @@ impl ConfigService {
         &self,
         namespace: &str,
         items: Vec<ArchiveItem>,
-        policy: ConflictPolicy,
-        dry_run: bool,
+        ImportOptions { policy, dry_run, propose }: ImportOptions,
         author: &Author,
     ) -> Result<ImportSummary, ImportError> {
-        let (mut outcome, mut problems) = (ImportSummary::default(), Vec::new());
-        let (mut pending, mut seen) = (Vec::new(), HashSet::new());
-        for mut item in items {
-            let key = ConfigKey::new(namespace, &item.group, &item.data_id);
-            let is_unique = if seen.insert(key.clone()) { Ok(()) } else { Err("it is listed twice".into()) };
-            if let Err(problem) = validate_item(&item, self.options.names).and(is_unique) {
-                problems.push(format!("{}: {problem}", display_name(&key)));
-                continue;
-            }
-            let exists = self.index().get(&key).is_some_and(|config| config.formal.is_some());
+        let (mut outcome, mut edits) = (ImportSummary::default(), Vec::new());
+        // No content has this MD5, so a concurrently created configuration is not overwritten.
+        let cas_md5 = (policy != ConflictPolicy::Overwrite).then(|| "0".to_owned());
+        for ArchiveItem { group, data_id, content, metadata } in items {
+            let key = ConfigKey::new(namespace, &group, &data_id);
+            let exists = self.index().has_formal(&key);
             if !outcome.failed.is_empty() || (exists && policy == ConflictPolicy::Skip) {
                 outcome.skipped.push(key);
             } else if exists && policy == ConflictPolicy::Abort {
                 outcome.failed.push(key);
             } else {
-                match self.validate_content(&key, &mut item).await {
-                    Ok(PublishWarnings { syntax_error, findings }) => {
-                        outcome.syntax_errors.extend(syntax_error.map(|error| (key.clone(), error)));
-                        outcome.findings.extend(
-                            (!findings.is_empty()).then(|| (key.clone(), summarise_findings(&findings))),
-                        );
-                    }
-                    Err(error) => problems.push(format!("{}: {error}", display_name(&key))),
-                }
-                pending.push((key, item));
+                edits.push(
+                    Publication { key, content, metadata, gray: None, cas_md5: cas_md5.clone() }.into(),
+                );
             }
         }
-        let read_only = pending.iter().find_map(|(key, _)| self.index().migration().admit(key).err());
-        problems.extend(read_only.map(|reason| reason.to_string()));
-        let refused = pending
-            .iter()
-            .filter_map(|(key, _)| self.options.approval.admit_publish(key, &author.principal).err());
-        problems.extend(refused.map(|reason| reason.to_string()));
-        problems.extend(self.exceeded_quota(pending.iter().map(|(key, _)| key)));
-        if !problems.is_empty() {
-            return Err(ImportError::Invalid(problems));
+        let total = edits.len();
+        let purpose = if propose.is_some() { Purpose::Propose } else { Purpose::ApplyEach };
+        let change = Change { edits, comment: propose, replaces: Vec::new() };
+        let admission = Box::pin(self.admit(change, author, purpose, Run::Real)).await?;
+        report(&admission, purpose == Purpose::ApplyEach, &mut outcome)?;
+        if purpose == Purpose::Propose && total > 0 {
+            let admitted = admission.accept()?;
+            if !dry_run {
+                outcome.proposal = Some(Box::pin(self.propose(admitted, author)).await?);
+            }
+            return Ok(ImportSummary { imported: total, ..outcome });
         }
-        outcome.planned = pending.iter().map(|(key, _)| key.clone()).collect();
         if dry_run {
-            outcome.imported = pending.len();
-            return Ok(outcome);
+            return Ok(ImportSummary { imported: total, ..outcome });
         }
-        // No content has this MD5, so a concurrently created configuration is not overwritten.
-        let create_only_md5 = (policy != ConflictPolicy::Overwrite).then(|| "0".to_owned());
-        let total = pending.len();
-        let mut pending = pending.into_iter().peekable();
-        while pending.peek().is_some() {
-            let batch = pending.by_ref().take(IMPORT_BATCH_SIZE).map(
-                |(key, ArchiveItem { content, metadata, .. })| {
-                    let publication = Publication {
-                        key: key.clone(),
-                        content,
-                        metadata,
-                        gray: None,
-                        cas_md5: create_only_md5.clone(),
-                    };
-                    async { (key, self.publish(publication, author.clone()).await) }
-                },
-            );
+        let mut pending = admission.split().collect::<Vec<_>>().into_iter();
+        while pending.len() > 0 {
+            let mut batch = Vec::new();
+            for (key, admitted) in pending.by_ref().take(IMPORT_BATCH_SIZE) {
+                batch.push(async move { (key, async { self.commit(admitted?, author).await }.await) });
+            }
             let mut failure = None;
             for (key, published) in join_all(batch).await {
                 match published {
-                    Ok(_) => outcome.imported += 1,
+                    Ok(()) => outcome.imported += 1,
                     Err(PublishError::Conflict) if policy == ConflictPolicy::Abort => {
                         outcome.failed.push(key)
                     }
@@ -214,46 +231,6 @@ impl ConfigService {
             }
         }
         Ok(outcome)
-    }
-
-    /// Runs the size checks, the syntax check and the validators of a publish, without publishing.
-    async fn validate_content(
-        &self,
-        key: &ConfigKey,
-        item: &mut ArchiveItem,
-    ) -> Result<PublishWarnings, PublishError> {
-        // Short contents are parsed on this thread, and an archive can have thousands.
-        tokio::task::yield_now().await;
-        self.index().check_quota(key, item.content.len())?;
-        if self.is_secret(key, &item.metadata).await? {
-            self.admit_secret(item.content.len())?;
-        }
-        let (content, syntax_error) =
-            self.check_syntax(key, std::mem::take(&mut item.content), &item.metadata).await?;
-        item.content = content;
-        Ok(PublishWarnings {
-            syntax_error,
-            findings: self.validate(key, &item.content, &item.metadata).await?,
-        })
-    }
-
-    /// Describes the first quota that `keys` would exceed together.
-    fn exceeded_quota<'k>(&self, keys: impl Iterator<Item = &'k ConfigKey>) -> Option<String> {
-        let mut added: BTreeMap<QuotaScope, u64> = BTreeMap::new();
-        for key in keys.filter(|key| self.index().get(key).is_none()) {
-            for scope in [QuotaScope::Cluster, QuotaScope::for_key(key)] {
-                *added.entry(scope).or_default() += 1;
-            }
-        }
-        added.into_iter().find_map(|(scope, added)| {
-            let (limits, usage) = self.index().quota(&scope);
-            let max = limits.quota;
-            (max > 0 && usage as u64 + added > max).then(|| {
-                format!(
-                    "{scope} is limited to {max} configurations and has {usage}, so {added} more do not fit"
-                )
-            })
-        })
     }
 
     /// Returns `key` as an archive item, or `None` if it has no formal version.

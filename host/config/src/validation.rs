@@ -1,14 +1,16 @@
 //! Runs the validators that are bound to a configuration, and decides whether it may be published.
 
-use crate::{ConfigService, PublishError, ReadError};
+use crate::error::HIDDEN;
+use crate::{ConfigService, ReadError};
 use futures_util::future::BoxFuture;
 use muster_api::configs::{ConfigFinding, FindingSeverity, SkipReason, SkippedValidator};
+use muster_core::access::{Action, Principal};
 use muster_core::config::{
-    CIPHER_PREFIX, ConfigKey, PublishMetadata, ValidatorBinding, ValidatorFinding, ValidatorInput,
+    CIPHER_PREFIX, ConfigKey, ConfigOp, PublishMetadata, ValidatorBinding, ValidatorFinding, ValidatorInput,
     ValidatorMode,
 };
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, OnceLock};
 
 /// Maximum size of each text that a validator receives.
@@ -23,8 +25,6 @@ const MAX_SAMPLE_BYTES: usize = 32 << 20;
 const ENCRYPTION: &str = "encryption";
 const NOT_ENCRYPTED: &str = "it is stored in plain text although its name begins with cipher-: set \
                              config.encryption.keys, and config.encryption.match if that leaves it out";
-/// Replaces a plugin's message about a secret, which may quote a value.
-const HIDDEN: &str = "the validator's message is hidden, because it may quote a secret";
 
 /// The validator plugins of a node.
 pub trait ValidatorPlugins: Send + Sync {
@@ -57,9 +57,35 @@ pub(crate) struct Validation {
 }
 
 impl Validation {
-    pub(crate) fn refuses(&self) -> bool {
-        self.findings.iter().any(|finding| finding.refuses)
+    /// Logs where the findings are. Their messages may quote values, and in a secret so may their paths.
+    pub(crate) fn log(&self, key: &ConfigKey) {
+        if self.findings.iter().any(|finding| finding.message == NOT_ENCRYPTED) {
+            tracing::warn!(%key, "a cipher- configuration is stored in plain text; see config.encryption");
+        }
+        let reported = self.findings.iter().filter(|finding| finding.message != NOT_ENCRYPTED);
+        let count = reported.clone().count();
+        if let Some(ConfigFinding { plugin, line, refuses, .. }) =
+            reported.min_by_key(|finding| !finding.refuses)
+        {
+            tracing::warn!(%key, plugin, line, count, refuses, "a validator reported findings");
+        }
     }
+}
+
+/// What validators need to know of a change besides one content.
+#[derive(Default)]
+pub(crate) struct ValidationContext<'a> {
+    /// The edits of the change that replace or delete the rules of a validator.
+    pub(crate) rules: HashMap<&'a ConfigKey, &'a ConfigOp>,
+    /// A caller who must be allowed to write the configuration or to read the rules, which findings may quote.
+    pub(crate) caller: Option<&'a Principal>,
+    /// A caller who may read the configuration, and asks for the messages about secrets.
+    pub(crate) reveal_to: Option<&'a Principal>,
+}
+
+fn may_read_rules(caller: &Principal, binding: &ValidatorBinding, key: &ConfigKey) -> bool {
+    let rules = binding.rules.as_ref().filter(|_| binding.covers(key));
+    rules.is_none_or(|name| caller.allows(Action::Read, &(&name.resolve(key)).into()))
 }
 
 /// Why a validator has no verdict.
@@ -106,35 +132,18 @@ impl ConfigService {
         self.validators.counts.lock().clone()
     }
 
-    /// Validates content that is about to be published, and returns the warnings.
-    pub(crate) async fn validate(
-        &self,
-        key: &ConfigKey,
-        content: &str,
-        metadata: &PublishMetadata,
-    ) -> Result<Vec<ConfigFinding>, PublishError> {
-        let validation = self.run_validators(key, content, metadata, true).await;
-        let (refuses, mut findings) = (validation.refuses(), validation.findings);
-        findings.retain(|finding| finding.refuses == refuses);
-        if findings.iter().any(|finding| finding.message == NOT_ENCRYPTED) {
-            tracing::warn!(%key, "a cipher- configuration is stored in plain text; see config.encryption");
-        }
-        if let Some(ConfigFinding { plugin, path, .. }) =
-            findings.iter().find(|one| one.message != NOT_ENCRYPTED)
-        {
-            tracing::warn!(%key, plugin, path, count = findings.len(), refuses, "a validator reported findings");
-        }
-        if refuses { Err(PublishError::Validation(findings)) } else { Ok(findings) }
+    /// Returns whether a validator reads its rules from `key`.
+    pub(crate) fn has_rules(&self, key: &ConfigKey) -> bool {
+        self.validator_bindings().iter().any(|binding| binding.has_rules_in(key))
     }
 
-    /// Runs every binding that concerns `key`, or reports each as skipped unless `is_permitted`. Also warns of a
-    /// `cipher-` name whose content would not be encrypted.
+    /// Runs every binding that concerns `key`. Also warns of a `cipher-` name whose content would not be encrypted.
     pub(crate) async fn run_validators(
         &self,
         key: &ConfigKey,
         content: &str,
         metadata: &PublishMetadata,
-        is_permitted: bool,
+        context: &ValidationContext<'_>,
     ) -> Validation {
         let mut validation = Validation::default();
         if key.data_id().starts_with(CIPHER_PREFIX)
@@ -157,16 +166,19 @@ impl ConfigService {
                 continue;
             }
             let plugin = &binding.plugin;
+            let is_permitted = context.caller.is_none_or(|caller| {
+                caller.allows(Action::Write, &key.into()) || may_read_rules(caller, binding, key)
+            });
             let verdict = if !is_permitted {
                 Err(NoVerdict::Skipped(
                     SkipReason::NotPermitted,
-                    "you may not write this configuration".into(),
+                    "you may neither write this configuration nor read its rules".into(),
                 ))
             } else if plugins.is_quarantined(plugin) {
                 Err(NoVerdict::Skipped(SkipReason::Quarantined, "an operator has quarantined it".into()))
             } else {
                 // Boxed so that it does not enlarge the future of every publish.
-                Box::pin(self.run_binding(&**plugins, binding, key, content, metadata)).await
+                Box::pin(self.run_binding(&**plugins, binding, key, content, metadata, context)).await
             };
             let result = match verdict {
                 Ok(findings) => {
@@ -175,6 +187,9 @@ impl ConfigService {
                     if has_error { "invalid" } else { "valid" }
                 }
                 Err(NoVerdict::Skipped(reason, message)) => {
+                    if reason == SkipReason::NoRules {
+                        validation.findings.extend(self.warn_of_deleted_rules(binding, key).await);
+                    }
                     validation.skipped.push(SkippedValidator { plugin: plugin.clone(), reason, message });
                     "skipped"
                 }
@@ -197,6 +212,19 @@ impl ConfigService {
         validation
     }
 
+    /// Returns a warning if the missing rules of `key` have a history. Rules that never existed are no mistake.
+    async fn warn_of_deleted_rules(
+        &self,
+        binding: &ValidatorBinding,
+        key: &ConfigKey,
+    ) -> Option<ConfigFinding> {
+        let rules = binding.rules.as_ref()?.resolve(key);
+        self.history(&rules, 0, 1).await.ok().filter(|page| page.total > 0)?;
+        let message = format!("not checked, because {}/{} was deleted", rules.group(), rules.data_id());
+        let warning = ValidatorFinding { is_error: false, path: String::new(), line: None, message };
+        Some(to_finding(binding, warning, false))
+    }
+
     async fn run_binding(
         &self,
         plugins: &dyn ValidatorPlugins,
@@ -204,14 +232,16 @@ impl ConfigService {
         key: &ConfigKey,
         content: &str,
         metadata: &PublishMetadata,
+        context: &ValidationContext<'_>,
     ) -> Result<Vec<ConfigFinding>, NoVerdict> {
         let is_rules = binding.has_rules_in(key);
-        let mut input = self.stored_input(binding, key).await?;
+        let mut input = self.stored_input(binding, key, context).await?;
         check_readable("the content", content, !metadata.encrypted_key.is_empty())?;
         let has_secret_rules =
             binding.rules.as_ref().is_some_and(|name| self.is_current_secret(&name.resolve(key)));
         let is_secret = has_secret_rules || self.is_secret(key, metadata).await?;
-        let shown = |message: String| if is_secret { HIDDEN.to_owned() } else { message };
+        let is_revealed = context.reveal_to.is_some_and(|caller| may_read_rules(caller, binding, key));
+        let shown = |message: String| if is_secret && !is_revealed { HIDDEN.to_owned() } else { message };
         let failed = |reason| NoVerdict::Failed(shown(reason));
         if is_rules {
             let input =
@@ -229,13 +259,11 @@ impl ConfigService {
             // If the stored content cannot be checked, every error is new.
             plugins.inspect(&binding.plugin, &stored).await.unwrap_or_default()
         };
-        let old_errors = old_findings.iter().filter(|finding| finding.is_error);
-        let old_errors: HashSet<_> = old_errors.map(|finding| (&finding.path, &finding.message)).collect();
-        let classify = |finding: ValidatorFinding| {
-            let existing = finding.is_error && old_errors.contains(&(&finding.path, &finding.message));
+        let existing = self.match_stored_errors((input, findings.clone()), (stored, old_findings)).await;
+        let classify = |(finding, existing): (ValidatorFinding, bool)| {
             to_finding(binding, ValidatorFinding { message: shown(finding.message), ..finding }, existing)
         };
-        let mut findings: Vec<_> = findings.into_iter().map(classify).collect();
+        let mut findings: Vec<_> = findings.into_iter().zip(existing).map(classify).collect();
         findings.sort_by_key(|finding| (finding.severity, finding.existing));
         findings.truncate(MAX_FINDINGS);
         Ok(findings)
@@ -246,6 +274,7 @@ impl ConfigService {
         &self,
         binding: &ValidatorBinding,
         key: &ConfigKey,
+        context: &ValidationContext<'_>,
     ) -> Result<ValidatorInput, NoVerdict> {
         let mut rules = None;
         if let Some(rules_key) =
@@ -253,10 +282,21 @@ impl ConfigService {
         {
             let name = format!("{}/{}", rules_key.group(), rules_key.data_id());
             let missing = || NoVerdict::Skipped(SkipReason::NoRules, format!("{name} does not exist"));
-            let found = self.version(&rules_key, "").await?.ok_or_else(missing)?;
-            let is_encrypted = found.version().is_some_and(|version| !version.encrypted_key.is_empty());
-            check_readable(&name, found.content(), is_encrypted)?;
-            rules = Some(Arc::clone(found.content()));
+            let (text, is_encrypted) = match context.rules.get(&rules_key) {
+                Some(ConfigOp::Publish { content, metadata, .. }) => {
+                    (Arc::<str>::from(content.as_str()), !metadata.encrypted_key.is_empty())
+                }
+                Some(ConfigOp::Remove { .. }) => return Err(missing()),
+                promotion => {
+                    let gray = promotion.map(|op| op.version()).unwrap_or_default();
+                    let found = self.version(&rules_key, &gray).await?.ok_or_else(missing)?;
+                    let is_encrypted =
+                        found.version().is_some_and(|version| !version.encrypted_key.is_empty());
+                    (Arc::clone(found.content()), is_encrypted)
+                }
+            };
+            check_readable(&name, &text, is_encrypted)?;
+            rules = Some(text);
         }
         let found = match self.version(key, "").await {
             // A content whose key is lost can be replaced.
@@ -296,7 +336,7 @@ impl ConfigService {
             };
             for binding in bindings.iter().filter(|binding| binding.covers(key) && has_plain_rules(binding)) {
                 if let Ok(input @ ValidatorInput { previous: Some(_), .. }) =
-                    self.stored_input(binding, key).await
+                    self.stored_input(binding, key, &ValidationContext::default()).await
                 {
                     bytes += input.content.len() + input.rules.as_deref().map_or(0, str::len);
                     inputs.push(input);

@@ -1,78 +1,32 @@
-//! Publishes and removes configurations, and changes namespaces and quotas.
+//! Commits admitted changes, and changes namespaces and quotas.
 
+use crate::admission::{Admitted, PublishWarnings, Purpose, Run};
+use crate::change::{Author, Change, Edit, Publication};
 use crate::error::PublishError;
-use crate::syntax::{self, ContentSyntaxError};
-use crate::{ConfigService, offload_if};
+use crate::index::QuotaReservation;
+use crate::upload::UploadedContent;
+use crate::{ConfigService, md5_of, version_of};
 use muster_core::Millis;
-use muster_core::access::Principal;
 use muster_core::config::{
-    ConfigEdit, ConfigKey, ConfigOp, ConfigType, EditTerms, GrayRule, HistoryRetention, NamespaceOp,
-    PublishMetadata, Quota, QuotaScope, SyntaxCheck, check, check_metadata,
+    ConfigEdit, ConfigKey, ConfigOp, EditTerms, HistoryRetention, Md5, NamespaceOp, Quota, QuotaScope,
 };
-use muster_core::persist::Command;
-use muster_core::persist::outcome::{
-    CommandOutcome, CreateOutcome, PublishOutcome, RemoveOutcome, UpdateOutcome,
-};
+use muster_core::persist::outcome::{CreateOutcome, EditOutcome};
+use muster_core::persist::{ChangeCommand, Command};
 use muster_raft::ProposeError;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// The author of a change.
-#[derive(Clone, Debug, Default)]
-pub struct Author {
-    /// The user name, if known.
-    pub user: Option<Box<str>>,
-    /// The client's address.
-    pub ip: Box<str>,
-    /// The authenticated caller. Approval rules use it, because a client can claim any `user`.
-    pub principal: Principal,
+/// Converts the reply to a command. A failed condition is reported as Nacos's compare-and-set if it `is_cas`.
+pub(crate) fn check_outcome(outcome: EditOutcome, is_cas: bool) -> Result<(), PublishError> {
+    Err(match outcome {
+        EditOutcome::Done => return Ok(()),
+        EditOutcome::Conflict if is_cas => PublishError::Conflict,
+        EditOutcome::Conflict | EditOutcome::NotEmpty => PublishError::VersionConflict,
+        EditOutcome::Exists => PublishError::ProposalExists,
+        EditOutcome::TooMany => PublishError::TooManyGrayVersions,
+        EditOutcome::IncompleteUpload => PublishError::IncompleteUpload,
+        EditOutcome::Missing => PublishError::NotFound,
+    })
 }
-
-impl Author {
-    /// Longer names are truncated. Source: Nacos `config_info.src_user`.
-    const MAX_USER_CHARS: usize = 128;
-
-    /// Creates an author, truncating a long user name.
-    pub fn new(user: Option<&str>, ip: &str) -> Self {
-        Self {
-            user: user.map(|user| user.chars().take(Self::MAX_USER_CHARS).collect()),
-            ip: ip.into(),
-            principal: Principal::default(),
-        }
-    }
-
-    /// Creates the author of a request: the authenticated user, or else the `claimed` name.
-    pub fn of(principal: &Principal, claimed: Option<&str>, ip: &str) -> Self {
-        Self { principal: principal.clone(), ..Self::new(principal.name().or(claimed), ip) }
-    }
-}
-
-/// A request to publish content.
-#[derive(Clone, Debug)]
-pub struct Publication {
-    /// The configuration.
-    pub key: ConfigKey,
-    /// The new content.
-    pub content: String,
-    /// The type, application and other metadata.
-    pub metadata: PublishMetadata,
-    /// The rule that selects clients; `None` for the formal version.
-    pub gray: Option<GrayRule>,
-    /// If set, publish only if the current content has this MD5.
-    pub cas_md5: Option<String>,
-}
-
-/// Problems that did not prevent a publish.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct PublishWarnings {
-    /// The first syntax error.
-    pub syntax_error: Option<ContentSyntaxError>,
-    /// The findings of validators.
-    pub findings: Vec<muster_api::configs::ConfigFinding>,
-}
-
-/// Larger content is parsed on a blocking thread.
-const MAX_INLINE_CHECK_BYTES: usize = 8 << 10;
 
 impl ConfigService {
     /// Publishes a configuration. On return it is durable and visible on this node. Returns the problems
@@ -85,86 +39,151 @@ impl ConfigService {
         publication: Publication,
         author: Author,
     ) -> Result<PublishWarnings, PublishError> {
-        self.write(publication, author, EditTerms::default()).await
+        self.apply(Edit::from(publication).into(), author).await
     }
 
-    /// Publishes with conditions and a comment, or stores a proposal.
-    pub(crate) async fn write(
+    /// Removes the gray version `gray` of `key`, or else the formal one. Succeeds if it does not exist. On a
+    /// full disk its history is removed too, because that holds the content.
+    ///
+    /// # Errors
+    /// See [`PublishError`].
+    pub async fn remove(
+        &self,
+        key: ConfigKey,
+        gray: Option<String>,
+        author: Author,
+    ) -> Result<(), PublishError> {
+        self.apply(Edit::new(key, ConfigOp::Remove { gray }).into(), author).await.map(drop)
+    }
+
+    /// Admits and commits `change`. Returns the warnings about its first edit.
+    pub(crate) async fn apply(
+        &self,
+        change: Change,
+        author: Author,
+    ) -> Result<PublishWarnings, PublishError> {
+        // Boxed so that they do not enlarge the future of every handler.
+        let admitted = Box::pin(self.admit(change, &author, Purpose::Apply, Run::Real)).await?.accept()?;
+        let warnings = admitted.warnings();
+        Box::pin(self.commit(admitted, &author)).await?;
+        Ok(warnings)
+    }
+
+    /// Commits a change atomically. A single edit uses a command that older members can apply.
+    pub(crate) async fn commit(&self, admitted: Admitted, author: &Author) -> Result<(), PublishError> {
+        let _reservations = self.reserve_quota(&admitted)?;
+        let (Change { edits, comment, .. }, verdicts) = admitted.into_parts();
+        let (terms, is_single) = (EditTerms { comment, ..EditTerms::default() }, edits.len() == 1);
+        let mut staged = Vec::new();
+        for (edit, verdict) in edits.into_iter().zip(verdicts) {
+            if let Some(syntax_error) = &verdict.syntax_error {
+                tracing::warn!(key = %edit.key, %syntax_error, "publishing content with a syntax error");
+            }
+            if is_single {
+                return self.commit_edit(edit, verdict.is_secret, author, terms).await;
+            }
+            staged.push(self.stage(edit, verdict.is_secret, author, terms.clone()).await?.0);
+        }
+        check_outcome(self.execute_change(ChangeCommand::Apply(staged)).await?, false)
+    }
+
+    /// Keeps concurrent writes on this node from taking the quota of the new configurations.
+    pub(crate) fn reserve_quota(
+        &self,
+        admitted: &Admitted,
+    ) -> Result<Vec<QuotaReservation<'_>>, PublishError> {
+        let mut reservations = Vec::new();
+        for edit in &admitted.change().edits {
+            if let Some(bytes) = edit.content_len() {
+                reservations.extend(self.index.reserve(&edit.key, bytes)?);
+            }
+        }
+        Ok(reservations)
+    }
+
+    /// Stores a content again that clients have already, so that no check applies.
+    pub(crate) async fn store_version(
         &self,
         publication: Publication,
         author: Author,
-        terms: EditTerms,
-    ) -> Result<PublishWarnings, PublishError> {
-        let Publication { key, content, metadata, gray, cas_md5 } = publication;
-        if terms.proposal.is_none() {
-            self.options.approval.admit_publish(&key, &author.principal)?;
-        }
-        // A voter of an older release can apply only this condition.
-        let cas_md5 = cas_md5.or_else(|| terms.as_cas_md5(gray.as_ref()));
-        self.options.names.config(key.group(), key.data_id())?;
-        self.index.migration().admit(&key)?;
-        check(&content, &metadata, gray.as_ref())?;
-        let _reservation = self.index.reserve(&key, content.len())?;
-        let (content, syntax_error) = self.check_syntax(&key, content, &metadata).await?;
-        let findings = self.validate(&key, &content, &metadata).await?;
-        if let Some(syntax_error) = &syntax_error {
-            tracing::warn!(%key, %syntax_error, "publishing content with a syntax error");
-        }
-        self.store_version(Publication { key, content, metadata, gray, cas_md5 }, author, terms).await?;
-        Ok(PublishWarnings { syntax_error, findings })
+        mut terms: EditTerms,
+    ) -> Result<(), PublishError> {
+        let is_secret = self.is_secret(&publication.key, &publication.metadata).await?;
+        let edit = Edit { expected: std::mem::take(&mut terms.expected), ..publication.into() };
+        self.commit_edit(edit, is_secret, &author, terms).await
     }
 
-    /// Commits a publication that has passed all checks.
-    pub(crate) async fn store_version(
+    async fn commit_edit(
         &self,
-        Publication { key, content, mut metadata, gray, cas_md5 }: Publication,
-        author: Author,
+        edit: Edit,
+        is_secret: bool,
+        author: &Author,
         terms: EditTerms,
     ) -> Result<(), PublishError> {
-        let is_cas = terms.expected.is_empty() && cas_md5.is_some();
-        let conflict = if is_cas { PublishError::Conflict } else { PublishError::VersionConflict };
-        let is_secret = self.is_secret(&key, &metadata).await?;
-        let (content, md5) = self.stored_form(&key, content, &mut metadata, is_secret).await?;
-        let metadata = Box::new(metadata);
-        self.history_limit.before_write(self.largest_version(&key).max(content.len() as u64)).await;
-        self.enable_history_append().await?;
-        let outcome = match self.uploader.upload(&self.store, &content).await? {
-            Some(uploaded) => {
-                let op = uploaded.publish_op(md5, metadata, gray, cas_md5);
-                self.execute_edit(key, op, author, terms).await?
+        let is_cas =
+            edit.expected.is_empty() && matches!(edit.op, ConfigOp::Publish { expected_md5: Some(_), .. });
+        let (edit, _upload) = self.stage(edit, is_secret, author, terms).await?;
+        let purge = match &edit.op {
+            ConfigOp::Remove { gray } => {
+                Some(ConfigEdit { op: ConfigOp::Purge { gray: gray.clone() }, ..edit.clone() })
             }
-            None => {
-                let op = ConfigOp::Publish { content, md5, metadata, gray, expected_md5: cas_md5 };
-                self.execute_edit(key, op, author, terms).await?
-            }
+            _ => None,
         };
-        match outcome {
-            PublishOutcome::Conflict => Err(conflict),
-            PublishOutcome::Exists => Err(PublishError::ProposalExists),
-            PublishOutcome::TooMany => Err(PublishError::TooManyGrayVersions),
-            PublishOutcome::IncompleteUpload => Err(PublishError::IncompleteUpload),
-            PublishOutcome::Done => Ok(()),
+        let (full, purge) = match (self.execute_edit(edit).await, purge) {
+            (Err(full @ PublishError::Propose(ProposeError::DiskFull { .. })), Some(purge)) => (full, purge),
+            (outcome, _) => return check_outcome(outcome?, is_cas),
+        };
+        loop {
+            match self.execute_edit(purge.clone()).await {
+                Ok(EditOutcome::NotEmpty) => {}
+                Err(PublishError::Propose(ProposeError::Unstorable { .. })) => return Err(full),
+                outcome => break check_outcome(outcome?, false)?,
+            }
         }
+        tracing::warn!(key = %purge.key, "the disk is full: a configuration was deleted together with its history");
+        Ok(())
     }
 
-    /// Changes the description and the tags of `key`, where given. Returns whether the configuration exists.
-    ///
-    /// # Errors
-    /// [`PublishError`].
-    pub async fn annotate(
+    /// Converts an edit to its form in the log: encrypts a secret, and uploads a large content. The pieces that old
+    /// members take instead of chunks are safe only while the returned upload is held.
+    pub(crate) async fn stage(
         &self,
-        key: ConfigKey,
-        description: Option<Box<str>>,
-        tags: Option<Vec<Box<str>>>,
-        author: Author,
-    ) -> Result<bool, PublishError> {
-        self.index.migration().admit(&key)?;
-        self.options.approval.admit_publish(&key, &author.principal)?;
-        let metadata = PublishMetadata { description, tags, ..PublishMetadata::default() };
-        check_metadata(&metadata)?;
-        let op = ConfigOp::Annotate { description: metadata.description, tags: metadata.tags };
-        Ok(self.store.execute::<UpdateOutcome>(self.edit(key, op, author).command()).await?
-            == UpdateOutcome::Done)
+        Edit { key, op, expected }: Edit,
+        is_secret: bool,
+        author: &Author,
+        mut terms: EditTerms,
+    ) -> Result<(ConfigEdit, Option<UploadedContent<'_>>), PublishError> {
+        terms.expected = expected;
+        let (name, mut upload) = (op.version(), None);
+        let mut op = match op {
+            ConfigOp::Publish { content, mut metadata, gray, expected_md5, .. } => {
+                // A voter of an older release can apply only this condition.
+                let expected_md5 = expected_md5.or_else(|| terms.as_cas_md5(gray.as_ref()));
+                terms.same_as = is_secret.then(|| self.stored_md5_of(&key, &name, &content)).flatten();
+                let (content, md5) = self.stored_form(&key, content, &mut metadata, is_secret).await?;
+                self.history_limit.before_write(self.largest_version(&key).max(content.len() as u64)).await;
+                self.enable_history_append().await?;
+                upload = self.uploader.upload(&self.store, &content).await?;
+                match &upload {
+                    Some(upload) => upload.publish_op(md5, metadata, gray, expected_md5),
+                    None => ConfigOp::Publish { content, md5, metadata, gray, expected_md5 },
+                }
+            }
+            op => {
+                self.history_limit.before_write(self.largest_version(&key)).await;
+                op
+            }
+        };
+        self.translate_conditions(&key, &mut op, &mut terms).await?;
+        Ok((ConfigEdit { terms, ..self.edit(key, op, author.clone()) }, upload))
+    }
+
+    /// Returns the stored MD5 of the encrypted version `name`, if its plain text is `content`.
+    fn stored_md5_of(&self, key: &ConfigKey, name: &str, content: &str) -> Option<Md5> {
+        let config = self.index.stored_secret(key)?;
+        let stored = version_of(&config, name)?;
+        let (md5, size) = self.index.keyring().open_digest(key, stored.seal.as_ref()?)?;
+        (size == content.len() as u64 && md5 == md5_of(content)).then_some(stored.md5)
     }
 
     /// Returns the size of the largest content that a change of `key` may move to the history.
@@ -186,90 +205,6 @@ impl ConfigService {
         Ok(())
     }
 
-    /// Checks the syntax as configured, and returns the content with any warning.
-    pub(crate) async fn check_syntax(
-        &self,
-        key: &ConfigKey,
-        content: String,
-        metadata: &PublishMetadata,
-    ) -> Result<(String, Option<ContentSyntaxError>), PublishError> {
-        let mode = self.options.syntax.resolve(key);
-        if mode == SyntaxCheck::Off || !metadata.encrypted_key.is_empty() {
-            return Ok((content, None));
-        }
-        let (content, kind, syntax_error) = self.find_syntax_error(key, content, metadata.kind).await?;
-        match syntax_error {
-            Some(syntax_error) if mode == SyntaxCheck::Reject => {
-                Err(PublishError::Syntax { kind, syntax_error })
-            }
-            syntax_error => Ok((content, syntax_error)),
-        }
-    }
-
-    /// Parses `content` as `kind`, or else as the configuration's current type. Returns the content, that type and
-    /// the first error.
-    pub(crate) async fn find_syntax_error(
-        &self,
-        key: &ConfigKey,
-        content: String,
-        kind: Option<ConfigType>,
-    ) -> Result<(String, ConfigType, Option<ContentSyntaxError>), PublishError> {
-        let current_kind = || Some(self.index.get(key)?.formal.as_ref()?.kind);
-        let kind = kind.or_else(current_kind).unwrap_or_default();
-        let is_large = content.len() > MAX_INLINE_CHECK_BYTES;
-        let permit = if is_large { Arc::clone(&self.syntax_checks).acquire_owned().await.ok() } else { None };
-        let checked = offload_if(is_large, move || {
-            let _permit = permit;
-            (syntax::find_error(kind, &content), content)
-        });
-        let (syntax_error, content) = checked.await.map_err(|_| PublishError::TaskFailed)?;
-        Ok((content, kind, syntax_error))
-    }
-
-    /// Removes the gray version `gray` of `key`, or else the formal one. Succeeds if it does not exist. On a
-    /// full disk its history is removed too, because that holds the content.
-    ///
-    /// # Errors
-    /// See [`PublishError`].
-    pub async fn remove(
-        &self,
-        key: ConfigKey,
-        gray: Option<String>,
-        author: Author,
-    ) -> Result<(), PublishError> {
-        self.remove_on_terms(key, gray, author, EditTerms::default()).await
-    }
-
-    /// Like [`ConfigService::remove`], with conditions and a comment.
-    pub(crate) async fn remove_on_terms(
-        &self,
-        key: ConfigKey,
-        gray: Option<String>,
-        author: Author,
-        terms: EditTerms,
-    ) -> Result<(), PublishError> {
-        self.index.migration().admit(&key)?;
-        self.options.approval.admit_delete(&key, &author.principal)?;
-        self.history_limit.before_write(self.largest_version(&key)).await;
-        let execute = |op| self.execute_edit::<RemoveOutcome>(key.clone(), op, author.clone(), terms.clone());
-        let full = match execute(ConfigOp::Remove { gray: gray.clone() }).await {
-            Err(full @ PublishError::Propose(ProposeError::DiskFull { .. })) => full,
-            Ok(RemoveOutcome::Conflict) => return Err(PublishError::VersionConflict),
-            outcome => return outcome.map(drop),
-        };
-        loop {
-            match execute(ConfigOp::Purge { gray: gray.clone() }).await {
-                Ok(RemoveOutcome::NotEmpty) => {}
-                Ok(RemoveOutcome::Done) => break,
-                Ok(RemoveOutcome::Conflict) => return Err(PublishError::VersionConflict),
-                Err(PublishError::Propose(ProposeError::Unstorable { .. })) => return Err(full),
-                Err(error) => return Err(error),
-            }
-        }
-        tracing::warn!(%key, "the disk is full: a configuration was deleted together with its history");
-        Ok(())
-    }
-
     pub(crate) fn edit(&self, key: ConfigKey, op: ConfigOp, author: Author) -> ConfigEdit {
         let (at, retention) = (self.clock.date(), self.retention());
         ConfigEdit { key, op, at, user: author.user, ip: author.ip, retention, terms: EditTerms::default() }
@@ -277,18 +212,10 @@ impl ConfigService {
 
     /// Commits an edit.
     ///
-    /// While a voter cannot apply `terms`, this node checks mere conditions itself, just before an ordinary write.
+    /// While a voter cannot apply its terms, this node checks mere conditions itself, just before an ordinary write.
     /// That is not atomic, but it keeps the console working during an upgrade.
-    pub(crate) async fn execute_edit<O: CommandOutcome>(
-        &self,
-        key: ConfigKey,
-        mut op: ConfigOp,
-        author: Author,
-        mut terms: EditTerms,
-    ) -> Result<O, PublishError> {
-        self.translate_conditions(&key, &mut op, &mut terms).await?;
-        let plain = self.edit(key, op, author);
-        let is_ordinary = !plain.op.needs_level_9();
+    pub(crate) async fn execute_edit(&self, mut plain: ConfigEdit) -> Result<EditOutcome, PublishError> {
+        let (terms, is_ordinary) = (std::mem::take(&mut plain.terms), !plain.op.needs_level_9());
         if is_ordinary && terms.is_empty() {
             return Ok(self.store.execute(plain.command()).await?);
         }
@@ -303,6 +230,14 @@ impl ConfigService {
             return Err(PublishError::VersionConflict);
         }
         Ok(self.store.execute(plain.command()).await?)
+    }
+
+    /// Commits a command that every voter must have this release for.
+    pub(crate) async fn execute_change(&self, command: ChangeCommand) -> Result<EditOutcome, PublishError> {
+        match self.store.execute(Command::ConfigChange(Box::new(command))).await {
+            Err(ProposeError::Unstorable { reason }) => Err(PublishError::UpgradeRequired(reason)),
+            outcome => Ok(outcome?),
+        }
     }
 
     /// Returns the current limits of the history. While the date is in doubt, no record is too old.

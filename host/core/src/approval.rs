@@ -1,22 +1,21 @@
 //! Rules that require a second person's approval for changes of configurations.
 
 use crate::access::{Action, Principal, is_same_person};
-use crate::config::{ConfigKey, Proposal, WildcardPattern};
+use crate::config::{ConfigKey, ProposedChange};
+use crate::scope::Scope;
 use std::collections::BTreeSet;
 
-/// Requires approval for matching configurations. Omitted patterns match everything.
+/// Requires approval for matching configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ApprovalRule {
-    /// Namespace id pattern.
-    pub namespace: WildcardPattern,
-    /// Group pattern.
-    pub group: WildcardPattern,
-    /// Data id pattern.
-    pub data_id: WildcardPattern,
+    /// The configurations to which it applies.
+    pub scope: Scope,
     /// The role whose users approve.
     pub approvers: String,
     /// Accounts that publish directly.
     pub exempt: BTreeSet<String>,
+    /// Whether approvers delete without a second person.
+    pub approvers_may_delete: bool,
 }
 
 impl ApprovalRule {
@@ -25,9 +24,9 @@ impl ApprovalRule {
         caller.name().is_some_and(|name| self.exempt.contains(name))
     }
 
-    /// Returns whether `caller` may delete a version.
+    /// Returns whether `caller` may delete a configuration without approval.
     pub fn may_delete(&self, caller: &Principal) -> bool {
-        self.may_publish(caller) || self.is_approver(caller)
+        self.may_publish(caller) || (self.approvers_may_delete && self.is_approver(caller))
     }
 
     /// An administrator counts, since they can assign the role to themselves.
@@ -49,8 +48,19 @@ pub enum ApprovalRequired {
     )]
     Publish(ConfigKey, String),
     /// A deletion, with the role of the approvers.
-    #[error("{0} is under an approval rule: only the role {1} and exempt accounts may delete it")]
+    #[error(
+        "deleting {0} needs approval by the role {1}. Propose it in the console or with `muster config delete \
+         --propose`, or use an account that [[config.approval]] exempts"
+    )]
     Delete(ConfigKey, String),
+}
+
+impl ApprovalRequired {
+    /// Returns the role of the approvers.
+    pub fn approvers(&self) -> &str {
+        let (Self::Publish(_, role) | Self::Delete(_, role)) = self;
+        role
+    }
 }
 
 /// Why a caller may not decide on a proposal.
@@ -65,6 +75,9 @@ pub enum ApprovalDenied {
     /// There is no rule, and the caller may not write the configuration.
     #[error("you need write permission for this configuration to decide on its proposal")]
     Permission,
+    /// The caller is not its author.
+    #[error("only its author may replace a proposal")]
+    NotAuthor,
 }
 
 /// The way in which a caller may approve.
@@ -83,11 +96,7 @@ pub struct ApprovalRules(pub Vec<ApprovalRule>);
 impl ApprovalRules {
     /// Returns the rule for `key`.
     pub fn resolve(&self, key: &ConfigKey) -> Option<&ApprovalRule> {
-        self.0.iter().find(|rule| {
-            rule.namespace.matches(key.namespace())
-                && rule.group.matches(key.group())
-                && rule.data_id.matches(key.data_id())
-        })
+        self.0.iter().find(|rule| rule.scope.covers_config(key))
     }
 
     /// Checks that `caller` may publish `key` directly.
@@ -99,34 +108,39 @@ impl ApprovalRules {
         refusing.map_or(Ok(()), |rule| Err(ApprovalRequired::Publish(key.clone(), rule.approvers.clone())))
     }
 
-    /// Checks that `caller` may delete a version of `key`.
+    /// Checks that `caller` may delete `key` directly.
     ///
     /// # Errors
-    /// Fails under a rule, unless the caller is exempt or an approver.
+    /// Fails under a rule, unless the caller is exempt, or an approver whom it allows to.
     pub fn admit_delete(&self, key: &ConfigKey, caller: &Principal) -> Result<(), ApprovalRequired> {
         let refusing = self.resolve(key).filter(|rule| !rule.may_delete(caller));
         refusing.map_or(Ok(()), |rule| Err(ApprovalRequired::Delete(key.clone(), rule.approvers.clone())))
     }
 
-    /// Checks that `caller` may approve `proposal`. Without a rule it is a draft, which any writer may publish.
+    /// Checks that `caller` may approve `proposal`: as an approver of every rule that covers an edit. Without any, it is
+    /// a draft, which any writer may publish.
     ///
     /// # Errors
     /// See [`ApprovalDenied`].
     pub fn admit_approval(
         &self,
-        key: &ConfigKey,
-        proposal: &Proposal,
+        proposal: &ProposedChange,
         caller: &Principal,
     ) -> Result<ApprovalKind, ApprovalDenied> {
         let is_author = caller.name().is_some_and(|name| is_same_person(name, &proposal.author));
         let is_admin = caller.account.as_ref().is_some_and(|account| account.is_admin);
-        match self.resolve(key) {
-            None if caller.allows(Action::Write, &key.into()) => Ok(ApprovalKind::Ordinary),
+        let rules = || proposal.keys().filter_map(|key| self.resolve(key));
+        match rules().next() {
+            None if proposal.keys().all(|key| caller.allows(Action::Write, &key.into())) => {
+                Ok(ApprovalKind::Ordinary)
+            }
             None => Err(ApprovalDenied::Permission),
             Some(_) if is_author && is_admin => Ok(ApprovalKind::Emergency),
             Some(rule) if is_author => Err(ApprovalDenied::Author(rule.approvers.clone())),
-            Some(rule) if rule.is_approver(caller) => Ok(ApprovalKind::Ordinary),
-            Some(rule) => Err(ApprovalDenied::Role(rule.approvers.clone())),
+            Some(_) => match rules().find(|rule| !rule.is_approver(caller)) {
+                Some(rule) => Err(ApprovalDenied::Role(rule.approvers.clone())),
+                None => Ok(ApprovalKind::Ordinary),
+            },
         }
     }
 
@@ -134,15 +148,10 @@ impl ApprovalRules {
     ///
     /// # Errors
     /// Fails unless the caller is its author or may approve it.
-    pub fn admit_abort(
-        &self,
-        key: &ConfigKey,
-        proposal: &Proposal,
-        caller: &Principal,
-    ) -> Result<(), ApprovalDenied> {
+    pub fn admit_abort(&self, proposal: &ProposedChange, caller: &Principal) -> Result<(), ApprovalDenied> {
         if caller.name() == Some(&proposal.author) {
             return Ok(());
         }
-        self.admit_approval(key, proposal, caller).map(drop)
+        self.admit_approval(proposal, caller).map(drop)
     }
 }

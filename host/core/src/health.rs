@@ -1,10 +1,10 @@
 //! Health check parameters, their resolution from rules, and the effect of verdicts.
 
-use crate::config::WildcardPattern;
 use crate::damping::{self, FLAP_REUSE, FLAP_SUPPRESS};
 use crate::ids::ServiceKey;
 use crate::named_check::{CheckSource, NamedCheck, SelectedCheck};
 use crate::plugin::Outcome;
+use crate::scope::Scope;
 use crate::service::ServiceMetadata;
 use crate::switches::{HealthParams, Switches};
 use crate::time::Millis;
@@ -51,72 +51,12 @@ pub struct CheckOverrides {
     pub flap_reuse: Option<f64>,
 }
 
-/// The services that a rule applies to. Unset fields match everything.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ServiceScope {
-    /// Namespace id.
-    pub namespace: Option<String>,
-    /// Group.
-    pub group: Option<String>,
-    /// Bare service name.
-    pub service: Option<String>,
-    /// Cluster of the service.
-    pub cluster: Option<String>,
-}
-
-impl ServiceScope {
-    /// Matches the scope of a check rule, in which `*` is a wildcard.
-    fn matches(&self, service: &ServiceKey, cluster: &str) -> bool {
-        let matches = |expected: &Option<String>, actual: &str| {
-            expected.as_deref().is_none_or(|expected| {
-                expected == actual
-                    || expected.contains('*') && WildcardPattern::wildcard(expected).matches(actual)
-            })
-        };
-        matches(&self.namespace, service.namespace())
-            && matches(&self.group, service.group())
-            && matches(&self.service, service.name())
-            && matches(&self.cluster, cluster)
-    }
-
-    /// Ranks scopes: cluster over service over group over namespace over global; then exact names over
-    /// patterns, and longer patterns over shorter ones.
-    fn specificity(&self) -> ([bool; 4], [usize; 4]) {
-        let fields = [&self.cluster, &self.service, &self.group, &self.namespace];
-        let precision = |field: &Option<String>| match field {
-            Some(pattern) if pattern.contains('*') => pattern.replace('*', "").len(),
-            _ => usize::MAX,
-        };
-        (fields.map(Option::is_some), fields.map(precision))
-    }
-
-    /// Formats the scope for display: `settings: group=G service=s` or `settings: everywhere`.
-    pub fn describe(&self) -> String {
-        let named = [
-            ("namespace", &self.namespace),
-            ("group", &self.group),
-            ("service", &self.service),
-            ("cluster", &self.cluster),
-        ];
-        let parts: Vec<String> = named
-            .iter()
-            .filter_map(|(key, value)| value.as_ref().map(|value| format!("{key}={value}")))
-            .collect();
-        if parts.is_empty() {
-            "settings: everywhere".into()
-        } else {
-            format!("settings: {}", parts.join(" "))
-        }
-    }
-}
-
 /// A health check rule from the settings.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct CheckRule {
     /// Where the rule applies.
-    pub scope: ServiceScope,
+    pub scope: Scope,
     /// Parameters that it sets.
-    #[serde(rename = "layer")]
     pub overrides: CheckOverrides,
 }
 
@@ -208,7 +148,7 @@ impl CheckRules {
     ) -> SelectedCheck {
         let bound = self.rules.iter().rev().find_map(|rule| {
             let (name, check) = self.checks.get_key_value(rule.overrides.check.as_ref()?)?;
-            rule.scope.matches(service, cluster).then_some((name, check, &rule.scope))
+            rule.scope.covers_cluster(service, cluster).then_some((name, check, &rule.scope))
         });
         let mut selected = match (stored.and_then(|stored| stored.clusters.get(cluster)), bound) {
             (Some(settings), _) => SelectedCheck {
@@ -249,7 +189,7 @@ impl CheckRules {
         kind: &str,
     ) -> (CheckProfile, Vec<ParamOrigin>) {
         let layers: Vec<&CheckRule> =
-            self.rules.iter().rev().filter(|rule| rule.scope.matches(service, cluster)).collect();
+            self.rules.iter().rev().filter(|rule| rule.scope.covers_cluster(service, cluster)).collect();
         let mut origins = Vec::new();
         let params = interval_params(switches, kind);
         let from_switches = "switches";
@@ -492,19 +432,19 @@ mod tests {
 
     #[test]
     fn most_specific_rule_wins_per_field_and_is_reported() {
-        let rule = |scope: ServiceScope, overrides: CheckOverrides| CheckRule { scope, overrides };
-        let some = |text: &str| Some(text.to_owned());
+        let rule = |scope: Scope, overrides: CheckOverrides| CheckRule { scope, overrides };
+        let some = |text: &str| crate::scope::Names::patterns([text]);
         let rules = CheckRules::new(vec![
             rule(
-                ServiceScope { service: some("s"), ..ServiceScope::default() },
+                Scope { service: some("s"), ..Scope::default() },
                 CheckOverrides { rise: Some(1), ..CheckOverrides::default() },
             ),
             rule(
-                ServiceScope::default(),
+                Scope::default(),
                 CheckOverrides { rise: Some(9), fall: Some(9), ..CheckOverrides::default() },
             ),
             rule(
-                ServiceScope { namespace: some("other"), ..ServiceScope::default() },
+                Scope { namespace: some("other"), ..Scope::default() },
                 CheckOverrides { fall: Some(7), ..CheckOverrides::default() },
             ),
         ]);

@@ -30,12 +30,15 @@ pub mod plugin;
 pub mod plugin_failure;
 pub mod roles;
 pub mod rollout;
+pub mod scope;
 pub mod service;
 pub mod switches;
 pub mod targets;
 pub mod time;
+pub mod unmatched;
 pub mod validate;
 pub mod wheel;
+mod wildcard;
 
 pub use ids::{ClientId, ServiceKey};
 pub use instance::{Instance, Metadata, Overlay};

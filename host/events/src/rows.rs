@@ -3,8 +3,8 @@
 use crate::bus::Events;
 use muster_access::REVOCATION_PREFIX;
 use muster_core::access::AccessKey;
-use muster_core::config::{Config, ConfigKey, Proposal};
-use muster_core::events::{Event, EventKind, Subject, config_events, release_event};
+use muster_core::config::{Config, ConfigKey, ProposedChange};
+use muster_core::events::{Event, EventKind, ProposalLocation, Subject, config_events, release_event};
 use muster_core::persist::{Row, RowChange, RowKey};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,10 +16,16 @@ impl Events {
         &self,
         changes: &[RowChange],
         stored: impl Fn(&ConfigKey) -> Option<Arc<Config>>,
-        stored_proposal: impl Fn(&ConfigKey) -> Option<Arc<Proposal>>,
+        stored_proposal: impl Fn(&str) -> Option<Arc<ProposedChange>>,
+        locate: impl Fn(&ProposedChange) -> ProposalLocation,
     ) -> Vec<Event> {
         let Some(at) = self.date() else { return Vec::new() };
         let mut events = Vec::new();
+        let proposal_event = |proposal: &ProposedChange| {
+            let is_new =
+                stored_proposal(&proposal.id).is_none_or(|stored| stored.decision != proposal.decision);
+            is_new.then(|| release_event(at, proposal, locate(proposal))).flatten()
+        };
         // A batch may change a configuration several times.
         let mut latest = HashMap::new();
         for RowChange { key, row } in changes {
@@ -30,11 +36,10 @@ impl Events {
                     let before = latest.insert(key, after).unwrap_or(stored.as_deref());
                     events.extend(config_events(at, key, before, after));
                 }
-                (RowKey::Proposal(key), Some(Row::Proposal(proposal)))
-                    if stored_proposal(key).as_deref() != Some(&**proposal) =>
-                {
-                    events.push(release_event(at, key, proposal));
+                (RowKey::Proposal(key), Some(Row::Proposal(slot))) => {
+                    events.extend(proposal_event(&ProposedChange::from_slot(key.clone(), (**slot).clone())));
                 }
+                (_, Some(Row::ProposedChange(proposal))) => events.extend(proposal_event(proposal)),
                 (RowKey::Namespace(id), _) => {
                     let subject = Subject::Namespace(id.as_str().into());
                     events.push(Event { at, kind: EventKind::NamespaceChanged, subject });

@@ -63,7 +63,9 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
         Some("PluginReview" | "ImportConfig") => 7,
         Some("Migration" | "ForgetBases") => 8,
+        Some("Reseal") => 10,
         Some("ReviewedConfig" | "ImportSecret") => 9,
+        Some("ConfigChange") => 10,
         _ => 0,
     }
 }
@@ -127,6 +129,9 @@ impl EncodedCommand {
         let plugin = unwrapped.strip_prefix("PluginReview").or_else(|| unwrapped.strip_prefix("Plugin"));
         if plugin.is_some_and(|fields| fields.starts_with(r#"":{"kind":"config-validator""#)) {
             return 9;
+        }
+        if plugin.is_some_and(|fields| fields.contains(r#""hasPatterns":true"#)) {
+            return 10;
         }
         if unwrapped.starts_with(r#"Access":{"assign-group-role""#) {
             return 9;
@@ -237,6 +242,17 @@ mod tests {
             6,
             "an audited command has the level of the inner one"
         );
+        let bind = |has_patterns| Command::Plugin {
+            kind: muster_core::plugin::PluginKind::PushFilter,
+            name: "subset".into(),
+            op: muster_core::rollout::PluginOp::Bind(muster_core::rollout::FilterBinding {
+                scope: Default::default(),
+                has_patterns,
+                settings: [("hasPatterns".into(), "true".into())].into(),
+                on_fault: None,
+                timeout: Millis(1),
+            }),
+        };
         let trim = AuditTrim { log: muster_core::audit::AuditLogKind::Changes, numbers: vec![1], first: 1 };
         assert_eq!(EncodedCommand::new(&Command::TrimAudit(trim)).unwrap().level(), 6);
         for command in [
@@ -246,6 +262,7 @@ mod tests {
             audited,
             audited_health,
             Command::EnableHistoryAppend,
+            Command::ConfigChange(Box::new(muster_core::persist::ChangeCommand::Apply(Vec::new()))),
             Command::SetFacts { service: muster_core::ServiceKey::new("", "", "s"), facts: [].into() },
             Command::RemoveCluster {
                 service: muster_core::ServiceKey::new("", "", "s"),
@@ -253,6 +270,9 @@ mod tests {
             },
             upload,
             Command::TrimHistory(Vec::new()),
+            Command::Reseal(muster_core::persist::Reseal::Audit(Vec::new())),
+            bind(false),
+            bind(true),
             Command::PluginReview {
                 kind: muster_core::plugin::PluginKind::HealthCheck,
                 name: "ping".into(),

@@ -19,7 +19,6 @@ mod subscribers;
 
 pub use binder::FilterBinder;
 pub(crate) use binder::{BindError, to_filter_settings};
-pub(crate) use binding::covers;
 pub(crate) use comparison::compare_versions;
 pub use error::FilterError;
 pub use evaluate::{FILTER_BATCH_SIZE, FilterOutcome, FilterResult};

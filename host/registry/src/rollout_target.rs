@@ -1,10 +1,10 @@
 //! Connects plugin rollouts to the services, push filters and member lookup of this node.
 
-use crate::filters::{FilterBinder, compare_versions, covers, to_filter_settings};
+use crate::filters::{FilterBinder, compare_versions, to_filter_settings};
 use crate::lookup::ActiveLookup;
 use crate::naming::{NamingError, PublishedServices};
 use futures_util::future::BoxFuture;
-use muster_core::health::{CheckRules, ServiceScope};
+use muster_core::health::CheckRules;
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::Comparison;
@@ -34,9 +34,8 @@ impl RolloutRegistry for RolloutTarget {
         Box::pin(async { self.binder.naming.step(|_, _| ()).await.is_ok() })
     }
 
-    fn services(&self, scope: &ServiceScope) -> Vec<Arc<ServiceSnapshot>> {
-        let snapshots = self.published.all().into_iter().map(|service| service.snapshot.clone());
-        snapshots.filter(|snapshot| covers(scope, &snapshot.key)).collect()
+    fn services(&self) -> Vec<Arc<ServiceSnapshot>> {
+        self.published.all().into_iter().map(|service| service.snapshot.clone()).collect()
     }
 
     fn probed_targets<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ProbedTargets> {

@@ -3,7 +3,7 @@
 use crate::plugins::PluginIdentity;
 use futures_util::future::BoxFuture;
 use muster_core::config::ValidatorInput;
-use muster_core::health::{CheckRules, ServiceScope};
+use muster_core::health::CheckRules;
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
 use muster_core::rollout::Comparison;
 use muster_wasm::PluginVersion;
@@ -20,8 +20,8 @@ pub trait RolloutRegistry: Send + Sync {
     /// Waits until the registry has processed the changes committed so far. Returns `false` if it has stopped.
     fn sync(&self) -> BoxFuture<'_, bool>;
 
-    /// Returns the current snapshots of the services in `scope`.
-    fn services(&self, scope: &ServiceScope) -> Vec<Arc<ServiceSnapshot>>;
+    /// Returns the current snapshots of all services.
+    fn services(&self) -> Vec<Arc<ServiceSnapshot>>;
 
     /// Returns the targets that this node probes with the health check `name`.
     fn probed_targets<'a>(&'a self, name: &'a str) -> BoxFuture<'a, ProbedTargets>;

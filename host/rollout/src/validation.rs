@@ -13,7 +13,7 @@ pub(crate) use traces::VersionFiles;
 
 use crate::registry::{RolloutConfigs, RolloutRegistry};
 use crate::samples::ProbeSample;
-use muster_core::health::{CheckRules, ServiceScope};
+use muster_core::health::CheckRules;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::{PluginKind, Settings};
 use muster_core::rollout::Comparison;
@@ -83,7 +83,7 @@ impl PluginUsers {
                 .settings
                 .insert(check.settings.checker.settings.clone(), format!("health.checks.{check_name}"));
         }
-        for service in registry.services(&ServiceScope::default()) {
+        for service in registry.services() {
             let snapshot = &*service;
             if snapshot.ephemeral && snapshot.metadata.is_none() && rules.checks().is_empty() {
                 continue;
@@ -176,7 +176,7 @@ impl PluginUsers {
 /// Returns the names of the health checks that services select.
 pub(crate) fn checks_in_use(registry: &dyn RolloutRegistry) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
-    for service in registry.services(&ServiceScope::default()) {
+    for service in registry.services() {
         for_each_checker(&service, &registry.check_rules(), &mut |_, checker, _| {
             if !names.contains(&checker.kind) {
                 names.insert(checker.kind.clone());

@@ -1,13 +1,13 @@
 //! `[config]`: the configuration centre.
 
 use super::reader::SectionReader;
+use super::scope::{self, ScopeKeys};
 use super::tree::SettingValue;
 use super::values::{ByteSize, FromSetting, words};
 use muster_base::secret::Secret;
 use muster_core::approval::{ApprovalRule, ApprovalRules};
-use muster_core::config::{
-    SecretRule, SyntaxCheck, SyntaxRule, SyntaxRules, WildcardPattern, canonical_namespace, split_list,
-};
+use muster_core::config::{SyntaxCheck, SyntaxRule, SyntaxRules, split_list};
+use muster_core::scope::Scope;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ pub struct EncryptionSettings {
     /// The keys, each of which may be a reference to a secret.
     pub keys: Vec<Secret>,
     /// Empty without keys.
-    pub rules: Vec<SecretRule>,
+    pub rules: Vec<Scope>,
 }
 
 /// Texts in the order of the file.
@@ -67,9 +67,10 @@ fn encryption(section: &mut SectionReader<'_>) -> EncryptionSettings {
     let keys = section.optional("keys").map(|TextList(keys)| keys).unwrap_or_default();
     let rules = match section.optional("match") {
         None if keys.is_empty() => Vec::new(),
-        None => vec![SecretRule::cipher_names()],
+        None => vec![Scope::cipher_names()],
         Some(TextList(patterns)) => {
-            let rules: Vec<_> = patterns.iter().filter_map(|text| SecretRule::parse(text)).collect();
+            let rules: Vec<_> =
+                patterns.iter().filter_map(|text| scope::parse(section, "match", text)).collect();
             if rules.len() < patterns.len() {
                 let form = "must have patterns such as \"prod:SECRETS:*\" or \"*:*:config/cipher-*\", with a namespace's ID";
                 section.problem("match", form);
@@ -124,42 +125,24 @@ impl ConfigSettings {
 
 words!(SyntaxCheck { "off" => SyntaxCheck::Off, "warn" => SyntaxCheck::Warn, "refuse" => SyntaxCheck::Reject });
 
-/// Reads the patterns for the group and the data id, and returns them after that for `namespace`.
-fn patterns(section: &mut SectionReader<'_>, namespace: Option<&str>) -> [WildcardPattern; 3] {
-    let mut pattern = |key| {
-        section.optional::<String>(key).map(|text| WildcardPattern::wildcard(&text)).unwrap_or_default()
-    };
-    let namespace =
-        namespace.map(|id| WildcardPattern::wildcard(canonical_namespace(id))).unwrap_or_default();
-    [namespace, pattern("group"), pattern("data-id")]
-}
-
-/// Reads the patterns for the namespace, the group and the data id. Refuses a namespace that cannot be an id,
-/// because the rule would protect nothing.
-pub(super) fn protected_patterns(section: &mut SectionReader<'_>) -> [WildcardPattern; 3] {
-    let namespace: Option<String> = section.optional("namespace");
-    let example = canonical_namespace(namespace.as_deref().unwrap_or_default()).replace('*', "x");
-    if muster_core::validate::namespace(&example).is_err() {
-        section
-            .problem("namespace", "must be the ID of a namespace, not its name: see `muster namespace list`");
-    }
-    patterns(section, namespace.as_deref())
-}
-
 fn rule(section: &mut SectionReader<'_>) -> SyntaxRule {
-    let namespace: Option<String> = section.optional("namespace");
-    let [namespace, group, data_id] = patterns(section, namespace.as_deref());
-    SyntaxRule { namespace, group, data_id, check: section.required("syntax").unwrap_or_default() }
+    let scope = scope::read(section, ScopeKeys::Configs);
+    SyntaxRule { scope, check: section.required("syntax").unwrap_or_default() }
 }
 
 fn approval(section: &mut SectionReader<'_>) -> ApprovalRule {
-    let [namespace, group, data_id] = protected_patterns(section);
+    let scope = scope::read(section, ScopeKeys::ProtectedConfigs);
     let approvers: Option<String> = section.required("approvers");
     if approvers.as_ref().is_some_and(|role| role.trim().is_empty()) {
         section.problem("approvers", "must name a role");
     }
     let exempt = section.optional("exempt").unwrap_or_default();
-    ApprovalRule { namespace, group, data_id, approvers: approvers.unwrap_or_default(), exempt }
+    ApprovalRule {
+        scope,
+        approvers: approvers.unwrap_or_default(),
+        exempt,
+        approvers_may_delete: section.get("approvers-may-delete", false),
+    }
 }
 
 #[cfg(test)]

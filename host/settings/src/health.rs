@@ -1,13 +1,15 @@
 //! `[health]`: health checks of persistent instances.
 
 use super::reader::SectionReader;
+use super::scope::{self, ScopeKeys};
 use super::tree::SettingValue;
 use super::values::FromSetting;
 use muster_core::Millis;
 use muster_core::facts::{self, FactSelection};
-use muster_core::health::{CheckOverrides, CheckRule, CheckRules, ServiceScope};
+use muster_core::health::{CheckOverrides, CheckRule, CheckRules};
 use muster_core::named_check::NamedCheck;
 use muster_core::naming::ProbeLimits;
+use muster_core::scope::Scope;
 use muster_core::service::{CheckerSettings, ClusterSettings};
 use muster_core::targets::{TargetAllowList, TargetRule};
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,11 +48,10 @@ impl Default for HealthSettings {
 impl HealthSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let default = Self::default();
-        let mut rules =
-            vec![CheckRule { scope: ServiceScope::default(), overrides: read_overrides(section) }];
+        let mut rules = vec![CheckRule { scope: Scope::default(), overrides: read_overrides(section) }];
         let checks = section.tables("checks", read_named_check);
         rules.extend(section.list("rule", |section| CheckRule {
-            scope: scope(section),
+            scope: rule_scope(section),
             overrides: CheckOverrides { check: check_name(section, &checks), ..read_overrides(section) },
         }));
         Self {
@@ -91,14 +92,9 @@ impl FromSetting for TargetAllowList {
 }
 
 /// Reads the scope of a rule. An empty scope is an error: such settings belong in `[health]`.
-fn scope(section: &mut SectionReader<'_>) -> ServiceScope {
-    let scope = ServiceScope {
-        namespace: section.optional("namespace"),
-        group: section.optional("group"),
-        service: section.optional("service"),
-        cluster: section.optional("cluster"),
-    };
-    if scope == ServiceScope::default() {
+fn rule_scope(section: &mut SectionReader<'_>) -> Scope {
+    let scope = scope::read(section, ScopeKeys::ServiceClusters);
+    if scope == Scope::default() {
         section.problem("service", "one of namespace, group, service and cluster must be set; settings for all checks belong in [health]");
     }
     scope

@@ -2,8 +2,7 @@
 
 use super::plugins::free_form_settings;
 use super::reader::{SectionReader, nearest};
-use super::tree::SettingValue;
-use super::values::FromSetting;
+use super::scope::{self, Patterns, ScopeKeys};
 use muster_base::secret::Secret;
 use muster_core::config::WildcardPattern;
 use muster_core::events::{EventFilter, EventKind};
@@ -44,27 +43,6 @@ pub struct HookSettings {
     pub settings: plugin::Settings,
 }
 
-/// Names with `*` as a wildcard.
-struct Patterns(Vec<String>);
-
-impl FromSetting for Patterns {
-    fn read(node: &SettingValue) -> Result<Self, String> {
-        let names =
-            BTreeSet::<String>::read(node).ok().filter(|names| !names.is_empty() && !names.contains(""));
-        let expected = "a list of one or more names, in which * is a wildcard, such as [\"a\", \"b*\"]";
-        names.map(|names| Self(names.into_iter().collect())).ok_or_else(|| expected.to_owned())
-    }
-
-    fn show(&self) -> String {
-        self.0.join(",")
-    }
-}
-
-fn read_patterns(section: &mut SectionReader<'_>, key: &'static str) -> Vec<WildcardPattern> {
-    let patterns = section.optional(key).map(|Patterns(all)| all).unwrap_or_default();
-    patterns.iter().map(|text| WildcardPattern::wildcard(text)).collect()
-}
-
 fn read_kinds(section: &mut SectionReader<'_>) -> Option<BTreeSet<EventKind>> {
     let Patterns(patterns) = section.optional("events")?;
     let names = EventKind::ALL.map(EventKind::as_str);
@@ -86,20 +64,13 @@ fn read_kinds(section: &mut SectionReader<'_>) -> Option<BTreeSet<EventKind>> {
 }
 
 fn read_filter(section: &mut SectionReader<'_>) -> EventFilter {
-    let metadata_keys = read_patterns(section, "metadata-keys");
-    let implied = (!metadata_keys.is_empty()).then_some(EventKind::InstanceMetadata);
+    let metadata_keys = scope::list(section, "metadata-keys");
+    let implied = metadata_keys.is_set().then_some(EventKind::InstanceMetadata);
     let kinds = read_kinds(section).unwrap_or_else(|| EventKind::ALERTS.into_iter().chain(implied).collect());
     if implied.is_some_and(|kind| !kinds.contains(&kind)) {
         section.problem("metadata-keys", "has no effect unless `events` includes \"instance.metadata\"");
     }
-    EventFilter {
-        kinds,
-        namespaces: read_patterns(section, "namespaces"),
-        groups: read_patterns(section, "groups"),
-        services: read_patterns(section, "services"),
-        data_ids: read_patterns(section, "data-ids"),
-        metadata_keys,
-    }
+    EventFilter { kinds, scope: scope::read(section, ScopeKeys::Lists), metadata_keys }
 }
 
 /// Returns the interval that keeps a chat format of `webhook` below the rate limit of its service. A plugin has no

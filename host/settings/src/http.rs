@@ -21,6 +21,8 @@ pub struct HttpSettings {
     pub context_path: String,
     /// Whether the web console is served at the context path.
     pub console: bool,
+    /// The console's address in browsers, for links in messages.
+    pub console_url: Option<String>,
     /// Proxies that are trusted to report the client's address.
     pub proxies: TargetAllowList,
     /// Whether web pages of other origins may send changes. They never get to use a session.
@@ -45,6 +47,7 @@ impl Default for HttpSettings {
             bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 8848)),
             context_path: "/nacos".into(),
             console: true,
+            console_url: None,
             proxies: TargetAllowList::loopback(),
             allows_foreign_origins: false,
             max_body: ByteSize::mib(32),
@@ -64,6 +67,7 @@ impl HttpSettings {
             bind: section.get("bind", default.bind),
             context_path: section.get("context-path", default.context_path),
             console: section.get("console", default.console),
+            console_url: section.optional("console-url"),
             proxies: section.get("proxies", default.proxies),
             allows_foreign_origins: section.get("allow-foreign-origins", default.allows_foreign_origins),
             max_body: section.within("max-body", default.max_body, &(ByteSize(1024)..=ByteSize::mib(1024))),

@@ -26,6 +26,7 @@ mod providers;
 mod reader;
 mod reload;
 mod renamed;
+mod scope;
 mod secrets;
 mod shared;
 mod tree;
@@ -108,6 +109,8 @@ pub struct Settings {
     pub hooks: Vec<HookSettings>,
     /// `[[validator]]`.
     pub validators: std::sync::Arc<[muster_core::config::ValidatorBinding]>,
+    /// The scopes of all rules above.
+    pub scopes: Vec<muster_core::scope::RuleScope>,
     /// `[secrets]`
     pub secrets: BTreeMap<String, SecretSource>,
     /// `[log]`
@@ -327,6 +330,7 @@ impl Settings {
             subscribers: root.list("subscriber", SubscriberSettings::read).into_iter().flatten().collect(),
             hooks: hooks::read(&mut root),
             validators: validators::read(&mut root),
+            scopes: diagnostics.scopes.take(),
             secrets: secrets::read(&mut root),
             log: root.section("log", LogSettings::read),
             compat: root.section("compat", CompatSettings::read),

@@ -2,15 +2,16 @@
 
 use super::health::millis;
 use super::reader::SectionReader;
+use super::scope::{self, ScopeKeys};
 use super::tree::SettingValue;
 use super::values::{ByteSize, FromSetting, words};
 use ipnet::IpNet;
 use muster_base::trust::{TrustKey, UnsignedPolicy};
 use muster_core::Millis;
-use muster_core::health::ServiceScope;
 use muster_core::host_rule::{HostRule, InvalidHostRule};
 use muster_core::plugin::{self, PluginLimitCaps};
 use muster_core::rollout::RolloutLimits;
+use muster_core::scope::Scope;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -288,8 +289,8 @@ impl LookupSettings {
 pub struct FilterSettings {
     /// Name of the plugin.
     pub plugin: String,
-    /// Where it applies; `cluster` is not used.
-    pub scope: ServiceScope,
+    /// Where it applies.
+    pub scope: Scope,
     /// Policy for failed calls. Defaults to the one in the manifest.
     pub on_fault: Option<FilterPolicy>,
     /// Wall-clock timeout for one call, which delays the list. The manifest may set a lower one.
@@ -336,12 +337,7 @@ impl FilterSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         Self {
             plugin: section.required("plugin").unwrap_or_default(),
-            scope: ServiceScope {
-                namespace: section.optional("namespace"),
-                group: section.optional("group"),
-                service: section.optional("service"),
-                cluster: None,
-            },
+            scope: scope::read(section, ScopeKeys::Services),
             on_fault: section.optional("on-fault"),
             timeout: section.within("timeout", FILTER_TIMEOUT, &FILTER_TIMEOUT_RANGE),
             settings: free_form_settings(section),

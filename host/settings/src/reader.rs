@@ -3,6 +3,7 @@
 use super::nacos;
 use super::tree::{InvalidSetting, SettingEntry, SettingLocation, SettingTable, SettingValue};
 use super::values::FromSetting;
+use muster_core::scope::{RuleScope, Scope, ScopeTarget};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -13,6 +14,8 @@ pub(super) struct ReadDiagnostics {
     pub(super) problems: RefCell<Vec<InvalidSetting>>,
     /// The full path of every key that was read.
     pub(super) known: RefCell<BTreeSet<String>>,
+    /// The scope of every rule that was read.
+    pub(super) scopes: RefCell<Vec<RuleScope>>,
 }
 
 impl ReadDiagnostics {
@@ -192,6 +195,14 @@ impl<'a> SectionReader<'a> {
             }
         }
         all
+    }
+
+    /// Records the scope of this table, or of the next item of its list `key`.
+    pub(super) fn record_scope(&self, key: Option<&str>, target: ScopeTarget, scope: &Scope) {
+        let prefix = key.map_or_else(|| format!("[[{}]]", self.path), |key| self.key(key)) + " number ";
+        let mut scopes = self.diagnostics.scopes.borrow_mut();
+        let position = scopes.iter().filter(|other| other.rule.starts_with(&prefix)).count() + 1;
+        scopes.push(RuleScope { rule: format!("{prefix}{position}"), target, scope: scope.clone() });
     }
 
     /// Records a problem with a value that parsed but is invalid. It is located at the section if `key` is unset.

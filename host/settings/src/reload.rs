@@ -62,7 +62,7 @@ fn is_reloadable(path: &[String]) -> bool {
         ["health", "targets" | "max-in-flight" | "max-in-flight-per-host"] => false,
         ["health" | "filter" | "subscriber" | "hook" | "validator" | "secrets", ..]
         | ["http" | "grpc", "tls", ..]
-        | ["config", "encryption", ..]
+        | ["config", "encryption" | "syntax" | "rule" | "approval", ..]
         | ["plugins", "grants", _, "hosts" | "secrets"]
         | ["log", "level" | "access"] => true,
         _ => false,
@@ -101,6 +101,9 @@ impl Settings {
         next.subscribers = newer.subscribers;
         next.hooks = newer.hooks;
         next.validators = newer.validators;
+        next.scopes = newer.scopes;
+        next.config.syntax = newer.config.syntax;
+        next.config.approval = newer.config.approval;
         next.config.encryption = newer.config.encryption;
         next.secrets = newer.secrets;
         next.http.tls = newer.http.tls;
@@ -130,6 +133,9 @@ mod tests {
         log.level = "debug"
         log.access = true
         config.encryption.keys = ["secret:db"]
+        config.syntax = "off"
+        config.rule = [{ group = "G", syntax = "refuse" }]
+        config.approval = [{ approvers = "owners" }]
         secrets.db = { file = "password" }
         http.tls.min-version = "1.3"
         grpc.tls.min-version = "1.3"
@@ -169,7 +175,8 @@ mod tests {
         let changes = empty.changes(&both);
         assert_eq!(
             changes.reloadable.join(" "),
-            "config.encryption.keys filter.canary grpc.tls.min-version health.checks.db health.rule health.second-opinions hook.chat \
+            "config.approval config.encryption.keys config.rule config.syntax \
+             filter.canary grpc.tls.min-version health.checks.db health.rule health.second-opinions hook.chat \
              hook.webhook http.tls.min-version log.access log.level plugins.grants.MYSQL.hosts \
              plugins.grants.MYSQL.secrets secrets.db subscriber"
         );

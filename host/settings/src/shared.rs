@@ -59,19 +59,19 @@ impl Settings {
             ("config.history", &config.history),
             ("config.history-size", &config.history_size.len()),
             ("config.syntax", &config.syntax.fallback),
-            ("config.rule", &config.syntax.rules),
-            ("config.approval", &config.approval),
-            ("config.encryption.match", &config.encryption.rules),
-            ("health or health.rule", &health.rules.clone().with_checks(BTreeMap::new())),
+            ("[[config.rule]]", &config.syntax.rules),
+            ("[[config.approval]]", &config.approval),
+            ("[config.encryption] match", &config.encryption.rules),
+            ("[health] or [[health.rule]]", &health.rules.clone().with_checks(BTreeMap::new())),
             ("health.checks", &checks.collect::<Vec<_>>()),
             ("health.targets", &health.targets),
             ("plugins.trust-keys", &trust_keys),
             ("plugins.unsigned", &plugins.unsigned),
             ("plugins.cluster-grants", &plugins.cluster_grants),
-            ("filter", &self.filters),
+            ("[[filter]]", &self.filters),
             ("subscriber", &self.subscribers),
-            ("hook", &hooks.collect::<BTreeMap<_, _>>()),
-            ("validator", &self.validators),
+            ("[[hook]]", &hooks.collect::<BTreeMap<_, _>>()),
+            ("[[validator]]", &self.validators),
             ("compat.client", &self.compat.client),
             ("compat.admin", &self.compat.admin),
             ("compat.console", &self.compat.console),
@@ -105,8 +105,8 @@ mod tests {
         );
         assert_eq!(differing(&first, &ldap("urls = ['ldaps://a']\ngroup-base = 'ou=a'")), ["access.ldap"]);
         let validator = "[[validator]]\nplugin = 'json-schema'\n";
-        assert_eq!(differing("", validator), ["validator"]);
-        assert_eq!(differing(validator, &format!("{validator}mode = 'refuse'")), ["validator"]);
+        assert_eq!(differing("", validator), ["[[validator]]"]);
+        assert_eq!(differing(validator, &format!("{validator}mode = 'refuse'")), ["[[validator]]"]);
     }
 
     #[test]
@@ -122,7 +122,7 @@ mod tests {
         assert_eq!(differing(&with("the-first-long-secret"), &with("the-second-long-secret")), [""; 0]);
         assert_eq!(
             differing("", &with("the-first-long-secret")),
-            ["access.nacos-token-secret", "health.checks", "hook"]
+            ["[[hook]]", "access.nacos-token-secret", "health.checks"]
         );
     }
 }

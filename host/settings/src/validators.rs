@@ -1,8 +1,8 @@
 //! `[[validator]]`: plugins that check configurations before they are stored.
 
-use super::config::protected_patterns;
 use super::plugins::free_form_settings;
 use super::reader::SectionReader;
+use super::scope::{self, ScopeKeys};
 use super::values::words;
 use muster_core::config::{ValidatorBinding, ValidatorMode};
 use std::sync::Arc;
@@ -13,13 +13,13 @@ words!(ValidatorMode { "warn" => ValidatorMode::Warn, "refuse" => ValidatorMode:
 pub(super) fn read(root: &mut SectionReader<'_>) -> Arc<[ValidatorBinding]> {
     let bindings = root.list("validator", |section| {
         let plugin = section.required("plugin").unwrap_or_default();
-        let [namespace, group, data_id] = protected_patterns(section);
+        let scope = scope::read(section, ScopeKeys::ProtectedConfigs);
         let rules = section.optional::<String>("rules").and_then(|text| {
             text.parse().map_err(|expected| section.problem("rules", format!("must be {expected}"))).ok()
         });
         let mode = section.get("mode", ValidatorMode::default());
         let settings = Arc::new(free_form_settings(section));
-        ValidatorBinding { plugin, namespace, group, data_id, rules, mode, settings }
+        ValidatorBinding { plugin, scope, rules, mode, settings }
     });
     bindings.into()
 }

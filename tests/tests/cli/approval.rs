@@ -1,4 +1,4 @@
-//! `muster config release`, and imports under an approval rule.
+//! `muster config proposal`, and imports under an approval rule.
 
 use super::DEADLINE;
 use muster_tests::approval::{author_and_approver, with_rule};
@@ -17,7 +17,7 @@ fn start(user: &UserSession<'_>, line: &str) -> Process {
 
 /// Asserts that a command prints `text` and exits with `code`, and returns its output.
 #[track_caller]
-fn muster(user: &UserSession<'_>, code: i32, line: &str, text: &str) -> String {
+pub(super) fn muster(user: &UserSession<'_>, code: i32, line: &str, text: &str) -> String {
     let (status, output) = start(user, line).finish(DEADLINE);
     assert!(status.code() == Some(code) && output.contains(text), "{line}: {status} {output}");
     output
@@ -54,11 +54,26 @@ fn a_change_and_its_rollback_are_proposed_shown_and_approved() {
     muster(&ann, 1, &rollback, "need approval");
     let id = propose(&rollback);
     muster(&bob, 0, "config release show a -g G", "-pool: 2\n+pool: 1\n");
-    muster(&bob, 0, &format!("config release abort a {id} -g G --reason later"), "Aborted");
-    muster(&ann, 0, "config release show a -g G", "aborted by bob");
+    muster(&bob, 0, &format!("config release abort a {id} -g G --reason later"), "Ended");
+    muster(&ann, 0, "config proposal show a -g G", "rejected by bob");
+    assert_eq!(
+        muster(&ann, 0, &format!("config proposal show a {id} -g G --content"), "").trim_end(),
+        "pool: 1"
+    );
+    muster(
+        &ann,
+        0,
+        &format!("config check a -g G --file {}", file.display()),
+        "needs approval by the role role-of-bob",
+    );
 
     muster(&ann, 0, &format!("config export {}", archive.display()), "");
     muster(&ann, 1, &format!("config import {} --policy overwrite", archive.display()), "need approval");
+    let deletion = propose("config delete a -g G");
+    muster(&bob, 0, "config proposal show a -g G", "delete G/a");
+    muster(&bob, 0, &format!("config proposal approve a {deletion} -g G"), "Approved");
+    muster(&ann, 0, &format!("config import {} --propose again", archive.display()), "proposed as");
+    muster(&bob, 0, "config proposal show a -g G", "+pool: 2");
 }
 
 #[test]
@@ -85,19 +100,6 @@ fn an_import_and_a_link_name_what_a_rule_refuses() {
     muster(&admin, 1, "migration switch muster", "public/G/second differs");
     node.get(config("free", "first")).is(200, "1");
     assert_eq!(["first", "second"].map(|name| node.get(config("G", name)).status), [404, 404]);
-}
-
-#[test]
-fn status_warns_of_a_rule_that_has_the_name_of_a_namespace() {
-    let node =
-        Node::with(Config::new().append("[[config.approval]]\nnamespace = \"Live\"\napprovers = \"r\"\n"));
-    bootstrap_admin(&node);
-    let admin = UserSession::admin(&node);
-    admin
-        .send("POST", "/nacos/v1/console/namespaces?customNamespaceId=ns-7&namespaceName=Live")
-        .is(200, "true");
-    let output = muster(&admin, 0, "status", "[[config.approval]] number 1 protects nothing");
-    assert!(output.contains("write the ID ns-7"), "{output}");
 }
 
 #[test]

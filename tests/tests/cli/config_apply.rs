@@ -2,6 +2,7 @@
 
 use super::DEADLINE;
 use super::config::config_ok;
+use muster_tests::encryption::with_keys;
 use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::process::Process;
@@ -161,7 +162,7 @@ fn drift_is_shown_and_prune_stays_within_the_groups_that_have_files() {
 
 #[test]
 fn prune_deletes_secrets_and_whole_groups_only_when_told_to() {
-    let config = muster_tests::encryption::with_keys(Config::new(), &[1]);
+    let config = with_keys(Config::new(), &[1]);
     let node = Node::with(config.set("config.encryption", "match", r#"["*:*:config/db"]"#));
     let names = ["G/a", "G/cipher-key", "G/db", "H/b"];
     names.iter().for_each(|name| publish(&node.http(), name, "x", ""));
@@ -187,7 +188,7 @@ fn a_change_between_plan_and_write_is_not_overwritten() {
     let node = Node::start();
     let proxy = Proxy::for_clients(node.port());
     proxy.rewrite_responses(Some(|data| {
-        if String::from_utf8_lossy(data).contains("succCount")
+        if String::from_utf8_lossy(data).contains("remainingBetas")
             && let Some((http, name)) = CONCURRENT.lock().expect("not poisoned").take()
         {
             publish(&http, name, "theirs", "");
@@ -195,14 +196,13 @@ fn a_change_between_plan_and_write_is_not_overwritten() {
     }));
     ["G/b", "G/old"].iter().for_each(|name| publish(&node.http(), name, "first", ""));
     let checkout = Checkout::new(&[("G/a", "ours"), ("G/b", "ours"), ("G/c", "ours")]);
-    for (name, parts) in [
-        ("G/b", ["done     create G/a", "failed   update G/b", "skipped  create G/c", "1 of 4 changes made"]),
-        ("G/c", ["done     update G/b", "failed   create G/c", "skipped  delete G/old", "1 of 3"]),
-        ("G/old", ["done     update G/c", "failed   delete G/old", "cannot delete", "1 of 2"]),
-    ] {
+    for name in ["G/b", "G/c", "G/old"] {
         *CONCURRENT.lock().expect("not poisoned") = Some((node.http(), name));
-        checkout.apply_as(proxy.port(), None, &["--prune"], 1, &parts);
-        assert_eq!(state(&node, name)["content"], "theirs");
+        checkout.apply_as(proxy.port(), None, &["--prune"], 1, &["failed   create G/a", "all or none"]);
+        assert_eq!(
+            json!([state(&node, name)["content"], state(&node, "G/a")["content"]]),
+            json!(["theirs", null])
+        );
     }
 }
 
@@ -238,11 +238,53 @@ fn under_an_approval_rule_changes_are_only_proposed() {
     apply(&bob, &["--dry-run"], 0, &["P/b: warning: ", "you may not write", "2 changes planned"]);
     apply(&ann, &["--propose", "New pool"], 0, &["waiting  create P/b", "2 changes proposed"]);
     let waiting = admin.data("/nacos/v3/admin/muster/config/releases");
-    assert_eq!([&waiting[1]["dataId"], &waiting[1]["comment"]], ["b", "New pool"]);
+    assert_eq!([&waiting[0]["edits"][1]["dataId"], &waiting[0]["comment"]], ["b", "New pool"]);
     apply(&ann, &["--propose", "New pool"], 0, &[]);
     assert_eq!(admin.data("/nacos/v3/admin/muster/config/releases"), waiting);
     apply(&ann, &["--dry-run", "--exit-code"], 1, &["2 changes planned"]);
     let reverted = Checkout::new(&[("P/c", "z")]);
     let warning = "P/b: warning: a waiting proposal differs from the directory";
     reverted.apply_as(node.port(), Some(&ann.token), &["--dry-run"], 0, &[warning]);
+
+    checkout.write("P/b", "z");
+    apply(&ann, &["--propose", "Other pool"], 0, &["2 changes proposed as "]);
+    let waiting = admin.data("/nacos/v3/admin/muster/config/releases");
+    assert_eq!(json!([waiting[0]["comment"], waiting[1]]), json!(["Other pool", null]));
+}
+
+#[test]
+fn files_are_checked_against_the_schemas_beside_them_also_with_a_read_only_key() {
+    let binding =
+        "[[validator]]\nplugin = 'json-schema'\nrules = 'SCHEMAS/{data-id}.json'\nmode = 'refuse'\n";
+    let node = start_with_auth(Config::new().append(binding));
+    let admin = UserSession::admin(&node);
+    let reader = admin.create_user("reader", &[("*:*:*", "r")]);
+    let schema = |maximum: u32| format!(r#"{{"properties":{{"pool":{{"maximum":{maximum}}}}}}}"#);
+    let checkout = Checkout::new(&[("G/a.yaml", "pool: 500"), ("SCHEMAS/a.yaml.json", &schema(200))]);
+    let apply = |user: &UserSession<'_>, args: &[&str], code, part: &str| {
+        checkout.apply_as(node.port(), Some(&user.token), args, code, &[part])
+    };
+    apply(&reader, &["--dry-run"], 1, "G/a.yaml:1: error: pool: must be at most 200");
+    apply(&admin, &[], 1, "nothing was changed");
+    checkout.write("G/a.yaml", "pool: 200");
+    apply(&admin, &[], 0, "2 changes made");
+
+    // Too large to be atomic, so the schema must be written first.
+    checkout.write("G/a.yaml", "pool: 500");
+    checkout.write("G/large", "x".repeat(2 << 20));
+    checkout.write("SCHEMAS/a.yaml.json", schema(500));
+    apply(&admin, &["--propose", "all"], 1, "at most 256 edits and 2 MiB");
+    assert!(apply(&admin, &[], 0, "3 changes made").contains("one by one"));
+}
+
+#[test]
+fn a_secret_whose_key_is_lost_is_replaced() {
+    let mut node = Node::with(with_keys(Config::new(), &[1]));
+    publish(&node.http(), "G/cipher-db", "x", "");
+    node.write_settings(with_keys(Config::new(), &[2]));
+    node.signal("HUP");
+    let read = || node.get("/nacos/v1/cs/configs?group=G&dataId=cipher-db");
+    eventually(DEADLINE, || ensure(read().status == 500, || node.log()));
+    Checkout::new(&[("G/cipher-db", "x")]).apply(&node, &[], 0, &["done     update G/cipher-db"]);
+    read().is(200, "x");
 }

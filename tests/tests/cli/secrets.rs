@@ -238,6 +238,101 @@ fn cipher_names_are_warned_of_without_keys_and_encrypted_by_a_command() {
 }
 
 #[test]
+fn after_encrypting_no_backup_has_a_plain_text_or_its_md5_and_an_old_key_can_go() {
+    let mut node = Node::with(with_keys(Config::new(), &[]));
+    let mut hidden = vec![PLAIN.to_owned()];
+    let texts = [format!("{PLAIN}-1"), format!("{PLAIN}-{}", "2".repeat(200_000)), format!("{PLAIN}-3")];
+    let set = |node: &Node, name: &str, text: &str| {
+        let form = format!("groupName=DEFAULT_GROUP&dataId={name}&content={text}");
+        node.send(&Request::new("POST", "/nacos/v3/admin/muster/config").form(form)).data();
+    };
+    // The first is never edited, the second is large and deleted, and the third has a beta release.
+    for (name, text) in [("cipher-a", 0), ("cipher-b", 1), ("cipher-c", 1), ("cipher-c", 2)] {
+        set(&node, name, &texts[text]);
+        hidden.push(md5(&node, name));
+    }
+    publish(&node, "cipher-c", &texts[0], "&tag=a").is(200, "true");
+    config_ok(&node, &["delete", "cipher-b"]);
+    set(&node, "open", "open");
+    let open_md5 = md5(&node, "open");
+    let in_backup = |node: &Node, name: &str| {
+        let backup = path(node, name);
+        muster(node, &["backup", "--out", &backup]);
+        hidden.iter().map(|text| is_stored(backup.as_ref(), text)).collect::<Vec<_>>()
+    };
+    let history = |node: &Node| {
+        let of = |name: &str| {
+            let query = format!("/nacos/v1/cs/history?group=DEFAULT_GROUP&dataId={name}");
+            let page = node.get(format!("{query}&search=accurate")).json();
+            let read = |item: &Value| {
+                node.get(format!("{query}&nid={}", item["id"].as_str().expect("an id"))).json()
+            };
+            page["pageItems"].as_array().expect("records").iter().map(read).collect::<Vec<_>>()
+        };
+        let records = ["cipher-a", "cipher-b", "cipher-c"].map(of).concat();
+        records
+            .iter()
+            .map(|record| json!([record["id"], record["md5"], record["content"]]))
+            .collect::<Vec<_>>()
+    };
+    let before = history(&node);
+    assert_eq!((before.len(), in_backup(&node, "before")), (6, vec![true; hidden.len()]));
+
+    reload_keys(&mut node, &[1]);
+    assert_fails(&node, &["encryption"], "history records and ended proposals in plain text: 6");
+    assert_fails(&node, &["encryption"], "audit log entries with the MD5 of a plain text");
+    config_ok(&node, &["encrypt"]);
+    config_ok(&node, &["encryption"]);
+    assert_eq!(in_backup(&node, "after"), vec![false; hidden.len()]);
+    assert!(muster(&node, &["audit", "-o", "json"]).contains(&open_md5));
+
+    reload_keys(&mut node, &[2, 1]);
+    config_ok(&node, &["encrypt"]);
+    reload_keys(&mut node, &[2]);
+    config_ok(&node, &["encryption"]);
+    assert!(history(&node) == before);
+}
+
+#[test]
+fn waiting_and_ended_proposals_are_encrypted_too() {
+    let mut node = Node::with(with_keys(Config::new(), &[]));
+    bootstrap_admin(&node);
+    let (ann, bob) = author_and_approver(&UserSession::admin(&node));
+    approve(&bob, "cipher-a", &propose(&ann, "cipher-a", &format!("{PLAIN}-ended"))).data();
+    let (id, token) = (propose(&ann, "cipher-b", PLAIN), bob.token);
+
+    reload_keys(&mut node, &[1]);
+    let admin = UserSession::admin(&node).token;
+    muster_as(&node, &admin, &["config", "encrypt"]);
+    muster_as(&node, &admin, &["config", "encryption"]);
+    let backup = path(&node, "backup");
+    muster_as(&node, &admin, &["backup", "--out", &backup]);
+    approve(&UserSession { node: &node, token }, "cipher-b", &id).data();
+    node.get(format!("{V1}?group=G&dataId=cipher-b")).is(200, PLAIN);
+    for name in ["cipher-a", "cipher-b"] {
+        let served = node.get(format!("{V1}?group=G&dataId={name}"));
+        assert!(!is_stored(backup.as_ref(), served.header("content-md5").expect("an MD5")), "{name}");
+    }
+    assert!(!is_stored(backup.as_ref(), PLAIN));
+}
+
+#[test]
+fn a_password_in_the_place_of_a_key_is_not_logged() {
+    let validator =
+        "[[validator]]\nplugin = 'json-schema'\nrules = 'DEFAULT_GROUP/schema'\nmode = 'refuse'\n";
+    let settings = Config::new().set("log", "access", "true").append(validator);
+    let mut node = Node::with(with_keys(settings, &[1]).env("MUSTER_LOG", "debug"));
+    publish(&node, "schema", r#"{"properties": {"password": {}}, "additionalProperties": false}"#, "")
+        .is(200, "true");
+    let refused =
+        publish(&node, "cipher-db.properties", &format!("password=\n{PLAIN}\n"), "&type=properties");
+    assert_eq!(refused.status, 400, "{}", refused.body);
+    node.stop();
+    let log = node.log().to_lowercase();
+    assert!(log.contains("a validator reported findings") && !log.contains(&PLAIN.to_lowercase()), "{log}");
+}
+
+#[test]
 fn a_link_copies_a_secret_to_nacos_only_when_asked() {
     let settings = with_keys(Config::new(), &[1]).set("config.encryption", "match", "['*:*:config/db']");
     let (nacos, node) = (Node::start(), Node::with(settings));

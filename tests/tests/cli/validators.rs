@@ -129,6 +129,55 @@ fn warnings_and_stored_errors_block_nothing() {
         (published.status, published.header("muster-validation")),
         (200, Some(&*FINDING.replace("line 3", "line 4")))
     );
+
+    assert_eq!(publish(&node, "other.yaml", GOOD).header("muster-validation"), None);
+    node.http()
+        .send(&Request::new("DELETE", "/nacos/v3/admin/cs/config?groupName=SCHEMAS&dataId=app.yaml.json"))
+        .data();
+    assert_eq!(
+        publish(&node, "app.yaml", &worse).header("muster-validation"),
+        Some("not checked, because SCHEMAS/app.yaml.json was deleted (json-schema)")
+    );
+}
+
+#[test]
+fn a_stored_error_lets_no_new_one_through() {
+    let node = Node::with(schema_binding("refuse"));
+    let profiles = |test: u16, prod: u16| {
+        let profile =
+            |name, size| format!("---\nspring.config.activate.on-profile: {name}\ndb.poolSize: {size}\n");
+        profile("test", test) + &profile("prod", prod)
+    };
+    let url = |last: char| format!("url: {}{last}", "x".repeat(100));
+    let (routes, unparsable) = ("routes:\n- {url: x}\n", "a: 1\na: 2\n");
+    let cases = [
+        (profiles(500, 1), vec![profiles(500, 500), profiles(1, 500)], profiles(500, 2)),
+        (url('a'), vec![url('b')], url('a') + "\nb: 1"),
+        (
+            routes.into(),
+            vec![format!("{routes}- {{url: x}}")],
+            routes.replace(":\n", ":\n- {url: 'jdbc:'}\n"),
+        ),
+        (unparsable.into(), vec![unparsable.into(), format!("{unparsable}b: 1")], "a: 1".into()),
+    ];
+    let schema = json!({"properties": {
+        "db.pool-size": {"maximum": 200}, "url": {"pattern": "^jdbc:"}, "routes": {"items": {"$ref": "#"}},
+    }});
+    for (index, (stored, refused, accepted)) in cases.iter().enumerate() {
+        let name = format!("{index}.yaml");
+        publish(&node, &name, stored).data();
+        post(
+            &node,
+            "/v3/admin/cs/config",
+            &format!("groupName=SCHEMAS&dataId={name}.json"),
+            &schema.to_string(),
+        )
+        .data();
+        for content in refused {
+            publish(&node, &name, content).has(400, "(json-schema)");
+        }
+        publish(&node, &name, accepted).data();
+    }
 }
 
 #[test]
@@ -153,17 +202,41 @@ fn proposals_and_betas_are_checked_again_when_they_are_published() {
 }
 
 #[test]
-fn validators_do_not_run_for_a_reader() {
-    let node = start_with_auth(Config::new().append("[[validator]]\nplugin = \"absent\"\n"));
-    let (admin, path) =
-        (UserSession::admin(&node), "/nacos/v3/admin/muster/config/check?groupName=G&dataId=a&content=a");
-    let checked = admin.create_user("reader", &[("public:*:*", "r")]).send("POST", path).data();
+fn a_validator_runs_for_a_reader_of_its_rules_and_for_an_approver() {
+    let node = start_with_auth(with_rule(schema_binding("warn")));
+    let admin = UserSession::admin(&node);
+    let (ann, bob) = author_and_approver(&admin);
+    let narrow = admin.create_user("narrow", &[("public:G:*", "r")]);
+    let rules = format!("groupName=SCHEMAS&dataId=app.yaml.json&content={}", encode(&schema("200")));
+    admin.send("POST", &format!("/nacos/v3/admin/cs/config?{rules}")).data();
+    let path =
+        format!("/nacos/v3/admin/muster/config/check?groupName=G&dataId=app.yaml&content={}", encode(BAD));
+    let checked = narrow.send("POST", &path).data();
     assert_eq!(
         (&checked["findings"], &checked["skipped"][0]["reason"]),
         (&json!([]), &json!("not-permitted"))
     );
-    let message = admin.send("POST", path).data()["findings"][0]["message"].to_string();
-    assert!(message.contains("not installed; the validators are json-schema"), "{message}");
+    let findings = ann.send("POST", &path).data()["findings"].take();
+    assert_eq!(
+        (&findings[0]["path"], &bob.send("POST", &path).data()["findings"]),
+        (&json!("db.pool-size"), &findings)
+    );
+    let shown = narrow.data(&format!("{RELEASE}?id={}", propose(&ann, "app.yaml", BAD)));
+    assert_eq!(shown["review"]["edits"][0]["findings"], findings);
+}
+
+#[test]
+fn a_check_fails_whenever_a_publish_would() {
+    let node = Node::with(Config::new().append("[[validator]]\nplugin = \"absent\"\ndata-id = \"bound\"\n"));
+    let file = write_file(&node, GOOD);
+    assert_fails(
+        &node,
+        &["check", "bound", "--file", &file],
+        "not installed; the validators are json-schema",
+    );
+    assert_fails(&node, &["check", "\u{8ba2}\u{5355}.yaml", "--file", &file], "relaxed-names");
+    node.post("/nacos/v3/admin/cs/capacity?groupName=DEFAULT_GROUP&maxSize=3").data();
+    assert_fails(&node, &["check", "a.yaml", "--file", &file], "exceeds the quota");
 }
 
 /// Installs a variant of the guest, and waits until the plugin's status meets `condition`.

@@ -1,6 +1,6 @@
-//! Proposals in a cluster that loses its leader, and in a restored one.
+//! Proposals in a cluster that loses its leader, in a restored one, and during an upgrade.
 
-use muster_tests::approval::{RELEASE, approve, author_and_approver, with_rule};
+use muster_tests::approval::{CHANGE, RELEASE, approve, author_and_approver, post_json, propose, with_rule};
 use muster_tests::login::{UserSession, bootstrap_admin, log_in, token_of};
 use muster_tests::node::binary;
 use muster_tests::observe::wait_for_leader;
@@ -8,6 +8,7 @@ use muster_tests::process::run;
 use muster_tests::secrets::MARKER;
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Config, Node, Request, eventually};
+use serde_json::json;
 use std::process::Command;
 use std::time::Duration;
 
@@ -56,4 +57,38 @@ fn a_proposal_survives_the_loss_of_the_leader_and_a_restore() {
     assert_ne!(node.get("/nacos/v1/cs/configs?group=G&dataId=a").status, 200);
     let token = token_of(&log_in(&node, "bob", &format!("{MARKER}-bob")));
     approve_and_read(&UserSession { node: &node, token }, id, &content);
+}
+
+#[test]
+#[ignore = "needs the last release, which `tests/run upgrade` builds"]
+fn single_proposals_work_throughout_a_rolling_upgrade() {
+    #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
+    let release = std::env::var("MUSTER_RELEASE_BIN").expect("run by tests/run upgrade");
+    let mut cluster =
+        Cluster::start_with(3, |config| with_rule(config).with_program(Some((&release).into())));
+    bootstrap_admin(cluster.node(0));
+    let (ann, bob) = author_and_approver(&UserSession::admin(cluster.node(0)));
+    let mut waiting = propose(&ann, "a", "0");
+    let tokens = [ann.token, bob.token];
+    let edits =
+        ["b", "c"].map(|name| json!({"action": "publish", "groupName": "G", "dataId": name, "content": "x"}));
+    for upgraded in 0..3 {
+        cluster.upgrade(upgraded);
+        cluster.wait_all_ready();
+        wait_for_leader(&cluster, 3);
+        let [ann, bob] = tokens.clone().map(|token| UserSession { node: cluster.node(upgraded), token });
+        approve_and_read(&bob, &waiting, &upgraded.to_string());
+        propose(&ann, "a", "replaced");
+        waiting = propose(&ann, "a", &(upgraded + 1).to_string());
+        let other = UserSession { node: cluster.node((upgraded + 1) % 3), token: bob.token.clone() };
+        assert_eq!(other.data(&format!("{RELEASE}?groupName=G&dataId=a"))["release"]["id"], waiting);
+        let several = post_json(&ann, CHANGE, &json!({"edits": edits, "propose": true}));
+        if upgraded < 2 {
+            several.failure(409, 60007, "upgrade required");
+        } else {
+            bob.send("PUT", &format!("{RELEASE}?id={}", several.data()["proposal"].as_str().expect("an id")))
+                .data();
+            approve_and_read(&bob, &waiting, "3");
+        }
+    }
 }

@@ -14,6 +14,7 @@ mod access_permissions;
 mod client_address;
 mod common;
 mod config;
+mod config_admission;
 mod config_approval;
 mod config_disk;
 mod config_editing;

@@ -25,7 +25,7 @@ types! {
         /// The approval rule that covers the configuration.
         #[serde(default)]
         pub approval: Option<ConfigApproval>,
-        /// The latest proposal, which may be decided.
+        /// The newest waiting proposal that edits it, or else the last to end.
         #[serde(default)]
         pub release: Option<ConfigRelease>,
         /// Whether the node encrypts this configuration. It may not exist yet, or have versions in plain text.
@@ -61,7 +61,8 @@ types! {
 
     /// Check a content without publishing it.
     ///
-    /// Returns the first syntax error, and the findings of the validators. These run only for a caller who may write.
+    /// Makes the checks of a publish for all clients. A validator runs if the caller may write the configuration, or read
+    /// its rules.
     pub struct CheckConfig {
         #[serde(flatten)]
         pub config: ConfigParams,
@@ -76,6 +77,12 @@ types! {
         pub error: Option<ConfigSyntaxError>,
         /// Whether the settings refuse to publish this content.
         pub rejected: bool,
+        /// The reason for that.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub refusal: Option<String>,
+        /// The role that must approve, if the caller may not publish it directly.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub approvers: Option<String>,
         #[serde(default)]
         pub findings: Vec<super::ConfigFinding>,
         /// The validators that apply to the configuration but did not run.
@@ -120,6 +127,9 @@ types! {
         /// The user who approved the change, if it was proposed.
         #[serde(default)]
         pub approver: Option<Box<str>>,
+        /// An administrator approved their own proposal.
+        #[serde(default)]
+        pub emergency: bool,
     }
 
     #[derive(Default)]

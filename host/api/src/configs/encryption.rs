@@ -15,8 +15,22 @@ types! {
         pub plain: StoredContents,
         /// The first 100 configurations that have such a version.
         pub plain_configs: Vec<String>,
+        /// The number of audit log entries that have the MD5 of a secret's plain text.
+        #[serde(default)]
+        pub plain_digests: u64,
+        /// The items of this member's `config.encryption.match` that match nothing.
+        #[serde(default)]
+        pub unmatched: Vec<UnmatchedPattern>,
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub missing_members: Vec<MissingMember>,
+    }
+
+    pub struct UnmatchedPattern {
+        pub what: String,
+        /// How to fix it.
+        pub advice: String,
+        /// Whether the cause is its namespace.
+        pub unknown_namespace: bool,
     }
 
     pub struct KeyUsage {
@@ -39,8 +53,8 @@ types! {
 
     /// Encrypt the secrets that are in plain text or under another key with the first key.
     ///
-    /// A request handles at most 1000 versions. Clients are not notified. The caller must be allowed to write all
-    /// configurations.
+    /// That includes their history and proposals, and hides the MD5s of plain texts in the audit log. Repeat it while
+    /// it makes progress. Clients are not notified. The caller must be allowed to write all configurations.
     pub struct EncryptConfigs {}
 
     pub struct EncryptionProgress {
@@ -50,7 +64,10 @@ types! {
         pub encrypted: u64,
         /// How many of them were in plain text.
         pub were_plain: u64,
-        /// The number of versions that still need it.
+        /// The number of history records, proposed texts and audit log entries that this request has rewritten.
+        #[serde(default)]
+        pub records: u64,
+        /// The number of versions and records that still need it.
         pub remaining: u64,
         /// Why versions cannot be encrypted; at most 100.
         pub failures: Vec<String>,

@@ -3,6 +3,7 @@
 //! Types with a lifetime borrow from the node's data, because lists and contents can be large.
 
 mod catalog;
+mod changes;
 mod editing;
 mod encryption;
 mod listeners;
@@ -12,6 +13,7 @@ mod transfer;
 mod validation;
 
 pub use catalog::*;
+pub use changes::*;
 pub use editing::*;
 pub use encryption::*;
 pub use listeners::*;
@@ -48,6 +50,8 @@ routes! {
     RemoveConfig: Delete "/v3/admin/muster/config", Write Configs => bool;
     GetPromotion: Get "/v3/admin/muster/config/promotion", Read Configs => ConfigPromotion;
     PromoteConfig: Post "/v3/admin/muster/config/promotion", Write Configs => bool;
+    SubmitChange: Post "/v3/admin/muster/config/change", Write Configs => SubmittedChange, input = Input::Json;
+    CheckChange: Post "/v3/admin/muster/config/change/check", Read Configs => ChangeReview, input = Input::Json;
     ListReleases: Get "/v3/admin/muster/config/releases", Read Configs => Vec<ConfigRelease>;
     GetRelease: Get "/v3/admin/muster/config/release", Read Configs => ReleaseDetail;
     ProposeConfig: Post "/v3/admin/muster/config/release", Write Configs => ProposedRelease;

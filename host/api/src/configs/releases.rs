@@ -61,9 +61,9 @@ types! {
         pub terms: ConfigTerms,
     }
 
-    /// Propose a content for all clients. No client gets it before it is approved.
+    /// Propose a content. No client gets it before it is approved.
     ///
-    /// It needs a login, and replaces a waiting proposal of the same author.
+    /// It needs a login, and replaces a waiting proposal of the same author that edits only this version.
     pub struct ProposeConfig(pub WriteConfig);
 
     pub struct ProposedRelease {
@@ -71,29 +71,62 @@ types! {
     }
 
     /// List the proposals that wait for approval, oldest first.
+    ///
+    /// A proposal is listed if the caller may read all of its configurations.
+    #[derive(Default)]
     pub struct ListReleases {
         /// Default: all.
         pub namespace_id: Option<String>,
+        /// Only those with an edit in this group.
+        pub group_name: Option<String>,
+        /// Only those with an edit of this data id.
+        pub data_id: Option<String>,
+        /// List the ended proposals instead, the last to end first.
+        #[serde(default, skip_serializing_if = "crate::common::is_default")]
+        pub ended: bool,
     }
 
-    /// Get the latest proposal for a configuration.
-    pub struct GetRelease(pub ConfigParams);
+    /// Selects a proposal by its id, by one of its configurations, or by both.
+    #[derive(Default)]
+    pub struct ProposalParams {
+        /// Required for a decision. Default: the newest waiting proposal for the configuration, or else the last to end.
+        pub id: Option<String>,
+        /// Default: `public`.
+        pub namespace_id: Option<String>,
+        pub group_name: Option<String>,
+        pub data_id: Option<String>,
+        /// With `dataId`: means all edits of the proposal. Without it, the response has no `review`, and only a proposal
+        /// that does nothing but publish that configuration for all clients can be approved.
+        #[serde(default)]
+        pub whole: bool,
+    }
+
+    /// Get a proposal with its contents, and check it again if it waits.
+    pub struct GetRelease {
+        #[serde(flatten)]
+        pub proposal: ProposalParams,
+        /// Return what validators say about secrets, which may quote them.
+        #[serde(default)]
+        pub reveal: bool,
+    }
 
     pub struct ReleaseDetail {
         pub release: ConfigRelease,
-        /// The proposed content, while it waits.
+        /// The proposed content of the named configuration.
         pub content: Option<String>,
-        /// The content that it would replace.
+        /// The content that it would replace, while it waits.
         pub formal_content: Option<String>,
+        /// All edits. `before` is the current state, and an ended proposal has no findings.
+        #[serde(default)]
+        pub review: Option<super::ChangeReview>,
     }
 
-    /// Approve a proposal, which publishes it.
+    /// Approve a proposal, which applies all of its edits atomically.
     ///
-    /// The caller needs the role that the approval rule names or, without a rule, write permission.
+    /// The caller needs the role of each approval rule that covers an edit or, without any, write permission.
     pub struct ApproveRelease {
         #[serde(flatten)]
-        pub config: ConfigParams,
-        pub id: String,
+        pub proposal: ProposalParams,
         /// Required of an administrator who approves their own proposal.
         pub reason: Option<String>,
     }
@@ -103,21 +136,34 @@ types! {
     /// The caller must be its author, or be allowed to approve it.
     pub struct AbortRelease {
         #[serde(flatten)]
-        pub config: ConfigParams,
-        pub id: String,
+        pub proposal: ProposalParams,
         pub reason: Option<String>,
     }
 
     /// A proposal, and what the caller may do with it.
+    ///
+    /// The fields that describe a configuration are those of the edit that the request names, or else of the first.
     pub struct ConfigRelease {
         pub namespace_id: String,
         pub group_name: String,
         pub data_id: String,
         pub id: String,
         pub state: ReleaseState,
+        /// How it ended, in more detail than `state`.
+        #[serde(default)]
+        pub outcome: Option<ReleaseOutcome>,
+        #[serde(default)]
+        pub edits: Vec<ReleaseEdit>,
         pub author: String,
+        /// The author's user or API key no longer exists. Unknown, and `false`, for the users of an identity provider.
+        #[serde(default)]
+        pub author_removed: bool,
+        /// The caller is the author.
+        #[serde(default)]
+        pub own: bool,
         pub proposed: u64,
         pub comment: Option<String>,
+        /// Empty if the edit has no content.
         pub md5: String,
         pub size: u64,
         /// `null` keeps the current value, as for `appName` and `tags`.
@@ -135,9 +181,16 @@ types! {
         /// The caller may approve it only with a reason.
         pub needs_reason: bool,
         pub may_abort: bool,
-        /// The node has encrypted the proposed content, or the one that it would replace.
+        /// The node has encrypted a proposed content, or one that it would replace.
         #[serde(default)]
         pub secret: bool,
+    }
+
+    pub struct ReleaseEdit {
+        #[serde(flatten)]
+        pub target: super::EditTarget,
+        /// Of the content that `publish` proposes.
+        pub md5: Option<String>,
     }
 
     /// The approval rule of a configuration, and what it leaves to the caller.
@@ -146,7 +199,7 @@ types! {
         pub approvers: String,
         /// The caller may publish without approval.
         pub may_publish: bool,
-        /// The caller may delete the configuration and stop its beta versions.
+        /// The caller may delete the configuration without approval. Any writer may stop a beta version.
         pub may_delete: bool,
     }
 }
@@ -155,6 +208,11 @@ codes! {
     /// `unknown` means that the history does not reach back to the start of the beta version.
     pub enum FormalSinceBeta { Unchanged, Changed, Unknown }
 
-    /// `superseded` means that the version for all clients was published or deleted meanwhile.
+    /// `aborted` means rejected or withdrawn, and `superseded` includes replaced.
     pub enum ReleaseState { Waiting, Approved, Aborted, Superseded, #[serde(other)] #[schemars(skip)] Unknown }
+
+    /// The author has `withdrawn` or `replaced` it. `superseded` means that a version which it edits has changed.
+    pub enum ReleaseOutcome {
+        Approved, Rejected, Withdrawn, Replaced, Superseded, #[serde(other)] #[schemars(skip)] Unknown,
+    }
 }

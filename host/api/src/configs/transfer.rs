@@ -22,7 +22,7 @@ types! {
 
     /// Import a ZIP archive, which is the field `file` of the body.
     ///
-    /// A rejected import has the status 200 and a code other than 0.
+    /// A rejected import has the status 200 and a code other than 0, or 400 and 60002 if it needs approval.
     pub struct ImportConfigs {
         /// The target. Default: `public`.
         pub namespace_id: Option<String>,
@@ -34,18 +34,23 @@ types! {
         /// Also if the namespace does not exist.
         #[serde(default)]
         pub create_namespace: bool,
+        /// Stores the configurations as one proposal with this note, instead of publishing them.
+        pub propose: Option<String>,
     }
 
     /// Copy configurations to a namespace.
     ///
     /// The body is a list of objects with the id `cfgId`, and optionally a new `dataId` and `group`. A rejected
-    /// clone has the status 200 and a code other than 0.
+    /// clone has the status 200 and a code other than 0, or 400 and 60002 if it needs approval.
     pub struct CloneConfigs(pub ImportConfigs);
 
     /// The result of an import or a clone. Empty lists are omitted.
     #[derive(Default)]
     pub struct ImportReport {
         pub succ_count: usize,
+        /// The id of the proposal, if one was stored.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub proposal: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub skip_count: Option<usize>,
         /// What a dry run would create.

@@ -37,7 +37,7 @@ codes! {
         NoRules,
         /// An operator has quarantined the plugin.
         Quarantined,
-        /// The caller may not write the configuration.
+        /// The caller may neither write the configuration nor read the validator's rules.
         NotPermitted,
         #[serde(other)]
         Unknown,

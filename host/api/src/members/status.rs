@@ -55,7 +55,7 @@ types! {
 
     /// A problem in words.
     pub struct CodedFinding {
-        /// The code of a `Problem`, `services-unknown`, `rule-unmatched`, or one that begins with `migration-`.
+        /// The code of a `Problem`, `services-unknown`, or one that begins with `rule-` or `migration-`.
         pub code: String,
         pub what: String,
         /// How to fix it.

@@ -1,5 +1,6 @@
 //! Services, instances and clients: Nacos's `/v3/admin/ns`, and Muster's routes for checks and overrides.
 
+mod address;
 mod checks;
 mod clients;
 mod instances;
@@ -7,7 +8,7 @@ mod node;
 mod services;
 mod state;
 
-pub use {checks::*, clients::*, instances::*, node::*, services::*, state::*};
+pub use {address::*, checks::*, clients::*, instances::*, node::*, services::*, state::*};
 
 use crate::common::Page;
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ pub fn pairs(metadata: &muster_core::instance::Metadata) -> Pairs {
 
 routes! {
     GetServiceState: Get "/v3/admin/muster/service-state", Read Services => Option<ServiceState>;
+    GetAddress: Get "/v3/admin/muster/address", Read Services => AddressInstances;
     GetNacosService: Get "/v3/admin/ns/service", Read Services => NacosService;
     CreateService: Post "/v3/admin/ns/service", Write Services => String;
     UpdateService: Put "/v3/admin/ns/service", Write Services => String;

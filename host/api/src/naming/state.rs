@@ -100,6 +100,20 @@ pub fn format_address(host: &str, port: u16) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
+impl From<&Instance> for InstanceState {
+    fn from(instance: &Instance) -> Self {
+        Self {
+            ip: instance.ip.to_string(),
+            port: instance.port,
+            cluster_name: instance.cluster.to_string(),
+            healthy: instance.healthy,
+            values: instance.into(),
+            registered: None,
+            overrides: None,
+        }
+    }
+}
+
 impl From<&Instance> for InstanceValues {
     fn from(instance: &Instance) -> Self {
         Self { weight: instance.weight, enabled: instance.enabled, metadata: pairs(&instance.metadata) }

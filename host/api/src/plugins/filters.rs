@@ -10,7 +10,7 @@ types! {
 
     /// Bind a push filter to services on all members.
     ///
-    /// Returns the bindings.
+    /// `*` in a name is a wildcard. Returns the bindings.
     pub struct BindFilter {
         #[serde(flatten)]
         pub binding: FilterBindingParams,

@@ -2,10 +2,12 @@
 
 use super::{ConfigScopeArgs, read_bytes};
 use crate::node_api::{NodeClient, Received};
-use crate::node_error::RequestFailure;
+use crate::node_error::{NodeError, RequestFailure};
 use crate::output::OutputArgs;
 use crate::{Failure, eprint_line, namespace, print_line};
-use muster_api::configs::{ExportConfigs, ImportConfigs, ImportReport, ImportedConfig};
+use muster_api::configs::{
+    ChangeRequest, CheckChange, ExportConfigs, ImportConfigs, ImportReport, ImportedConfig,
+};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use muster_config::archive;
 use muster_config::transfer::ConflictPolicy;
@@ -45,6 +47,9 @@ pub(crate) struct ConfigImportArgs {
     /// Import even if the namespace does not exist yet
     #[arg(long)]
     create_namespace: bool,
+    /// Propose all configurations as one change for approval, with this note
+    #[arg(long, value_name = "NOTE")]
+    propose: Option<String>,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -83,7 +88,7 @@ pub(super) async fn export(
 }
 
 pub(super) async fn import(
-    ConfigImportArgs { scope, file, policy, dry_run, create_namespace, output }: ConfigImportArgs,
+    ConfigImportArgs { scope, file, policy, dry_run, create_namespace, propose, output }: ConfigImportArgs,
 ) -> Result<(), Failure> {
     if scope.group.is_some() {
         return Err(Failure::failed("import takes the groups from the archive's directories: omit --group"));
@@ -94,7 +99,15 @@ pub(super) async fn import(
         policy: Some(policy.to_string()),
         dry_run,
         create_namespace,
+        propose,
     };
+    // An older node would ignore the note, and publish.
+    if request.propose.is_some()
+        && let Err(failure) = scope.server.call(&CheckChange(ChangeRequest::default())).await
+        && !matches!(*failure.error, NodeError::Rejected { status: http::StatusCode::BAD_REQUEST, .. })
+    {
+        return Err(Failure::failed(format!("this node cannot propose an archive: {failure}")));
+    }
     let report = upload(&scope.server, &request, &archive).await;
     print_report(
         &report.map_err(|failure| Failure::failed(printable(&failure.to_string())))?,
@@ -103,7 +116,7 @@ pub(super) async fn import(
     )
 }
 
-pub(super) async fn upload(
+async fn upload(
     server: &NodeClient,
     request: &ImportConfigs,
     archive: &[u8],
@@ -128,7 +141,11 @@ fn print_report(
 ) -> Result<(), Failure> {
     let name = |item: &ImportedConfig| printable(&format!("{}/{}", item.group, item.data_id));
     let is_aborted = !report.fail_data.is_empty();
-    let heading = if dry_run { "to publish" } else { "published" };
+    let heading = match &report.proposal {
+        Some(id) => &format!("proposed as {id}"),
+        None if dry_run => "to publish",
+        None => "published",
+    };
     if !output.print(json)? {
         print_line(&format!("{heading}: {}", report.succ_count));
         let ignored: Vec<_> = report.ignored_data.iter().map(|entry| printable(&entry.item_name)).collect();

@@ -1,5 +1,6 @@
 //! `muster config check`: checks contents without publishing them.
 
+use super::findings::other_refusal;
 use super::{ConfigScopeArgs, list, read_text};
 use crate::output::OutputArgs;
 use crate::{Failure, exit, print_line};
@@ -38,6 +39,7 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
         }
     };
     let (mut results, mut lines, mut failed, mut validated) = (Vec::new(), Vec::new(), 0, 0);
+    let mut approval = String::new();
     for (group_name, data_id) in names {
         let label = format!("{group_name}/{data_id}");
         let config = ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name, data_id };
@@ -67,6 +69,16 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
             failed += usize::from(has_error(&checked.data, file.is_none()));
             validated += 1;
             lines.extend(describe(&label, &checked.data, args.all));
+            if file.is_some() {
+                let ConfigCheck { refusal, error, findings, approvers, .. } = &checked.data;
+                let other = other_refusal(refusal.as_deref(), error.as_ref(), findings);
+                lines.extend(other.map(|reason| format!("{label}: error: {reason}")));
+                approval.extend(
+                    approvers
+                        .iter()
+                        .map(|role| format!(" It needs approval by the role {role}: pass --propose.")),
+                );
+            }
             result["check"] = checked.json;
         } else {
             lines.push(format!("{label}: not checked: the content is encrypted"));
@@ -76,7 +88,7 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
     if !output.print(&Value::Array(results))? {
         lines.iter().for_each(|line| print_line(line));
         let noun = if validated == 1 { "configuration" } else { "configurations" };
-        print_line(&format!("Checked {validated} {noun}: {failed} with errors."));
+        print_line(&format!("Checked {validated} {noun}: {failed} with errors.{approval}"));
     }
     Ok(if failed == 0 { exit::OK } else { exit::FAILED })
 }
@@ -88,6 +100,7 @@ fn has_error(check: &ConfigCheck, is_stored: bool) -> bool {
         finding.severity == FindingSeverity::Error && (is_stored || !finding.existing)
     };
     check.error.is_some()
+        || (check.rejected && !is_stored)
         || check.findings.iter().any(counts)
         || check.skipped.iter().any(|skipped| skipped.reason == SkipReason::NotPermitted)
 }

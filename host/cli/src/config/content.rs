@@ -7,8 +7,9 @@ use crate::output::{OutputArgs, print_raw};
 use crate::{Failure, namespace, print_line};
 use muster_api::common::Verbatim;
 use muster_api::configs::{
-    ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation, ConfigTerms, ConfigTypeName,
-    DeleteConfig, ExplainConfig, GetConfig, GetConfigRecord, ProposeConfig, PublishConfig, WriteConfig,
+    ChangeEdit, ChangeRequest, ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation,
+    ConfigTypeName, DeleteConfig, EditAction, ExplainConfig, GetConfig, GetConfigRecord, ProposeConfig,
+    PublishConfig, SubmitChange, WriteConfig,
 };
 use muster_core::config::{GrayRule, canonical_namespace, check_rule, split_list};
 use std::path::PathBuf;
@@ -201,6 +202,20 @@ pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result
     Ok(())
 }
 
+pub(super) async fn propose_deletion(config: &ConfigKeyArgs, note: String) -> Result<(), Failure> {
+    let (group_name, data_id) = (config.group().to_owned(), config.name.clone());
+    let request = SubmitChange(ChangeRequest {
+        namespace_id: Some(config.scope.namespace.clone()),
+        edits: vec![ChangeEdit { action: EditAction::Delete, group_name, data_id, ..ChangeEdit::default() }],
+        comment: Some(note),
+        propose: true,
+        ..ChangeRequest::default()
+    });
+    let id = config.scope.server.call(&request).await?.data.proposal.unwrap_or_default();
+    print_line(&format!("Proposed to delete {config} as {id}. It stays until that is approved."));
+    Ok(())
+}
+
 pub(super) async fn fetch_record(
     config: &ConfigKeyArgs,
     number: u64,
@@ -230,12 +245,7 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, how: &Publish
         ));
     }
     if record.op_type == ConfigRecordOperation::Insert {
-        if how.propose.is_some() {
-            return Err(Failure::failed(format!(
-                "change {number} created {config}, and a deletion cannot be proposed"
-            )));
-        }
-        return undo_creation(config, number, how.terms()).await;
+        return undo_creation(config, number, how).await;
     }
     let ext_info: ConfigExtInfo = serde_json::from_str(&ext_info).unwrap_or_default();
     let request = PublishConfig {
@@ -256,7 +266,7 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, how: &Publish
 }
 
 /// Deletes the configuration that change `number` created, unless it has changed since.
-async fn undo_creation(config: &ConfigKeyArgs, number: u64, terms: ConfigTerms) -> Result<(), Failure> {
+async fn undo_creation(config: &ConfigKeyArgs, number: u64, how: &PublishArgs) -> Result<(), Failure> {
     let numbers = list::formal_changes(config).await?.into_iter().map(|(number, _)| number);
     // A record holds the content that its change replaced, so the next one holds the first version.
     if let Some(next) = numbers.filter(|other| *other > number).min() {
@@ -266,7 +276,10 @@ async fn undo_creation(config: &ConfigKeyArgs, number: u64, terms: ConfigTerms) 
              back change {next}; to delete it, use `muster config delete`"
         )));
     }
-    write::remove(&config.scope.server, config.params(), terms).await?;
+    if let Some(note) = &how.propose {
+        return propose_deletion(config, note.clone()).await;
+    }
+    write::remove(&config.scope.server, config.params(), how.terms()).await?;
     print_line(&format!("Deleted {config}. `muster config rollback` restores it."));
     Ok(())
 }

@@ -3,7 +3,9 @@
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, rows};
 use crate::{Failure, eprint_line, exit, print_line};
-use muster_api::configs::{EncryptConfigs, EncryptionProgress, GetEncryption, KeyUsage, StoredContents};
+use muster_api::configs::{
+    EncryptConfigs, EncryptionProgress, GetEncryption, KeyUsage, StoredContents, UnmatchedPattern,
+};
 use muster_base::escape;
 
 const MAX_NAMED: usize = 10;
@@ -13,7 +15,7 @@ fn row(key: String, contents: StoredContents, note: String) -> Vec<String> {
     vec![key, versions.to_string(), proposals.to_string(), history_records.to_string(), note]
 }
 
-/// Prints the report. Fails unless every current version and proposal is encrypted with a key that all members have.
+/// Prints the report. Fails if a secret may be stored in plain text, or a member lacks the key of a current one.
 pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
     let found = server.call(&GetEncryption {}).await?;
     let (report, is_printed) = (found.escaped()?, output.print(&found.json)?);
@@ -43,8 +45,19 @@ pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8
         problems
             .push(format!("in plain text until you run `muster config encrypt`: {}{more}", named.join(", ")));
     }
-    if report.plain.proposals > 0 {
-        problems.push("proposals are in plain text; `muster config encrypt` names them".to_owned());
+    for (count, what) in [
+        (report.plain.proposals, "waiting proposals in plain text"),
+        (report.plain.history_records, "history records and ended proposals in plain text"),
+        (report.plain_digests, "audit log entries with the MD5 of a plain text"),
+    ] {
+        problems.extend((count > 0).then(|| format!("{what}: {count}; run `muster config encrypt`")));
+    }
+    for UnmatchedPattern { what, advice, unknown_namespace } in &report.unmatched {
+        if *unknown_namespace {
+            problems.push(format!("{what}: {advice}"));
+        } else {
+            eprint_line(&format!("muster: warning: {what}: {advice}"));
+        }
     }
     let is_needed = |key: &&KeyUsage| key.first || key.contents.versions + key.contents.proposals > 0;
     for key in report.keys.iter().filter(is_needed).filter(|key| !key.lacked_by.is_empty()) {
@@ -59,33 +72,38 @@ pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8
 
 /// Encrypts batches until nothing is left, or a batch makes no progress.
 pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
-    let (mut total, mut plain) = (0, 0);
+    let (mut total, mut plain, mut records) = (0, 0, 0);
     let EncryptionProgress { key, remaining, failures, .. } = loop {
         let progress = match server.call(&EncryptConfigs {}).await {
             Ok(progress) => progress.data,
-            Err(reason) if total == 0 => return Err(reason.into()),
+            Err(reason) if total + records == 0 => return Err(reason.into()),
             Err(reason) => {
                 return Err(Failure::failed(format!(
-                    "{reason}\nat least {total} were encrypted; run it again"
+                    "{reason}\nat least {} were encrypted; run it again",
+                    total + records
                 )));
             }
         };
         (total, plain) = (total + progress.encrypted, plain + progress.were_plain);
-        if progress.remaining == 0 || progress.encrypted == 0 {
+        records += progress.records;
+        if progress.remaining == 0 || progress.encrypted + progress.records == 0 {
             break progress;
         }
-        eprint_line(&format!("{total} encrypted, {} left …", progress.remaining));
+        eprint_line(&format!("{} encrypted, {} left …", total + records, progress.remaining));
     };
     let plural = if total == 1 { "" } else { "s" };
     print_line(&format!("Encrypted {total} version{plural} with the key {}.", escape::line(&key)));
+    if records > 0 {
+        print_line(&format!("Records rewritten in the history, the proposals and the audit log: {records}."));
+    }
     if plain > 0 {
         eprint_line(&format!(
-            "muster: warning: {plain} had been stored in plain text, which remains in older backups, in free pages of the \
-             data files, and in the history and new backups until it expires. Change those passwords."
+            "muster: warning: {plain} had been stored in plain text, which remains in older backups, and for \
+             some time in the data directories. Change those passwords."
         ));
     }
     if total > plain {
-        eprint_line("muster: keep the other keys while `muster config encryption` shows contents under them");
+        eprint_line("muster: keep a copy of the other keys for as long as you keep older backups");
     }
     if remaining > 0 {
         let failures = escape::lines(&failures.join("\n")).to_string();

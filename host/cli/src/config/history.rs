@@ -20,6 +20,7 @@ pub(super) async fn print(config: &ConfigKeyArgs, output: OutputArgs) -> Result<
     for json in records.json.as_array_mut().into_iter().flatten() {
         if let Some(change) = json["id"].as_str().and_then(|id| changes.get(id)) {
             (json["comment"], json["approver"]) = (json!(change.comment), json!(change.approver));
+            json["emergency"] = change.emergency.into();
         }
     }
     if output.print(&records.json)? {
@@ -50,7 +51,8 @@ async fn changes(config: &ConfigKeyArgs) -> Result<HashMap<String, ConfigChange>
 }
 
 fn remark(change: &ConfigChange) -> String {
-    let approver = change.approver.as_ref().map(|user| format!(" (approved by {user})")).unwrap_or_default();
+    let how = if change.emergency { "emergency approval" } else { "approved" };
+    let approver = change.approver.as_ref().map(|user| format!(" ({how} by {user})")).unwrap_or_default();
     format!("{}{approver}", change.comment.as_deref().unwrap_or_default()).trim_start().to_owned()
 }
 

@@ -6,11 +6,12 @@ mod check;
 mod content;
 mod diff;
 mod encryption;
+mod findings;
 mod history;
 mod list;
 mod listen;
+mod proposal;
 mod quota;
-mod release;
 mod write;
 
 use super::node_api::NodeClient;
@@ -39,13 +40,13 @@ pub(super) enum Command {
     Set(content::ConfigSetArgs),
     /// Make the configurations of a namespace match a directory
     ///
-    /// Checks every change before the first write, and overwrites nothing that changes meanwhile. Applying a
-    /// directory again changes nothing. See "Configurations from Git" in the manual.
+    /// Makes all changes or none, and overwrites nothing that changes meanwhile. Applying a directory again
+    /// changes nothing. See "Configurations from Git" in the manual.
     Apply(apply::ConfigApplyArgs),
-    /// Check a configuration's syntax and run its validators, without publishing; exits with 1 on an error
+    /// Make the checks of a publish, without publishing; exits with 1 on an error
     ///
     /// `check NAME --file app.yaml` checks a file as a new version of NAME, and `check --all` everything that is
-    /// stored. Validators run only if you may write the configuration.
+    /// stored. Read permission is enough, if it includes the rules of the validators.
     Check(check::ConfigCheckArgs),
     /// Delete a configuration; rollback can restore it
     Delete {
@@ -54,6 +55,9 @@ pub(super) enum Command {
         /// Delete only the beta release with this name; `muster explain config` lists them
         #[arg(long = "beta", alias = "gray", value_name = "VERSION", value_parser = content::non_blank)]
         gray: Option<String>,
+        /// Propose the deletion for approval, with this note
+        #[arg(long, value_name = "NOTE", conflicts_with = "gray")]
+        propose: Option<String>,
     },
     /// List configurations
     List {
@@ -112,9 +116,9 @@ pub(super) enum Command {
         #[command(flatten)]
         publish: write::PublishArgs,
     },
-    /// List, show, approve and abort proposed changes
-    #[command(subcommand)]
-    Release(release::ReleaseCommand),
+    /// List, show, approve and reject proposed changes
+    #[command(subcommand, alias = "release")]
+    Proposal(proposal::ProposalCommand),
     /// Export configurations to a Nacos-compatible zip archive
     Export(archive::ConfigExportArgs),
     /// Import a zip archive exported by Muster, Nacos or r-nacos
@@ -153,7 +157,7 @@ impl Command {
             | Self::Set(content::ConfigSetArgs { config, .. })
             | Self::Diff(diff::ConfigDiffArgs { config, .. })
             | Self::Listen(listen::ListenArgs { config, .. }) => &mut config.scope,
-            Self::Release(release) => release.scope_mut(),
+            Self::Proposal(proposal) => proposal.scope_mut(),
             Self::List { scope, .. }
             | Self::Search { scope, .. }
             | Self::Apply(apply::ConfigApplyArgs { scope, .. })
@@ -228,7 +232,10 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
         match command {
             Command::Get { config, output } => content::get(&config, output).await,
             Command::Set(set) => content::set(set).await,
-            Command::Delete { config, gray } => content::delete(&config, gray.as_deref()).await,
+            Command::Delete { config, propose: Some(note), .. } => {
+                content::propose_deletion(&config, note).await
+            }
+            Command::Delete { config, gray, .. } => content::delete(&config, gray.as_deref()).await,
             Command::Apply(apply) => return apply::run(&apply).await,
             Command::List { scope, pattern, deleted: true, labels, output, .. } => {
                 list::list_deleted(&scope, &pattern, labels, output).await
@@ -243,7 +250,7 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             Command::History { config, number: None, output } => history::print(&config, output).await,
             Command::Check(check) => return check::run(check).await,
             Command::Diff(diff) => return diff::run(diff).await,
-            Command::Release(release) => release::run(release).await,
+            Command::Proposal(command) => proposal::run(command).await,
             Command::Rollback { config, number, publish } => {
                 content::roll_back(&config, number, &publish).await
             }

@@ -9,6 +9,7 @@ use muster_api::configs::{
     ConfigState, ConfigTerms, ConfigVersion, DeleteConfig, GetConfigState, PublishConfig, RemoveConfig,
     WriteConfig,
 };
+use muster_protocols::http::codes::ENCRYPTION_KEY_MISSING;
 
 /// The expected MD5 of a configuration that must not exist.
 pub(super) const ABSENT: &str = "none";
@@ -45,12 +46,21 @@ impl PublishArgs {
     }
 }
 
-/// Returns the state of a configuration after every acknowledged write, also through a member that lags.
+/// Returns the state of a configuration after every acknowledged write, also through a member that lags. A
+/// secret whose key is lost has no content.
 pub(super) async fn read_state(
     server: &NodeClient,
     config: ConfigParams,
 ) -> Result<ConfigState<'static>, Failure> {
-    Ok(server.call(&GetConfigState { config, version: None, consistency: Some("strong".into()) }).await?.data)
+    let mut request = GetConfigState { config, version: None, consistency: Some("strong".into()) };
+    match server.call(&request).await {
+        // No version has this name, so the node reads no content.
+        Err(failure) if failure.error.has_code(ENCRYPTION_KEY_MISSING) => {
+            request.version = Some(ABSENT.into())
+        }
+        result => return Ok(result?.data),
+    }
+    Ok(server.call(&request).await?.data)
 }
 
 /// Returns the version for all clients.

@@ -1,6 +1,7 @@
 //! `muster instance`: manages the instances of a service.
 
 use super::client::{Request, ServiceClient, format_pairs};
+use super::drain::{self, DrainArgs};
 use super::scope::{ServiceArgs, pair};
 use crate::explain::table;
 use crate::output::{OutputArgs, rows};
@@ -48,6 +49,11 @@ pub(crate) enum Command {
     Enable(InstanceArgs),
     /// Hide an instance from consumers; it stays registered and checked
     Disable(InstanceArgs),
+    /// Disable all instances of a host, in all services, or enable them again
+    ///
+    /// Exits with 1 if any instance is left, or the host has none. Instances that register later are not disabled.
+    /// Example: muster instance drain 10.0.0.5
+    Drain(DrainArgs),
     /// Remove the overrides of an instance, so that the values of its client apply
     ///
     /// Overrides are what operators set with `disable`, the console or an update through the API. `muster instance
@@ -110,6 +116,7 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::Deregister(instance) => deregister(instance).await,
             Command::Enable(instance) => enable(instance).await,
             Command::Disable(instance) => disable(instance).await,
+            Command::Drain(arguments) => drain::run(arguments).await,
             Command::Reset { instance, only } => reset(instance, only).await,
         }
     });

@@ -2,6 +2,7 @@
 
 pub(super) mod apply;
 pub(super) mod client;
+mod drain;
 pub(super) mod instance;
 mod scope;
 pub(super) mod service;

@@ -23,7 +23,7 @@ struct FilterScopeArgs {
     /// Apply only to services in this group
     #[arg(long, short)]
     group: Option<String>,
-    /// Apply only to this service
+    /// Apply only to this service. In all three, `*` is a wildcard
     #[arg(long)]
     service: Option<String>,
 }

@@ -333,6 +333,10 @@ impl From<PublishError> for HandlerError {
             ),
             PublishError::Read(error) => return error.into(),
             PublishError::Conflict
+            | PublishError::InEdit(..)
+            | PublishError::ListedTwice
+            | PublishError::ChangeTooLarge
+            | PublishError::NotFound
             | PublishError::VersionConflict
             | PublishError::ApprovalDenied(_)
             | PublishError::ReasonRequired

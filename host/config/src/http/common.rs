@@ -1,12 +1,15 @@
 //! Request parsing and operations shared by all API versions.
 
 use super::Call;
+use crate::admission::{Purpose, Run};
+use crate::change::{Change, Edit};
 use crate::error::summarise_findings;
 use crate::guards::{GuardError, WriteGuards};
-use crate::{Author, LoadedVersion, Publication, PublishError, PublishWarnings, version_of};
+use crate::{Author, LoadedVersion, Publication, PublishWarnings, version_of};
 use ::http::{HeaderName, HeaderValue};
 use muster_core::config::{
-    BETA, ConfigKey, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace, parse_tags,
+    BETA, ConfigKey, ConfigOp, ConfigReader, ConfigType, GrayRule, PublishMetadata, canonical_namespace,
+    parse_tags,
 };
 use muster_core::name_rules::NameRules;
 use muster_core::validate;
@@ -101,18 +104,27 @@ pub(super) fn publication(call: &Call<'_>) -> Result<Publication, ApiError> {
         ..PublishMetadata::default()
     };
     if call.params.flag("keepNotes", BoolSyntax::Strict)? == Some(true) {
-        let version = gray.as_ref().map(GrayRule::name).unwrap_or_default();
-        let config = call.app.configs.index().get(&key);
-        if let Some(annotations) =
-            config.as_deref().and_then(|config| version_of(config, &version)?.annotations.clone())
-        {
-            metadata.description = metadata.description.or(annotations.description);
-            metadata.usage = metadata.usage.or(annotations.usage);
-            metadata.effect = metadata.effect.or(annotations.effect);
-            metadata.schema = metadata.schema.or(annotations.schema);
-        }
+        keep_notes(call, &key, gray.as_ref(), &mut metadata);
     }
     Ok(Publication { key, content: text.to_owned(), metadata, gray, cas_md5 })
+}
+
+/// Gives `metadata` the stored values of the fields that a publish would clear.
+pub(super) fn keep_notes(
+    call: &Call<'_>,
+    key: &ConfigKey,
+    gray: Option<&GrayRule>,
+    metadata: &mut PublishMetadata,
+) {
+    let (config, version) = (call.app.configs.index().get(key), gray.map(GrayRule::name).unwrap_or_default());
+    if let Some(notes) =
+        config.as_deref().and_then(|config| version_of(config, &version)?.annotations.clone())
+    {
+        metadata.description = metadata.description.take().or(notes.description);
+        metadata.usage = metadata.usage.take().or(notes.usage);
+        metadata.effect = metadata.effect.take().or(notes.effect);
+        metadata.schema = metadata.schema.take().or(notes.schema);
+    }
 }
 
 /// Reports the warnings of a publish in headers.
@@ -181,12 +193,14 @@ pub(super) async fn remove_by_ids(call: &Call<'_>) -> Result<(), ApiError> {
     guards(call)?.reject_remaining("a deletion by ids")?;
     let ids = ids(call.params.get("ids").ok_or_else(|| missing(call, "ids"))?)?;
     let keys = call.app.configs.index().by_ids(&ids);
-    for key in &keys {
-        call.authorize(key)?;
-        call.app.configs.approval_rules().admit_delete(key, &call.principal).map_err(PublishError::from)?;
-    }
-    for key in keys {
-        call.app.configs.remove(key, None, author(call)).await?;
+    keys.iter().try_for_each(|key| call.authorize(key))?;
+    let edits = keys.into_iter().map(|key| Edit::new(key, ConfigOp::Remove { gray: None })).collect();
+    let (configs, author) = (&call.app.configs, author(call));
+    let admission =
+        configs.admit(Change { edits, ..Change::default() }, &author, Purpose::ApplyEach, Run::Real).await?;
+    let deletions: Vec<_> = admission.split().map(|(_, admitted)| admitted).collect::<Result<_, _>>()?;
+    for admitted in deletions {
+        configs.commit(admitted, &author).await?;
     }
     Ok(())
 }

@@ -3,19 +3,21 @@
 use super::explain::{label_texts, version_status};
 use super::history::gray_name;
 use super::listen::listeners;
-use super::{Call, ConfigHttpState, common, content, releases};
+use super::review::beta_rule;
+use super::{Call, ConfigHttpState, common, content, releases, review};
+use crate::admission::{Purpose, Run, Verdict};
+use crate::change::{Edit, Publication};
 use crate::listening::ListenerQuery;
 use crate::{ListenerInfo, PublishError};
 use muster_api::configs::{
-    self as api, BetaRule, BetaRuleKind, CheckConfig, ConfigAudience, ConfigChange, ConfigChanges,
-    ConfigCheck, ConfigListener, ConfigListenerClient, ConfigOperation, ConfigRevision, ConfigState,
-    ConfigSyntaxError, GetConfigAudience, GetConfigState, ListConfigChanges,
+    self as api, CheckConfig, ConfigAudience, ConfigChange, ConfigChanges, ConfigCheck, ConfigListener,
+    ConfigListenerClient, ConfigOperation, ConfigRevision, ConfigState, GetConfigAudience, GetConfigState,
+    ListConfigChanges,
 };
 use muster_cluster::Aggregated;
 use muster_cluster::missing_members;
-use muster_core::access::Action;
 use muster_core::config::{
-    Config, ConfigKey, ConfigReader, ConfigVersion, GrayRule, HistoryOp, PublishMetadata, SyntaxCheck, check,
+    Config, ConfigKey, ConfigReader, ConfigVersion, GrayRule, HistoryOp, PublishMetadata, check,
 };
 use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, reply, respond};
 use muster_protocols::{async_handler, route};
@@ -47,24 +49,9 @@ fn config_state<'a>(
         versions: formal.into_iter().chain(gray).collect(),
         content: content.map(Into::into),
         approval: releases::approval(call, key),
-        release: call
-            .app
-            .configs
-            .index()
-            .proposals()
-            .get(key)
-            .map(|found| releases::describe(call, key, &found)),
+        release: releases::latest(call, key).and_then(|found| releases::describe(call, &found, Some(key))),
         secret,
     }
-}
-
-fn beta_rule(rule: &GrayRule) -> BetaRule {
-    let kind = match rule {
-        GrayRule::Beta(_) => BetaRuleKind::Addresses,
-        GrayRule::Tag(_) => BetaRuleKind::Tag,
-        GrayRule::Labels(_) => BetaRuleKind::Labels,
-    };
-    BetaRule { kind, expression: rule.expression() }
 }
 
 fn describe(name: &str, rule: Option<&GrayRule>, version: &ConfigVersion) -> api::ConfigVersion {
@@ -110,24 +97,21 @@ async fn check_content(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
     let content = call.params.raw("content").ok_or_else(|| ApiError::missing("content"))?;
     let metadata =
         PublishMetadata { kind: common::kind(call.params.get("type"), &key), ..PublishMetadata::default() };
-    check(content, &metadata, None).map_err(PublishError::from)?;
-    let configs = &call.app.configs;
-    if configs.is_secret(&key, &metadata).await? {
-        configs.admit_secret(content.len()).map_err(PublishError::from)?;
+    let edit =
+        Edit::from(Publication { key, content: content.to_owned(), metadata, gray: None, cas_md5: None });
+    let (author, run) = (common::author(call), Run::Dry { reveal: false });
+    let mut admission = call.app.configs.admit(edit.into(), &author, Purpose::Apply, run).await?;
+    let Verdict { approval, refusal, kind, syntax_error, validation, .. } =
+        admission.verdicts.pop().unwrap_or_default();
+    if let Some(error @ (PublishError::Invalid(_) | PublishError::Secret(_))) = refusal {
+        return Err(error.into());
     }
-    let (_, kind, error) = configs.find_syntax_error(&key, content.to_owned(), metadata.kind).await?;
-    // Validators cost CPU, and their messages may quote the rules.
-    let may_write = call.principal.allows(Action::Write, &(&key).into());
-    let validation = configs.run_validators(&key, content, &metadata, may_write).await;
     Ok(ConfigCheck {
         kind: kind.into(),
-        rejected: validation.refuses()
-            || (error.is_some() && configs.options.syntax.resolve(&key) == SyntaxCheck::Reject),
-        error: error.map(|error| ConfigSyntaxError {
-            line: error.line,
-            column: error.column,
-            message: error.message,
-        }),
+        rejected: refusal.is_some(),
+        refusal: refusal.map(|error| error.to_string()),
+        approvers: approval.map(|rule| rule.approvers().to_owned()),
+        error: syntax_error.map(review::syntax_error),
         findings: validation.findings,
         skipped: validation.skipped,
     })
@@ -168,6 +152,7 @@ async fn history(call: &Call<'_>) -> Result<ConfigChanges, ApiError> {
             after,
             comment: record.comment.clone(),
             approver: record.approver.clone(),
+            emergency: record.emergency,
         }
     });
     Ok(ConfigChanges { total: page.total, items: items.collect() })

@@ -6,6 +6,7 @@
 mod capacity;
 mod catalog;
 mod change;
+mod changes;
 mod common;
 mod content;
 mod editing;
@@ -17,6 +18,7 @@ mod listen;
 mod lists;
 mod namespaces;
 mod releases;
+mod review;
 mod search;
 mod search_result;
 mod terms;
@@ -26,6 +28,7 @@ mod v2;
 mod v3;
 mod views;
 
+pub use changes::MAX_CHECKED_EDITS;
 pub(crate) use common::kind;
 pub use listen::all_changed;
 
@@ -61,17 +64,20 @@ pub struct ConfigHttpState {
     status: Arc<NodeStatus>,
     /// Returns the namespaces in use outside the configuration centre.
     used_namespaces: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
+    /// Returns whether an account is known to be gone.
+    is_removed: Box<dyn Fn(&str) -> bool + Send + Sync>,
     /// Client for requests to other members.
     peers: MemberClient,
 }
 
 impl ConfigHttpState {
     /// Creates the state. `used_namespaces` returns the namespaces in use outside the configuration centre,
-    /// which are listed too.
+    /// which are listed too. `is_removed` returns whether an account is known to be gone.
     pub fn new(
         configs: ConfigService,
         status: Arc<NodeStatus>,
         used_namespaces: impl Fn() -> BTreeSet<String> + Send + Sync + 'static,
+        is_removed: impl Fn(&str) -> bool + Send + Sync + 'static,
         peers: MemberClient,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -83,6 +89,7 @@ impl ConfigHttpState {
             listener_scans: RequestSlots::new(5, 2),
             status,
             used_namespaces: Box::new(used_namespaces),
+            is_removed: Box::new(is_removed),
             peers,
         })
     }
@@ -132,6 +139,7 @@ pub fn routes(table: &mut HttpRouteTable, state: &Arc<ConfigHttpState>) {
     catalog::routes(&mut config_routes);
     editing::routes(&mut config_routes);
     terms::routes(&mut config_routes);
+    changes::routes(&mut config_routes);
     releases::routes(&mut config_routes);
     encryption::routes(&mut config_routes);
     explain::routes(&mut config_routes);
@@ -155,6 +163,14 @@ impl From<PublishError> for ApiError {
         let conflict =
             |code, error: &PublishError| Self::coded(StatusCode::CONFLICT, code, error.to_string());
         match error {
+            PublishError::InEdit(key, error) => {
+                let cause = Self::from(*error);
+                let code = cause.code().unwrap_or(codes::PARAMETER_VALIDATE_ERROR);
+                Self::coded(cause.status(), code, format!("{key}: {}", cause.text()))
+            }
+            PublishError::ListedTwice => Self::illegal(error.to_string()),
+            PublishError::ChangeTooLarge => Self::bad_request(codes::CHANGE_TOO_LARGE, error.to_string()),
+            PublishError::NotFound => Self::not_found(codes::RESOURCE_NOT_FOUND, error.to_string()),
             PublishError::VersionConflict => conflict(codes::VERSION_CONFLICT, &error),
             PublishError::ProposalOutdated => conflict(codes::PROPOSAL_OUTDATED, &error),
             PublishError::ProposalExists => conflict(codes::PROPOSAL_EXISTS, &error),

@@ -202,7 +202,11 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     common::guards(call)?.reject_remaining("the deletion of a namespace")?;
     let id = id(call);
     authorize(call, id)?;
-    call.app.configs.admit_namespace_deletion(id, &call.principal).map_err(crate::PublishError::from)?;
+    let admit = |key: &muster_core::config::ConfigKey| {
+        call.app.configs.rules().approval.admit_delete(key, &call.principal)
+    };
+    let protected = call.app.configs.index().find_keys(id, 1, |key| admit(key).is_err());
+    protected.iter().try_for_each(admit).map_err(crate::PublishError::from)?;
     let configs = call.app.configs.index().count_in(id);
     let has_services = (call.app.used_namespaces)().contains(id);
     if (configs > 0 || has_services) && !call.params.get("force").is_some_and(is_true) {

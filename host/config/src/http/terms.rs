@@ -2,11 +2,12 @@
 
 use super::history::gray_name;
 use super::{Call, ConfigHttpState, common};
+use crate::change::{Change, Edit};
 use crate::version_of;
 use muster_api::configs::{
     ConfigPromotion, ConfigTerms, FormalSinceBeta, GetPromotion, PromoteConfig, RemoveConfig, WriteConfig,
 };
-use muster_core::config::{EditTerms, ExpectedVersion, GrayRule, HistoryOp};
+use muster_core::config::{ConfigOp, ExpectedVersion, HistoryOp};
 use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, codes, reply};
 use muster_protocols::{async_handler, route};
 
@@ -23,23 +24,32 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
 
 /// Returns the parameter `name`, which is a comment or a reason.
 pub(super) fn comment(call: &Call<'_>, name: &str) -> Result<Option<Box<str>>, ApiError> {
-    let Some(text) = call.params.get(name) else { return Ok(None) };
+    call.params.get(name).map(|text| check_comment(name, text)).transpose()
+}
+
+pub(super) fn check_comment(name: &str, text: &str) -> Result<Box<str>, ApiError> {
     if text.chars().count() > MAX_COMMENT_CHARS || text.contains(char::is_control) {
         return Err(ApiError::illegal(format!(
             "{name} must be one line of at most {MAX_COMMENT_CHARS} characters"
         )));
     }
-    Ok(Some(text.into()))
+    Ok(text.into())
 }
 
-/// Returns the conditions and the comment of a change of `version`, which is empty for the formal one.
-pub(super) fn terms(call: &Call<'_>, version: &str) -> Result<EditTerms, ApiError> {
-    let ConfigTerms { expected_md5, expected_rule, expected_formal_md5, .. } = call.params.deserialize()?;
+/// Returns the change that makes `edit` with the conditions and the comment of the request.
+pub(super) fn on_terms(call: &Call<'_>, edit: Edit) -> Result<Change, ApiError> {
     // A condition from an unset variable must not make the write unconditional.
     let is_blank = |name: &&str| call.params.raw(name).is_some() && call.params.get(name).is_none();
     if let Some(name) = ["expectedMd5", "expectedFormalMd5"].into_iter().find(is_blank) {
         return Err(ApiError::illegal(format!("{name} is blank: send an MD5 or 'none', or omit it")));
     }
+    let expected = conditions(&edit.op.version(), call.params.deserialize()?)?;
+    Ok(Change { comment: comment(call, "comment")?, ..Edit { expected, ..edit }.into() })
+}
+
+/// Returns the conditions of an edit of `version`, which is empty for the formal one.
+pub(super) fn conditions(version: &str, terms: ConfigTerms) -> Result<Vec<ExpectedVersion>, ApiError> {
+    let ConfigTerms { expected_md5, expected_rule, expected_formal_md5, .. } = terms;
     if expected_rule.is_some() && (version.is_empty() || expected_md5.is_none()) {
         return Err(ApiError::illegal("expectedRule applies to a beta release, together with expectedMd5"));
     }
@@ -54,20 +64,19 @@ pub(super) fn terms(call: &Call<'_>, version: &str) -> Result<EditTerms, ApiErro
         let md5 = md5.map_err(|_| ApiError::illegal(format!("{parameter} must be an MD5 or 'none'")))?;
         expected.push(ExpectedVersion { name: name.into(), md5, rule: rule.map(Into::into) });
     }
-    Ok(EditTerms { expected, comment: comment(call, "comment")?, ..EditTerms::default() })
+    Ok(expected)
 }
 
 async fn write(call: &Call<'_>) -> HttpResult {
-    let publication = common::publication(call)?;
-    let terms = terms(call, &publication.gray.as_ref().map(GrayRule::name).unwrap_or_default())?;
-    let warning = call.app.configs.write(publication, common::author(call), terms).await?;
+    let change = on_terms(call, common::publication(call)?.into())?;
+    let warning = call.app.configs.apply(change, common::author(call)).await?;
     Ok(common::with_warning(reply::data(&true)?, warning))
 }
 
 async fn remove(call: &Call<'_>) -> Result<bool, ApiError> {
     let (key, gray) = (common::key(call)?, common::guards(call)?.for_delete()?);
-    let terms = terms(call, gray.as_deref().unwrap_or_default())?;
-    call.app.configs.remove_on_terms(key, gray, common::author(call), terms).await?;
+    let change = on_terms(call, Edit::new(key, ConfigOp::Remove { gray }))?;
+    call.app.configs.apply(change, common::author(call)).await?;
     Ok(true)
 }
 
@@ -77,8 +86,8 @@ async fn promote(call: &Call<'_>) -> Result<bool, ApiError> {
     for name in ["expectedMd5", "expectedFormalMd5"] {
         call.params.get(name).ok_or_else(|| ApiError::missing(name))?;
     }
-    let terms = terms(call, &gray)?;
-    call.app.configs.promote(key, gray, common::author(call), terms).await?;
+    let change = on_terms(call, Edit::new(key, ConfigOp::Promote { gray }))?;
+    call.app.configs.apply(change, common::author(call)).await?;
     Ok(true)
 }
 

@@ -1,10 +1,11 @@
 //! Export, import and clone.
 
 use super::namespaces::is_used;
+use super::terms::comment;
 use super::{Call, common, offload_if, search, unchanged};
 use crate::Author;
 use crate::archive::{self, ArchiveError, ArchiveItem, MetadataFormat};
-use crate::transfer::{ConflictPolicy, ImportError, ImportSummary};
+use crate::transfer::{ConflictPolicy, ImportError, ImportOptions, ImportSummary};
 use ::http::StatusCode;
 use muster_api::configs::{ImportReport, ImportedConfig, ImportedEntry};
 use muster_core::access::{Action, ResourceKind};
@@ -74,13 +75,14 @@ fn report_response(
 ) -> HttpResult {
     let warnings =
         summary.syntax_errors.iter().map(|(key, error)| reported_config(key, Some(error.to_string())));
-    let planned = if destination.dry_run { summary.planned.as_slice() } else { &[] };
+    let planned = if destination.options.dry_run { summary.planned.as_slice() } else { &[] };
     let (overwritten, created): (Vec<_>, Vec<_>) =
         planned.iter().cloned().partition(|key| call.app.configs.index().has_formal(key));
     let report = ImportReport {
         create_data: reported_configs(&created),
         overwrite_data: reported_configs(&overwritten),
         succ_count: summary.imported,
+        proposal: summary.proposal.as_deref().map(Into::into),
         skip_count: Some(summary.skipped.len()),
         fail_data: reported_configs(&summary.failed),
         skip_data: reported_configs(&summary.skipped),
@@ -98,7 +100,7 @@ fn report_response(
         ApiVersion::V1 => reply::json(&json!({"code": 200, "message": message, "data": report})),
         ApiVersion::V2 | ApiVersion::V3 => reply::data(&report),
     };
-    if destination.dry_run || summary.imported == 0 { reply.map(unchanged) } else { reply }
+    if destination.options.dry_run || summary.imported == 0 { reply.map(unchanged) } else { reply }
 }
 
 /// Why nothing was written.
@@ -131,8 +133,7 @@ fn into_response(outcome: Result<HttpResponse, ImportRejection>) -> HttpResult {
 /// Target namespace and options of an import.
 struct ImportTarget<'c> {
     namespace: &'c str,
-    policy: ConflictPolicy,
-    dry_run: bool,
+    options: ImportOptions,
     author: Author,
 }
 
@@ -159,12 +160,14 @@ fn target<'c>(call: &'c Call<'_>) -> Result<ImportTarget<'c>, ImportRejection> {
     }
     let policy = call.params.get("policy").map_or(Ok(ConflictPolicy::default()), str::parse);
     let policy = policy.map_err(ApiError::illegal)?;
-    Ok(ImportTarget {
-        namespace,
-        policy,
-        dry_run: common::guards(call)?.for_import()?,
-        author: common::author(call),
-    })
+    let propose = comment(call, "propose")?;
+    if call.params.raw("propose").is_some() {
+        // A note from an unset variable must not turn a proposal into a publish.
+        propose.as_ref().ok_or_else(|| ApiError::illegal("propose is blank: send a note, or omit it"))?;
+        call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
+    }
+    let options = ImportOptions { policy, dry_run: common::guards(call)?.for_import()?, propose };
+    Ok(ImportTarget { namespace, options, author: common::author(call) })
 }
 
 async fn import_items(
@@ -178,13 +181,17 @@ async fn import_items(
     match call
         .app
         .configs
-        .import(destination.namespace, items, destination.policy, destination.dry_run, &destination.author)
+        .import(destination.namespace, items, destination.options.clone(), &destination.author)
         .await
     {
         Ok(summary) => Ok(summary),
         Err(error @ ImportError::Invalid(_)) => {
             Err(ImportRejection::Coded(codes::DATA_VALIDATION_FAILED, error.to_string()))
         }
+        Err(error @ ImportError::ApprovalRequired(_)) => {
+            Err(ApiError::bad_request(codes::APPROVAL_REQUIRED, error.to_string()).into())
+        }
+        Err(ImportError::Change(error)) => Err(error.into()),
         Err(ImportError::Publish { name, published, total, error }) => {
             tracing::warn!(%error, name, published, total, "import stopped before completion");
             let cause = ApiError::from(*error);

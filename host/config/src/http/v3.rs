@@ -6,9 +6,10 @@ use super::{ConfigHttpState, with_console};
 use super::{common, content, history, listen, search, transfer, v2, views};
 use crate::LoadedVersion;
 use crate::archive::MetadataFormat;
+use crate::change::Edit;
 use ::http::StatusCode;
 use muster_api::configs as api;
-use muster_core::config::{BETA, GrayRule, parse_tags};
+use muster_core::config::{BETA, ConfigOp, GrayRule, parse_tags};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
@@ -117,9 +118,8 @@ async fn update_metadata(call: &Call<'_>) -> Result<bool, ApiError> {
     common::guards(call)?.reject_remaining("a change of metadata")?;
     let (description, tags) =
         (call.params.raw("desc").map(Into::into), call.params.raw("configTags").map(parse_tags));
-    if !call.app.configs.annotate(key, description, tags, common::author(call)).await? {
-        return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, content::MISSING));
-    }
+    let edit = Edit::new(key, ConfigOp::Annotate { description, tags });
+    call.app.configs.apply(edit.into(), common::author(call)).await?;
     Ok(true)
 }
 

@@ -1,3 +1,5 @@
+use crate::admission::{Purpose, Run};
+use crate::change::Edit;
 use crate::keyring::tests::key;
 use crate::tests::test_service;
 use crate::{
@@ -6,16 +8,17 @@ use crate::{
 };
 use muster_core::access::{AnonymousAccess, Principal};
 use muster_core::config::{
-    ConfigKey, ConfigOp, EditTerms, ExpectedVersion, GrayRule, MAX_SECRET_BYTES, PublishMetadata, SecretRule,
+    ConfigKey, ConfigOp, ExpectedVersion, GrayRule, MAX_SECRET_BYTES, ProposedChange, PublishMetadata,
 };
 use muster_core::persist::{Reply, Row, RowKey};
+use std::sync::Arc;
 
 fn name() -> ConfigKey {
     ConfigKey::new("", "G", "cipher-db")
 }
 
 fn use_keys(configs: &ConfigService, keys: &[u8], has_rule: bool) {
-    let rules = has_rule.then(SecretRule::cipher_names).into_iter().collect();
+    let rules = has_rule.then(muster_core::scope::Scope::cipher_names).into_iter().collect();
     configs.index().set_keyring(Keyring { keys: keys.iter().copied().map(key).collect(), rules });
 }
 
@@ -35,6 +38,13 @@ async fn publish(configs: &ConfigService, content: &str) -> Result<(), PublishEr
 
 async fn read(configs: &ConfigService) -> Result<String, ReadError> {
     Ok(configs.version(&name(), "").await?.unwrap().content().to_string())
+}
+
+async fn propose(configs: &ConfigService, content: &str) -> Arc<ProposedChange> {
+    let (change, author) = (Edit::from(publication(content)).into(), Author::new(Some("ann"), ""));
+    let admitted =
+        configs.admit(change, &author, Purpose::Propose, Run::Real).await.unwrap().accept().unwrap();
+    configs.index().proposals().get(&configs.propose(admitted, &author).await.unwrap()).unwrap()
 }
 
 async fn stored(configs: &ConfigService) -> String {
@@ -76,9 +86,8 @@ async fn conditions_use_the_md5_of_the_plain_text() {
     assert!(matches!(cas("a", "c").await, Err(PublishError::Conflict)));
     let remove = async |expected: &str| {
         let expected = vec![ExpectedVersion { name: "".into(), md5: Some(md5_of(expected)), rule: None }];
-        configs
-            .remove_on_terms(name(), None, Author::default(), EditTerms { expected, ..EditTerms::default() })
-            .await
+        let edit = Edit { expected, ..Edit::new(name(), ConfigOp::Remove { gray: None }) };
+        configs.apply(edit.into(), Author::default()).await
     };
     assert!(matches!(remove("a").await, Err(PublishError::VersionConflict)));
     remove("b").await.unwrap();
@@ -134,7 +143,7 @@ async fn encrypting_again_keeps_the_metadata_and_a_proposal() {
     use_keys(&configs, &[1], true);
     let beta = Publication { gray: GrayRule::beta("127.0.0.9"), ..publication("beta") };
     configs.publish(beta, Author::default()).await.unwrap();
-    configs.propose(publication("b"), Author::new(Some("ann"), ""), EditTerms::default()).await.unwrap();
+    propose(&configs, "b").await;
     let before = configs.index().get(&name()).unwrap();
 
     use_keys(&configs, &[2, 1], true);
@@ -153,7 +162,7 @@ async fn encrypting_again_keeps_the_metadata_and_a_proposal() {
     let report = configs.encryption_report().await.unwrap();
     let counts = report.keys.iter().map(|key| key.contents).chain([report.plain]);
     let counts: Vec<_> = counts.map(|one| [one.versions, one.proposals, one.history_records]).collect();
-    assert_eq!(counts, [[2, 0, 0], [0, 1, 1], [0, 0, 1]], "no history record is added");
+    assert_eq!(counts, [[2, 1, 2], [0, 0, 0], [0, 0, 0]], "no history record is added");
 }
 
 #[tokio::test]
@@ -185,18 +194,32 @@ async fn a_data_key_does_not_end_the_encryption() {
 }
 
 #[tokio::test]
-async fn a_proposal_in_plain_text_is_reported_and_not_published() {
+async fn a_proposal_in_plain_text_is_published_only_once_it_is_encrypted() {
     let (_dir, configs) = test_service().await;
     let principal = Principal::anonymous(AnonymousAccess { clients: true, administration: false });
     let user = |name| Author::of(&principal, Some(name), "");
-    let propose =
-        async || configs.propose(publication("a"), user("ann"), EditTerms::default()).await.unwrap().0;
-    let id = propose().await;
+    let plain = propose(&configs, "a").await;
     use_keys(&configs, &[1], true);
-    let progress = configs.encrypt_outdated(&Author::default()).await.unwrap();
-    assert!(progress.remaining == 1 && progress.failures[0].contains("propose it again"), "{progress:?}");
-    let refused = configs.approve(name(), &id, user("bob"), None).await;
+    let refused = configs.approve(&plain, &user("bob"), None).await;
     assert!(matches!(refused, Err(PublishError::Secret(SecretError::PlainProposal))), "{refused:?}");
-    configs.approve(name(), &propose().await, user("bob"), None).await.unwrap();
+    let progress = configs.encrypt_outdated(&Author::default()).await.unwrap();
+    assert_eq!((progress.records, progress.remaining), (1, 0), "{progress:?}");
+    configs.approve(&configs.index().proposals().get(&plain.id).unwrap(), &user("bob"), None).await.unwrap();
+    assert_eq!(read(&configs).await.unwrap(), "a");
     assert_ne!(stored(&configs).await, "a");
+}
+
+#[tokio::test]
+async fn only_another_plain_text_supersedes_a_proposed_secret_and_it_stays_encrypted() {
+    let (_dir, configs) = test_service().await;
+    use_keys(&configs, &[1], true);
+    publish(&configs, "a").await.unwrap();
+    let proposal = propose(&configs, "password=1").await;
+    for (content, has_ended) in [("a", false), ("b", true)] {
+        publish(&configs, content).await.unwrap();
+        assert_eq!(configs.index().proposals().get(&proposal.id).unwrap().decision.is_some(), has_ended);
+    }
+    let row = configs.store.get(&proposal.text_row(0, &name())).await.unwrap();
+    assert!(matches!(row, Some(Row::Text(text)) if !text.contains("password")));
+    assert_eq!(configs.proposed_text(&proposal, 0).await.unwrap().unwrap(), "password=1");
 }

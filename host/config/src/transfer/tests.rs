@@ -1,10 +1,14 @@
 use super::*;
 use crate::tests::test_service;
-use muster_core::config::{ConfigType, Quota, SyntaxCheck};
+use muster_core::config::{ConfigType, Quota, QuotaScope, SyntaxCheck};
 
 fn item(data_id: &str, content: &str) -> ArchiveItem {
     let metadata = PublishMetadata { kind: Some(ConfigType::Text), ..PublishMetadata::default() };
     ArchiveItem { group: "G".into(), data_id: data_id.into(), content: content.into(), metadata }
+}
+
+fn options(policy: ConflictPolicy, dry_run: bool) -> ImportOptions {
+    ImportOptions { policy, dry_run, propose: None }
 }
 
 fn names(keys: &[ConfigKey]) -> Vec<&str> {
@@ -19,24 +23,33 @@ async fn c051_e016_e017_conflicts_abort_skip_or_overwrite() {
         let found = configs.version(&ConfigKey::new("dev", "G", name), "").await.unwrap();
         found.map(|found| found.content().to_string())
     };
-    configs.import("dev", vec![item("b", "old")], ConflictPolicy::Abort, false, &author).await.unwrap();
+    configs
+        .import("dev", vec![item("b", "old")], options(ConflictPolicy::Abort, false), &author)
+        .await
+        .unwrap();
     let items = || vec![item("a", "new"), item("b", "new"), item("c", "new")];
 
-    let dry_run = configs.import("dev", items(), ConflictPolicy::Abort, true, &author).await.unwrap();
+    let dry_run =
+        configs.import("dev", items(), options(ConflictPolicy::Abort, true), &author).await.unwrap();
     assert_eq!(
         (dry_run.imported, names(&dry_run.failed), names(&dry_run.skipped)),
         (1, vec!["b"], vec!["c"])
     );
     assert_eq!(read("a").await, None, "nothing was written");
 
-    assert_eq!(configs.import("dev", items(), ConflictPolicy::Abort, false, &author).await.unwrap(), dry_run);
+    assert_eq!(
+        configs.import("dev", items(), options(ConflictPolicy::Abort, false), &author).await.unwrap(),
+        dry_run
+    );
     assert_eq!((read("a").await.as_deref(), read("c").await), (Some("new"), None));
 
-    let skipped = configs.import("dev", items(), ConflictPolicy::Skip, false, &author).await.unwrap();
+    let skipped =
+        configs.import("dev", items(), options(ConflictPolicy::Skip, false), &author).await.unwrap();
     assert_eq!((skipped.imported, names(&skipped.skipped), skipped.failed.len()), (1, vec!["a", "b"], 0));
     assert_eq!(read("b").await.as_deref(), Some("old"));
 
-    let replaced = configs.import("dev", items(), ConflictPolicy::Overwrite, false, &author).await.unwrap();
+    let replaced =
+        configs.import("dev", items(), options(ConflictPolicy::Overwrite, false), &author).await.unwrap();
     assert_eq!((replaced.imported, replaced.skipped.len()), (3, 0));
     assert_eq!(read("b").await.as_deref(), Some("new"));
 }
@@ -46,8 +59,10 @@ async fn invalid_item_is_reported_and_nothing_is_written() {
     let (_dir, configs) = test_service().await;
     for invalid in [item("a b", "x"), item("blank", " ")] {
         let items = vec![item("fine", "x"), invalid.clone()];
-        let error =
-            configs.import("", items, ConflictPolicy::Skip, false, &Author::default()).await.unwrap_err();
+        let error = configs
+            .import("", items, options(ConflictPolicy::Skip, false), &Author::default())
+            .await
+            .unwrap_err();
         assert!(error.to_string().starts_with(&format!("G/{}: ", invalid.data_id)), "{error}");
         assert!(configs.index().is_empty());
     }
@@ -55,28 +70,31 @@ async fn invalid_item_is_reported_and_nothing_is_written() {
 
 #[tokio::test]
 async fn syntax_is_checked_before_anything_is_written_and_in_a_dry_run() {
-    let (_dir, mut configs) = test_service().await;
+    let (_dir, configs) = test_service().await;
     let author = Author::default();
     let json = |name, text| ArchiveItem {
         metadata: PublishMetadata { kind: Some(ConfigType::Json), ..PublishMetadata::default() },
         ..item(name, text)
     };
     let items = || vec![json("a", "{}"), json("b", "{"), json("c", "{}"), json("d", "[")];
-    configs.options.syntax.fallback = SyntaxCheck::Reject;
+    crate::tests::check_syntax(&configs, SyntaxCheck::Reject);
     for dry_run in [true, false] {
         let error = configs
-            .import("", items(), ConflictPolicy::Abort, dry_run, &author)
+            .import("", items(), options(ConflictPolicy::Abort, dry_run), &author)
             .await
             .unwrap_err()
             .to_string();
         assert!(error.starts_with("G/b: ") && error.contains("; G/d: "), "{error}");
         assert!(configs.index().is_empty());
     }
-    configs.options.syntax.fallback = SyntaxCheck::Warn;
-    let dry_run = configs.import("", items(), ConflictPolicy::Abort, true, &author).await.unwrap();
+    crate::tests::check_syntax(&configs, SyntaxCheck::Warn);
+    let dry_run = configs.import("", items(), options(ConflictPolicy::Abort, true), &author).await.unwrap();
     let warned: Vec<_> = dry_run.syntax_errors.iter().map(|(key, _)| key.data_id()).collect();
     assert_eq!((dry_run.imported, warned), (4, vec!["b", "d"]));
-    assert_eq!(configs.import("", items(), ConflictPolicy::Abort, false, &author).await.unwrap(), dry_run);
+    assert_eq!(
+        configs.import("", items(), options(ConflictPolicy::Abort, false), &author).await.unwrap(),
+        dry_run
+    );
 }
 
 #[tokio::test]
@@ -86,13 +104,16 @@ async fn quotas_and_repeated_names_are_checked_for_the_whole_import() {
     configs.set_quota(QuotaScope::Namespace("dev".into()), Some(quota)).await.unwrap();
     let author = Author::default();
     for (items, problem) in [
-        (vec![item("a", "x"), item("b", "x"), item("c", "x")], "3 more do not fit"),
+        (
+            vec![item("a", "x"), item("b", "x"), item("c", "x")],
+            "G/c: namespace 'dev' has reached its quota of 2",
+        ),
         (vec![item("a", "x"), item("b", "long")], "exceeds the quota of 3 bytes"),
         (vec![item("a", "x"), item("a", "y")], "G/a: it is listed twice"),
     ] {
         for dry_run in [true, false] {
             let error = configs
-                .import("dev", items.clone(), ConflictPolicy::Overwrite, dry_run, &author)
+                .import("dev", items.clone(), options(ConflictPolicy::Overwrite, dry_run), &author)
                 .await
                 .unwrap_err();
             assert!(error.to_string().contains(problem), "{error}");
@@ -102,7 +123,11 @@ async fn quotas_and_repeated_names_are_checked_for_the_whole_import() {
     for _ in 0..2 {
         let fitting = vec![item("a", "x"), item("b", "x")];
         assert_eq!(
-            configs.import("dev", fitting, ConflictPolicy::Overwrite, false, &author).await.unwrap().imported,
+            configs
+                .import("dev", fitting, options(ConflictPolicy::Overwrite, false), &author)
+                .await
+                .unwrap()
+                .imported,
             2
         );
     }
@@ -120,7 +145,7 @@ async fn c050_archive_restores_content_type_and_metadata() {
     };
     let original = ArchiveItem { metadata, ..item("a.yaml", "a: 1\r\n") };
     configs
-        .import("", vec![original.clone()], ConflictPolicy::Abort, false, &Author::default())
+        .import("", vec![original.clone()], options(ConflictPolicy::Abort, false), &Author::default())
         .await
         .unwrap();
     let keys = vec![ConfigKey::new("", "G", "a.yaml"), ConfigKey::new("", "G", "gone")];

@@ -101,14 +101,14 @@ pub enum ConfigOp {
         /// The name of the gray version.
         gray: String,
     },
-    /// Publishes a waiting proposal.
+    /// Publishes the proposal in the slot.
     Approve {
         /// Its id.
         id: Box<str>,
         /// Whether its author approves it in spite of a rule.
         emergency: bool,
     },
-    /// Discards a waiting proposal.
+    /// Discards the proposal in the slot.
     Abort {
         /// Its id.
         id: Box<str>,
@@ -121,6 +121,23 @@ pub enum ConfigOp {
 }
 
 impl ConfigOp {
+    /// Returns the gray name of the version that it acts on, which is empty for the formal one.
+    pub fn version(&self) -> String {
+        match self {
+            Self::Publish { gray, .. }
+            | Self::PublishPieces { gray, .. }
+            | Self::CommitUpload { gray, .. } => gray.as_ref().map(GrayRule::name).unwrap_or_default(),
+            Self::Remove { gray } | Self::Purge { gray } => gray.clone().unwrap_or_default(),
+            Self::Promote { gray } => gray.clone(),
+            Self::Annotate { .. } | Self::Approve { .. } | Self::Abort { .. } => String::new(),
+        }
+    }
+
+    /// Returns the gray names of all versions that it changes.
+    pub fn versions(&self) -> impl Iterator<Item = String> + use<> {
+        [self.version()].into_iter().chain(matches!(self, Self::Promote { .. }).then(String::new))
+    }
+
     /// Returns whether it is a promotion, a decision on a proposal or the publication of a secret, which need
     /// command level 9.
     pub const fn needs_level_9(&self) -> bool {

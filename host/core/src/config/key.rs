@@ -1,6 +1,7 @@
 //! Configuration keys.
 
 use crate::ids::{PUBLIC, trimmed};
+use crate::scope::Scope;
 use arcstr::ArcStr;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
@@ -126,6 +127,15 @@ pub fn canonical_namespace(text: &str) -> &str {
     let text = trimmed(text);
     let equals = |word: &str| text.eq_ignore_ascii_case(word);
     if text.is_empty() || equals(PUBLIC) || equals("null") { PUBLIC } else { text }
+}
+
+impl Scope {
+    /// Returns whether it covers the configuration `key`.
+    pub fn covers_config(&self, key: &ConfigKey) -> bool {
+        self.namespace.matches(key.namespace())
+            && self.group.matches(key.group())
+            && self.data_id.matches(key.data_id())
+    }
 }
 
 impl fmt::Display for ConfigKey {

@@ -20,6 +20,7 @@ mod terms;
 mod validator;
 mod visible;
 
+pub use crate::wildcard::WildcardPattern;
 pub use client_version::{ClientVersion, ClientVersionStatus};
 pub use command::{ConfigEdit, ConfigImport, ConfigOp, NamespaceOp, StagedPieces};
 pub use gray::{BETA, ConfigReader, GrayRule};
@@ -27,7 +28,8 @@ pub use history_budget::{HistoryTrim, HistoryUsage, TrimPlan};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
 pub use limits::{InvalidConfig, check, check_metadata, check_rule};
 pub use proposal::{
-    MAX_PROPOSALS, NewProposal, PROPOSAL_CONTENT, Proposal, ProposalDecision, ProposalOutcome,
+    MAX_CHANGE_BYTES, MAX_CHANGE_EDITS, MAX_PROPOSAL_BYTES, MAX_PROPOSALS, PROPOSAL_CONTENT, Proposal,
+    ProposalDecision, ProposalOutcome, ProposedChange, ProposedEdit,
 };
 pub use quota::{Quota, QuotaExceeded, QuotaScope, Quotas};
 pub use record::{
@@ -35,10 +37,10 @@ pub use record::{
     HistoryLocator, HistoryOp, HistoryRecord, HistoryRetention, Md5, Namespace, PublishMetadata, Seal,
     parse_tags, split_list,
 };
-pub use search::{ConfigSearch, WildcardPattern};
-pub use secret::{CIPHER_PREFIX, MAX_SECRET_BYTES, SecretRule};
+pub use search::ConfigSearch;
+pub use secret::{CIPHER_PREFIX, MAX_SECRET_BYTES};
 pub use syntax::{SyntaxCheck, SyntaxRule, SyntaxRules};
-pub use terms::{EditTerms, ExpectedVersion};
+pub use terms::{EditTerms, ExpectedVersion, NewProposal};
 pub use validator::{RulesName, ValidatorBinding, ValidatorFinding, ValidatorInput, ValidatorMode};
 pub use visible::VisibleVersion;
 

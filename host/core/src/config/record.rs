@@ -319,6 +319,9 @@ pub struct HistoryRecord {
     /// The user who approved the change, if it was proposed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approver: Option<Box<str>>,
+    /// Whether its author approved it, in spite of a rule.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub emergency: bool,
     /// Value of [`Config::appended`] before this record. Some of these may have been pruned.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub appended: Vec<u64>,

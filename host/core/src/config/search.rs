@@ -1,43 +1,6 @@
 //! Configuration search.
 
-use super::{Config, ConfigKey, ConfigType};
-
-/// Pattern for one part of a key. Source: Nacos `ConfigInfoPersistService.findConfigInfoLike4Page`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WildcardPattern(Vec<String>);
-
-impl WildcardPattern {
-    /// Matches exactly `text`, or anything if it is empty (C-038).
-    pub fn exact(text: &str) -> Self {
-        Self(if text.is_empty() { Vec::new() } else { vec![text.to_owned()] })
-    }
-
-    /// Matches `text` with `*` as a wildcard (C-037), or anything if it is empty.
-    pub fn wildcard(text: &str) -> Self {
-        let Some((first, rest)) = text.split_once('*') else { return Self::exact(text) };
-        let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
-        // Without empty pieces, each step of a match consumes text.
-        let middle = middle.split('*').filter(|piece| !piece.is_empty());
-        Self([first].into_iter().chain(middle).chain([last]).map(str::to_owned).collect())
-    }
-
-    /// Returns whether the pattern matches everything.
-    pub fn matches_all(&self) -> bool {
-        self.0.iter().all(String::is_empty)
-    }
-
-    /// Returns whether `text` matches, in time linear in the text and the pattern.
-    pub fn matches(&self, text: &str) -> bool {
-        let Some((first, rest)) = self.0.split_first() else { return true };
-        let Some((last, middle)) = rest.split_last() else { return text == first };
-        let Some(mut remaining) = text.strip_prefix(first.as_str()) else { return false };
-        for piece in middle {
-            let Some(at) = remaining.find(piece.as_str()) else { return false };
-            remaining = &remaining[at + piece.len()..];
-        }
-        remaining.ends_with(last.as_str())
-    }
-}
+use super::{Config, ConfigKey, ConfigType, WildcardPattern};
 
 /// Search criteria, all of which must match.
 #[derive(Clone, Debug, Default)]
@@ -76,35 +39,5 @@ impl ConfigSearch {
             && (self.kinds.is_empty() || self.kinds.contains(&formal.kind))
             && (self.tags.is_empty()
                 || formal.tags().iter().any(|tag| self.tags.iter().any(|expected| **tag == **expected)))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    #[test]
-    fn c037_c038_star_and_empty_pattern_match_anything() {
-        let like = |pattern, text| WildcardPattern::wildcard(pattern).matches(text);
-        assert!(like("app*", "app") && like("app*", "app.yaml") && !like("app*", "my-app"));
-        assert!(like("*a*b*", "xaxbx") && !like("*a*b*", "ba") && like("*", "") && like("", "anything"));
-        assert!(!like("app", "app.yaml") && !like("ab*ba", "aba") && like("ab*ba", "abba"));
-        assert!(WildcardPattern::exact("a*").matches("a*") && !WildcardPattern::exact("a*").matches("ab"));
-    }
-
-    proptest! {
-        #[test]
-        fn pattern_agrees_with_a_reference_matcher(pattern in "[ab*]{0,6}", text in "[ab]{0,8}") {
-            fn like(pattern: &[u8], text: &[u8]) -> bool {
-                match pattern.split_first() {
-                    None => text.is_empty(),
-                    Some((b'*', rest)) => (0..=text.len()).any(|at| like(rest, &text[at..])),
-                    Some((byte, rest)) => text.first() == Some(byte) && like(rest, &text[1..]),
-                }
-            }
-            let expected = pattern.is_empty() || like(pattern.as_bytes(), text.as_bytes());
-            prop_assert_eq!(WildcardPattern::wildcard(&pattern).matches(&text), expected);
-        }
     }
 }

@@ -1,6 +1,7 @@
 //! Rules for checking the syntax of content before it is published.
 
-use super::{ConfigKey, WildcardPattern};
+use super::ConfigKey;
+use crate::scope::Scope;
 
 /// How to handle content with a syntax error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -14,15 +15,11 @@ pub enum SyntaxCheck {
     Reject,
 }
 
-/// Selects the check for matching configurations. Omitted patterns match everything.
+/// Selects the check for matching configurations.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct SyntaxRule {
-    /// Namespace id pattern.
-    pub namespace: WildcardPattern,
-    /// Group pattern.
-    pub group: WildcardPattern,
-    /// Data id pattern.
-    pub data_id: WildcardPattern,
+    /// The configurations to which it applies.
+    pub scope: Scope,
     /// The check to apply.
     pub check: SyntaxCheck,
 }
@@ -39,12 +36,7 @@ pub struct SyntaxRules {
 impl SyntaxRules {
     /// Returns the check for `key`.
     pub fn resolve(&self, key: &ConfigKey) -> SyntaxCheck {
-        let matches = |rule: &&SyntaxRule| {
-            rule.namespace.matches(key.namespace())
-                && rule.group.matches(key.group())
-                && rule.data_id.matches(key.data_id())
-        };
-        self.rules.iter().find(matches).map_or(self.fallback, |rule| rule.check)
+        self.rules.iter().find(|rule| rule.scope.covers_config(key)).map_or(self.fallback, |rule| rule.check)
     }
 }
 
@@ -55,9 +47,8 @@ mod tests {
     #[test]
     fn first_matching_rule_wins() {
         let rule = |data_id: &str, check| SyntaxRule {
-            data_id: WildcardPattern::wildcard(data_id),
+            scope: Scope { data_id: crate::scope::Names::patterns([data_id]), ..Scope::default() },
             check,
-            ..SyntaxRule::default()
         };
         let rules = SyntaxRules {
             rules: vec![rule("*.json", SyntaxCheck::Reject), rule("a*", SyntaxCheck::Off)],

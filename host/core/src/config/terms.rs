@@ -1,6 +1,6 @@
 //! Conditions and comments of a change.
 
-use super::{Config, GrayRule, Md5, NewProposal};
+use super::{Config, ConfigKey, GrayRule, Md5};
 use serde::{Deserialize, Serialize};
 
 /// The parts of a change that need command level 9.
@@ -11,12 +11,21 @@ pub struct EditTerms {
     pub expected: Vec<ExpectedVersion>,
     /// The reason for the change.
     pub comment: Option<Box<str>>,
-    /// If set, the content of a publish is stored as this proposal instead.
+    /// If set, the content of a publish is stored in the slot of its configuration instead.
     pub proposal: Option<Box<NewProposal>>,
     /// Whether a publish stores the current content under another key. It keeps the metadata, the author, the date and a
     /// waiting proposal.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_reencryption: bool,
+    /// The stored MD5 of the secret that a publish replaces, if both have the same plain text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub same_as: Option<Md5>,
+    /// The user who approved the edit. Set only while a proposal is applied.
+    #[serde(skip)]
+    pub approver: Option<Box<str>>,
+    /// Whether that user is its author, in spite of a rule.
+    #[serde(skip)]
+    pub is_emergency: bool,
 }
 
 impl EditTerms {
@@ -50,7 +59,8 @@ pub struct ExpectedVersion {
 }
 
 impl ExpectedVersion {
-    fn holds_for(&self, config: Option<&Config>) -> bool {
+    /// Returns whether `config` meets the condition.
+    pub fn holds_for(&self, config: Option<&Config>) -> bool {
         if self.name.is_empty() {
             return config.and_then(|config| config.formal.as_ref()).map(|formal| formal.md5) == self.md5;
         }
@@ -58,4 +68,13 @@ impl ExpectedVersion {
         gray.map(|gray| gray.version.md5) == self.md5
             && self.rule.as_deref().is_none_or(|rule| gray.is_some_and(|gray| gray.rule.expression() == rule))
     }
+}
+
+/// The values that the proposing node chooses for a slot.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NewProposal {
+    /// Its id.
+    pub id: Box<str>,
+    /// Another configuration, whose decided proposal is removed to keep their number bounded.
+    pub evict: Option<ConfigKey>,
 }

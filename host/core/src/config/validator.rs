@@ -2,6 +2,7 @@
 
 use super::{ConfigKey, ConfigType, WildcardPattern};
 use crate::plugin::Settings;
+use crate::scope::Scope;
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -15,17 +16,13 @@ pub enum ValidatorMode {
     Refuse,
 }
 
-/// Applies a validator to matching configurations. Omitted patterns match everything.
+/// Applies a validator to matching configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValidatorBinding {
     /// Name of the plugin.
     pub plugin: String,
-    /// Namespace id pattern.
-    pub namespace: WildcardPattern,
-    /// Group pattern.
-    pub group: WildcardPattern,
-    /// Data id pattern.
-    pub data_id: WildcardPattern,
+    /// The configurations to which it applies.
+    pub scope: Scope,
     /// The configuration that holds the validator's rules.
     pub rules: Option<RulesName>,
     /// The effect of an error.
@@ -37,15 +34,13 @@ pub struct ValidatorBinding {
 impl ValidatorBinding {
     /// Returns whether the validator checks `key`. It does not check its own rules against themselves.
     pub fn covers(&self, key: &ConfigKey) -> bool {
-        self.namespace.matches(key.namespace())
-            && self.group.matches(key.group())
-            && self.data_id.matches(key.data_id())
-            && !self.has_rules_in(key)
+        self.scope.covers_config(key) && !self.has_rules_in(key)
     }
 
     /// Returns whether `key` has the name of rules of this binding.
     pub fn has_rules_in(&self, key: &ConfigKey) -> bool {
-        self.namespace.matches(key.namespace()) && self.rules.as_ref().is_some_and(|rules| rules.matches(key))
+        self.scope.namespace.matches(key.namespace())
+            && self.rules.as_ref().is_some_and(|rules| rules.matches(key))
     }
 }
 
@@ -126,8 +121,8 @@ mod tests {
         let key = ConfigKey::new("prod", "G", "a.yaml");
         let schema = rules.resolve(&key);
         assert_eq!(schema, ConfigKey::new("prod", "SCHEMAS", "G.a.yaml.json"));
-        let namespace = WildcardPattern::wildcard("prod");
-        let binding = ValidatorBinding { namespace, rules: Some(rules), ..ValidatorBinding::default() };
+        let scope = Scope { namespace: crate::scope::Names::patterns(["prod"]), ..Scope::default() };
+        let binding = ValidatorBinding { scope, rules: Some(rules), ..ValidatorBinding::default() };
         let roles = |key: &ConfigKey| (binding.covers(key), binding.has_rules_in(key));
         assert_eq!([roles(&key), roles(&schema)], [(true, false), (false, true)]);
         assert_eq!(roles(&ConfigKey::new("test", "SCHEMAS", "G.a.yaml.json")), (false, false));

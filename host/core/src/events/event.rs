@@ -92,6 +92,21 @@ pub struct ReleaseNote {
     pub id: Box<str>,
     /// The author's note, or the reason for the decision.
     pub message: Option<Box<str>>,
+    /// How it ended, as a past participle.
+    pub outcome: Option<&'static str>,
+    /// The number of its edits.
+    pub edits: usize,
+    /// Where people find it.
+    pub location: ProposalLocation,
+}
+
+/// What the summary of an event adds for people. It may differ between members, so it is in no field.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ProposalLocation {
+    /// The display name of the namespace, if it has one.
+    pub namespace_name: Option<Box<str>>,
+    /// The proposal's page in the console, if that is served.
+    pub link: Option<String>,
 }
 
 /// The subject of an event about a plugin.
@@ -214,6 +229,8 @@ impl Event {
                 if let Some(release) = release {
                     put("release", (*release.id).into());
                     put("message", release.message.as_deref().into());
+                    put("outcome", release.outcome.into());
+                    put("edits", release.edits.into());
                 }
                 put("groupName", key.group().into());
                 put("dataId", key.data_id().into());

@@ -2,30 +2,23 @@
 
 use super::event::{Event, Subject};
 use super::kind::EventKind;
-use crate::config::WildcardPattern;
 use crate::facts::FACT_PREFIX;
+use crate::scope::{Names, Scope};
 use std::collections::BTreeSet;
 
-/// Criteria that must all match. An empty list of patterns matches everything, and patterns apply only to
-/// events that have the field.
+/// Criteria that must all match. Each part of the scope applies only to events that have it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EventFilter {
     /// The kinds.
     pub kinds: BTreeSet<EventKind>,
-    /// Namespace ids.
-    pub namespaces: Vec<WildcardPattern>,
-    /// Groups of services and configurations.
-    pub groups: Vec<WildcardPattern>,
-    /// Service names.
-    pub services: Vec<WildcardPattern>,
-    /// Data ids of configurations.
-    pub data_ids: Vec<WildcardPattern>,
+    /// The namespaces, services and configurations.
+    pub scope: Scope,
     /// Keys of instance metadata. A published fact also matches by its name.
-    pub metadata_keys: Vec<WildcardPattern>,
+    pub metadata_keys: Names,
 }
 
-fn any_matches(patterns: &[WildcardPattern], text: Option<&str>) -> bool {
-    text.is_none_or(|text| patterns.is_empty() || patterns.iter().any(|pattern| pattern.matches(text)))
+fn any_matches(names: &Names, text: Option<&str>) -> bool {
+    text.is_none_or(|text| names.matches(text))
 }
 
 impl EventFilter {
@@ -35,13 +28,13 @@ impl EventFilter {
         let config = if let Subject::Config { key, .. } = &event.subject { Some(key) } else { None };
         let group = service.map(|key| key.group()).or(config.map(|key| key.group()));
         let is_selected = self.kinds.contains(&event.kind)
-            && any_matches(&self.namespaces, event.namespace())
-            && any_matches(&self.groups, group)
-            && any_matches(&self.services, service.map(|key| key.name()))
-            && any_matches(&self.data_ids, config.map(|key| key.data_id()));
+            && any_matches(&self.scope.namespace, event.namespace())
+            && any_matches(&self.scope.group, group)
+            && any_matches(&self.scope.service, service.map(|key| key.name()))
+            && any_matches(&self.scope.data_id, config.map(|key| key.data_id()));
         let mut event = is_selected.then(|| event.clone())?;
         if let (EventKind::InstanceMetadata, Subject::Instance(subject)) = (event.kind, &mut event.subject)
-            && !self.metadata_keys.is_empty()
+            && self.metadata_keys.is_set()
         {
             for instance in subject.previous.iter_mut().chain([&mut subject.instance]) {
                 let pairs = instance.metadata.iter();
@@ -55,6 +48,6 @@ impl EventFilter {
 
     fn selects_metadata(&self, key: &str) -> bool {
         let mut names = [key].into_iter().chain(key.strip_prefix(FACT_PREFIX));
-        names.any(|name| any_matches(&self.metadata_keys, Some(name)))
+        names.any(|name| self.metadata_keys.matches(name))
     }
 }

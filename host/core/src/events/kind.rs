@@ -53,7 +53,7 @@ pub enum EventKind {
     ReleaseProposed,
     /// It was approved and published.
     ReleaseCompleted,
-    /// It was rejected, withdrawn or superseded.
+    /// It was rejected, withdrawn, replaced or superseded.
     ReleaseAborted,
     /// A namespace was created, updated or deleted.
     NamespaceChanged,
@@ -95,7 +95,7 @@ impl EventKind {
     ];
 
     /// The kinds that a hook receives unless it selects others.
-    pub const ALERTS: [Self; 16] = [
+    pub const ALERTS: [Self; 17] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::ServiceDown,
@@ -109,6 +109,7 @@ impl EventKind {
         Self::RolloutActivated,
         Self::RolloutRolledBack,
         Self::ConfigPublished,
+        Self::ConfigDeleted,
         Self::ReleaseProposed,
         Self::ReleaseCompleted,
         Self::ReleaseAborted,

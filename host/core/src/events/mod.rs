@@ -18,7 +18,7 @@ mod track;
 
 pub use coalesce::{MergedEvent, coalesce};
 pub use configs::config_events;
-pub use event::{Event, InstanceEvent, PluginEvent, ReleaseNote, Subject, ValueChange};
+pub use event::{Event, InstanceEvent, PluginEvent, ProposalLocation, ReleaseNote, Subject, ValueChange};
 pub use filter::EventFilter;
 pub use history::{HealthHistory, InstanceAddress, MAX_SERVICE_TRANSITIONS, Transition};
 pub use kind::EventKind;

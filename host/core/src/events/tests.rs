@@ -1,8 +1,8 @@
 use super::*;
 use crate::audit::{AuditEntry, health_transition};
-use crate::config::WildcardPattern;
 use crate::instance::Cause;
 use crate::naming::ServiceSnapshot;
+use crate::scope::{Names, Scope};
 use crate::{Instance, Metadata, Millis, ServiceKey};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -172,12 +172,11 @@ fn filter_selects_by_pattern_and_reveals_only_selected_metadata() {
         let metadata = Metadata::from([("role".into(), role.into()), ("token".into(), token.into())]);
         [Instance { metadata, ..instance(1, true) }]
     };
-    let patterns = |text| vec![WildcardPattern::wildcard(text)];
+    let patterns = |text: &str| Names::patterns([text]);
     let filter = EventFilter {
         kinds: [EventKind::InstanceMetadata].into(),
-        services: patterns("ord*"),
+        scope: Scope { service: patterns("ord*"), ..Scope::default() },
         metadata_keys: patterns("role"),
-        ..EventFilter::default()
     };
     let mut observer = Observer::new(&with("replica", "a"));
     assert_eq!(filter.select(&observer.observe(&with("replica", "b"), &[])[0]), None);
@@ -191,7 +190,8 @@ fn filter_selects_by_pattern_and_reveals_only_selected_metadata() {
     };
     let failover = Observer::new(&with_fact("replica")).observe(&with_fact("primary"), &[]).remove(0);
     assert_eq!(filter.select(&failover), Some(failover), "a fact matches by its name");
-    assert_eq!(EventFilter { namespaces: patterns("test"), ..filter }.select(&event), None);
+    let scope = Scope { namespace: patterns("test"), ..Scope::default() };
+    assert_eq!(EventFilter { scope, ..filter }.select(&event), None);
 }
 
 #[test]

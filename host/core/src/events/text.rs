@@ -1,11 +1,13 @@
 //! Events as English sentences, for hooks that notify people.
 
-use super::event::{Event, InstanceEvent, Subject};
+use super::event::{Event, InstanceEvent, ReleaseNote, Subject};
 use super::kind::EventKind;
 use super::track::Counts;
 use crate::instance::Cause;
 
 const MAX_LISTED_CHANGES: usize = 5;
+/// Maximum length of a note before a link. Chat messages cut long lines.
+const MAX_NOTE_BYTES: usize = 120;
 
 impl Event {
     /// Describes the event in one sentence. It contains users' text, unescaped.
@@ -18,12 +20,22 @@ impl Event {
         };
         let counts = counts.map(|Counts { healthy, total }| format!("; {healthy} of {total} healthy"));
         let detail = self.detail().map(|detail| format!(": {detail}"));
-        [Some(sentence), detail, counts].into_iter().flatten().collect()
+        let link = self.release().and_then(|release| Some(format!(" {}", release.location.link.as_ref()?)));
+        [Some(sentence), detail, counts, link].into_iter().flatten().collect()
+    }
+
+    fn release(&self) -> Option<&ReleaseNote> {
+        match &self.subject {
+            Subject::Config { release, .. } => release.as_deref(),
+            _ => None,
+        }
     }
 
     fn subject_text(&self) -> String {
         let resource = self.resource();
-        let name = format!("{} ({}/{})", resource.name, resource.namespace, resource.group);
+        let namespace = self.release().and_then(|release| release.location.namespace_name.as_deref());
+        let name =
+            format!("{} ({}/{})", resource.name, namespace.unwrap_or(resource.namespace), resource.group);
         match &self.subject {
             Subject::Instance(event) => format!("Instance {} of {name}", event.instance.address()),
             Subject::Service { .. } => format!("Service {name}"),
@@ -36,7 +48,8 @@ impl Event {
                 format!("Gray version {gray} of configuration {name}")
             }
             Subject::Config { release: Some(release), .. } => {
-                format!("Change {} of configuration {name}", release.id)
+                let more = (release.edits > 1).then(|| format!(" and {} more", release.edits - 1));
+                format!("Change {} of configuration {name}{}", release.id, more.unwrap_or_default())
             }
             Subject::Config { .. } => format!("Configuration {name}"),
             Subject::Namespace(id) => format!("Namespace {id}"),
@@ -65,8 +78,9 @@ impl Event {
             EventKind::ConfigPublished => "was published",
             EventKind::ConfigDeleted => "was deleted",
             EventKind::ReleaseProposed => "was proposed for approval",
-            EventKind::ReleaseCompleted => "was approved",
-            EventKind::ReleaseAborted => "was aborted",
+            EventKind::ReleaseCompleted | EventKind::ReleaseAborted => {
+                &format!("was {}", self.release().and_then(|release| release.outcome).unwrap_or("ended"))
+            }
             EventKind::InstanceMetadata
             | EventKind::InstanceChanged
             | EventKind::ServiceChanged
@@ -85,8 +99,14 @@ impl Event {
         if let Some(reason) = self.reason() {
             return reason.parts().last().map(|(_, text)| text.to_owned());
         }
-        if let Subject::Config { release: Some(release), .. } = &self.subject {
-            return release.message.as_deref().map(Into::into);
+        if let Some(release) = self.release() {
+            let note = release.message.as_deref()?;
+            let is_cut = release.location.link.is_some() && note.len() > MAX_NOTE_BYTES;
+            return Some(if is_cut {
+                format!("{}…", &note[..note.floor_char_boundary(MAX_NOTE_BYTES)])
+            } else {
+                note.into()
+            });
         }
         let changes = self.changes();
         if !changes.is_empty() {

@@ -3,9 +3,9 @@
 use super::{Command, Reply, Row, RowChange, RowKey, Rows, apply, put, remove};
 use crate::access::{AccessKey, AccessRow, ApiKey, Role};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange, FieldChange, MAX_VALUE_CHARS, ResourceChange};
-use crate::config::Config;
+use crate::config::{Config, ProposedChange};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of entries per log. The oldest are evicted.
@@ -16,7 +16,7 @@ const MAX_FIELDS_PER_ROW: usize = 20;
 const MAX_LIST_DIFF_BYTES: usize = 16 * 1024;
 /// Fields whose values are redacted. A checker's settings may contain a password.
 const SECRET_FIELDS: [&str; 6] = ["password", "digest", "epoch", "settings", "tokens", "secret"];
-const REDACTED: &str = "(hidden)";
+pub(super) const REDACTED: &str = "(hidden)";
 
 /// A command with its audit log entry.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -95,7 +95,7 @@ fn split_entry(entry: &AuditEntry) -> Vec<AuditEntry> {
 /// Fails if `rows` cannot be read.
 pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<ResourceChange>, u32), R::Error> {
     let (_, changes) = apply(rows, command)?;
-    let named = || changes.iter().filter_map(|change| Some((name(&change.key)?, change)));
+    let named = || changes.iter().filter_map(|change| Some((name(change)?, change)));
     let mut described = Vec::new();
     for (resource, RowChange { key, row }) in named().take(MAX_ROWS_PER_ENTRY) {
         let before = rows.get(key)?;
@@ -113,7 +113,7 @@ pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<ResourceCha
 }
 
 /// Returns the display name of a row, or `None` for an auxiliary row.
-fn name(key: &RowKey) -> Option<String> {
+fn name(RowChange { key, row }: &RowChange) -> Option<String> {
     Some(match key {
         RowKey::Labels => "labels of subscribers".into(),
         RowKey::Switches => "switches".into(),
@@ -123,6 +123,10 @@ fn name(key: &RowKey) -> Option<String> {
         RowKey::Plugin(kind, name) => format!("{} {name}", kind.world()),
         RowKey::Config(config) => format!("configuration {config}"),
         RowKey::Proposal(config) => format!("proposal for configuration {config}"),
+        RowKey::ProposedChange(_) => match row {
+            Some(Row::ProposedChange(new)) => format!("proposal for configuration {}", new.keys().next()?),
+            _ => return None,
+        },
         RowKey::Namespace(id) => format!("namespace {id}"),
         RowKey::Migration => "migration".into(),
         RowKey::MigrationBase(config) => format!("what a migration may overwrite of configuration {config}"),
@@ -133,6 +137,7 @@ fn name(key: &RowKey) -> Option<String> {
         RowKey::Access(AccessKey::Role(name)) => format!("role {name}"),
         RowKey::Access(AccessKey::Key(name)) => format!("key {name}"),
         RowKey::ConfigContent(..)
+        | RowKey::WaitingChanges(_)
         | RowKey::History(..)
         | RowKey::HistoryContent(_)
         | RowKey::HistoryLocator(_)
@@ -159,6 +164,16 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
             // History bookkeeping is not a user's change.
             let config = Config { appended: Vec::new(), ..(**config).clone() };
             serde_json::to_string(&Row::Config(Box::new(config)))
+        }
+        Some(Row::ProposedChange(proposal)) => {
+            // The edits have digests of contents that may become secrets.
+            let edits: Vec<_> = proposal.keys().map(ToString::to_string).collect();
+            let ProposedChange { id, author, comment, decision, .. } = &**proposal;
+            let withdrawn = proposal.is_withdrawn().then_some(true);
+            let shown = json!({
+                "id": id, "author": author, "comment": comment, "edits": edits, "decision": decision, "withdrawn": withdrawn,
+            });
+            serde_json::to_string(&json!({ "ProposedChange": shown }))
         }
         Some(row) => serde_json::to_string(row),
     };

@@ -1,7 +1,7 @@
 //! Applies commands to configurations and namespaces.
 
 use super::history::HistoryWriter;
-use super::{ChunksRef, Command, Reply, Row, RowChange, RowKey, Rows, proposal, put, remove, upload};
+use super::{ChunksRef, Command, Reply, Row, RowChange, RowKey, Rows, proposal, put, remove, slot, upload};
 use crate::config::{
     Config, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion, EditTerms,
     GrayRule, GrayVersion, HistoryOp, MAX_GRAY_VERSIONS, Md5, NamespaceOp, ProposalOutcome, PublishMetadata,
@@ -69,7 +69,6 @@ struct PublishParams<'a> {
     gray: Option<&'a GrayRule>,
     expected_md5: Option<&'a str>,
     origin: Origin,
-    approver: Option<&'a str>,
 }
 
 impl<'a> PublishParams<'a> {
@@ -80,14 +79,7 @@ impl<'a> PublishParams<'a> {
         expected_md5: &'a Option<String>,
         origin: Origin,
     ) -> Self {
-        Self {
-            md5,
-            metadata,
-            gray: gray.as_ref(),
-            expected_md5: expected_md5.as_deref(),
-            origin,
-            approver: None,
-        }
+        Self { md5, metadata, gray: gray.as_ref(), expected_md5: expected_md5.as_deref(), origin }
     }
 }
 
@@ -102,15 +94,18 @@ pub(super) fn edit<R: Rows>(rows: &R, edit: &ConfigEdit, origin: Origin) -> Resu
         };
     }
     let (reply, mut changes) = run(rows, edit, origin)?;
+    if edit.terms.is_reencryption {
+        return Ok((reply, changes));
+    }
     // A proposal must not undo a change that its author has not seen.
+    changes.extend(proposal::supersede(rows, edit, &changes)?);
     let is_formal =
         |change: &RowChange| matches!(&change.key, RowKey::ConfigContent(_, gray) if gray.is_empty());
     if !matches!(edit.op, ConfigOp::Approve { .. })
-        && !edit.terms.is_reencryption
         && changes.iter().any(is_formal)
-        && let Some(stale) = proposal::waiting(rows, &edit.key)?
+        && let Some(stale) = slot::waiting(rows, &edit.key)?
     {
-        changes.extend(proposal::discard(rows, edit, stale, ProposalOutcome::Superseded)?);
+        changes.extend(slot::discard(rows, edit, stale, ProposalOutcome::Superseded)?);
     }
     Ok((reply, changes))
 }
@@ -119,8 +114,8 @@ fn run<R: Rows>(rows: &R, edit: &ConfigEdit, origin: Origin) -> Result<ApplyOutp
     match &edit.op {
         ConfigOp::Promote { gray } => promote(rows, edit, gray),
         ConfigOp::Approve { id, emergency } => approve(rows, edit, id, *emergency),
-        ConfigOp::Abort { id } => match proposal::waiting(rows, &edit.key)?.filter(|found| found.id == *id) {
-            Some(found) => Ok((Reply::Done, proposal::discard(rows, edit, found, ProposalOutcome::Aborted)?)),
+        ConfigOp::Abort { id } => match slot::waiting(rows, &edit.key)?.filter(|found| found.id == *id) {
+            Some(found) => Ok((Reply::Done, slot::discard(rows, edit, found, ProposalOutcome::Aborted)?)),
             None => Ok((Reply::Missing, Vec::new())),
         },
         ConfigOp::Publish { content: text, md5, metadata, gray, expected_md5 } => {
@@ -165,7 +160,7 @@ pub(super) fn import<R: Rows>(rows: &R, import: &ConfigImport) -> Result<ApplyOu
     }
 }
 
-fn read_config<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Config>>, R::Error> {
+pub(super) fn read_config<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Config>>, R::Error> {
     Ok(match rows.get(&RowKey::Config(key.clone()))? {
         Some(Row::Config(config)) => Some(config),
         _ => None,
@@ -176,7 +171,7 @@ fn read_config<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Config>>
 fn publish<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
-    &PublishParams { md5, metadata, gray, expected_md5, origin, approver }: &PublishParams<'_>,
+    &PublishParams { md5, metadata, gray, expected_md5, origin }: &PublishParams<'_>,
     size: u64,
     content: Row,
 ) -> Result<ApplyOutput, R::Error> {
@@ -191,15 +186,15 @@ fn publish<R: Rows>(
     if before.is_some_and(|before| !origin.may_replace(before)) {
         return Ok((Reply::Conflict, Vec::new()));
     }
-    // The proposing member may not have known yet that this is a secret. An approved content is stored already.
+    // The proposing member may not have known yet that this is a secret. The content of a slot is stored already.
     if metadata.seal.is_none()
-        && approver.is_none()
+        && !(matches!(edit.op, ConfigOp::Approve { .. }) && edit.terms.approver.is_some())
         && config.as_ref().is_some_and(|config| config.is_secret())
     {
         return Ok((Reply::Conflict, Vec::new()));
     }
     if let Some(new) = &edit.terms.proposal {
-        return proposal::store(rows, edit, new, (md5, size, metadata), content);
+        return slot::store(rows, edit, new, (md5, size, metadata), content);
     }
     if gray.is_some()
         && before.is_none()
@@ -214,7 +209,6 @@ fn publish<R: Rows>(
     }
     let mut history = HistoryWriter::read(rows)?;
     history.note_version(&new);
-    history.approver = approver.map(Into::into);
     let mut config = config.unwrap_or_else(|| {
         let created = if let Origin::Import { created, .. } = origin { created } else { edit.at };
         let id = history.next_id();
@@ -284,21 +278,19 @@ fn promote<R: Rows>(rows: &R, edit: &ConfigEdit, name: &str) -> Result<ApplyOutp
 
 /// Publishes the proposal `id` in the name of its author.
 fn approve<R: Rows>(rows: &R, edit: &ConfigEdit, id: &str, emergency: bool) -> Result<ApplyOutput, R::Error> {
-    let content_key = proposal::content_key(&edit.key);
-    let found = proposal::waiting(rows, &edit.key)?.filter(|found| *found.id == *id);
+    let content_key = slot::content_key(&edit.key);
+    let found = slot::waiting(rows, &edit.key)?.filter(|found| *found.id == *id);
     let Some((found, content)) = found.zip(rows.get(&content_key)?) else {
         return Ok((Reply::Missing, Vec::new()));
     };
-    let terms = EditTerms { comment: found.comment.clone(), ..EditTerms::default() };
+    let terms =
+        EditTerms { comment: found.comment.clone(), approver: edit.user.clone(), ..EditTerms::default() };
     let authored =
         ConfigEdit { user: Some(found.author.clone()), ip: found.ip.clone(), terms, ..edit.clone() };
-    let params = PublishParams {
-        approver: edit.user.as_deref(),
-        ..PublishParams::new(found.md5, &found.metadata, &None, &None, Origin::Local)
-    };
+    let params = PublishParams::new(found.md5, &found.metadata, &None, &None, Origin::Local);
     let (reply, mut changes) = publish(rows, &authored, &params, found.size, content)?;
     let outcome = if emergency { ProposalOutcome::EmergencyApproved } else { ProposalOutcome::Approved };
-    changes.extend([remove(content_key), proposal::decide(edit, found, outcome)]);
+    changes.extend([remove(content_key), slot::decide(edit, found, outcome)]);
     Ok((reply, changes))
 }
 

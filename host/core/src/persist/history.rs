@@ -49,8 +49,6 @@ pub(super) fn trim<R: Rows>(rows: &R, trims: &[HistoryTrim]) -> Result<Vec<RowCh
 pub(super) struct HistoryWriter {
     counters: ConfigCounters,
     changes: Vec<RowChange>,
-    /// The user who approved the write.
-    pub(super) approver: Option<Box<str>>,
 }
 
 impl HistoryWriter {
@@ -59,7 +57,7 @@ impl HistoryWriter {
             Some(Row::ConfigCounters(counters)) => counters,
             _ => ConfigCounters::default(),
         };
-        Ok(Self { counters, changes: Vec::with_capacity(8), approver: None })
+        Ok(Self { counters, changes: Vec::with_capacity(8) })
     }
 
     /// Records in the counters what storing `version` requires of later members.
@@ -85,7 +83,7 @@ impl HistoryWriter {
         let (key, at) = (edit.key.clone(), edit.at);
         let gray = rule.map(|rule| (rule.name().into(), rule));
         let (user, ip) = (edit.user.clone(), edit.ip.clone());
-        let (comment, approver) = (edit.terms.comment.clone(), self.approver.clone());
+        let (comment, approver) = (edit.terms.comment.clone(), edit.terms.approver.clone());
         let record = HistoryRecord {
             id: config.id,
             operation,
@@ -96,6 +94,7 @@ impl HistoryWriter {
             gray,
             comment,
             approver,
+            emergency: edit.terms.is_emergency,
             appended: Vec::new(),
         };
         self.add(key, record, Some(&mut config.appended), content);

@@ -8,6 +8,7 @@
 mod access;
 mod audit;
 mod audit_trim;
+mod change;
 mod config;
 mod history;
 mod memory;
@@ -16,24 +17,29 @@ mod naming;
 pub mod outcome;
 mod pieces;
 mod proposal;
+mod reseal;
+mod slot;
+mod staged;
 mod upload;
 
 pub use audit::{AuditedCommand, describe, range_key};
 pub use audit_trim::{AuditTrim, AuditUsage};
+pub use change::ChangeCommand;
 pub use memory::MemoryRows;
+pub use reseal::{Reseal, SealedText};
 pub use upload::{CHUNK_PAGE, ChunksRef, MAX_INLINE, PendingUpload, UploadOp, split};
 
 use crate::access::{AccessCommand, AccessKey, AccessRow};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
 use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigImport, ConfigKey, HistoryLocator,
-    HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Proposal, Quota, QuotaScope,
+    HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Proposal, ProposedChange, Quota, QuotaScope,
 };
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::migration::{Migration, MigrationChange};
 use crate::plugin::PluginKind;
-use crate::rollout::{DesiredPlugin, PluginOp};
+use crate::rollout::{DesiredPlugin, FilterBinding, PluginOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::switches::Switches;
 use crate::time::Millis;
@@ -97,8 +103,12 @@ pub enum RowKey {
     Migration,
     /// The MD5 that a configuration last had on both sides of a migration.
     MigrationBase(ConfigKey),
-    /// The latest proposal for a configuration.
+    /// The slot of a configuration, for a proposal in the form of release 0.4.0.
     Proposal(ConfigKey),
+    /// A proposal, by id.
+    ProposedChange(String),
+    /// The ids of the waiting proposals that edit a configuration.
+    WaitingChanges(ConfigKey),
 }
 
 /// Subscriber labels by network, passed to push filters.
@@ -142,7 +152,9 @@ impl RowKey {
             | Self::Chunk(..)
             | Self::Migration
             | Self::MigrationBase(_)
-            | Self::Proposal(_) => RowFamily::Config,
+            | Self::Proposal(_)
+            | Self::ProposedChange(_)
+            | Self::WaitingChanges(_) => RowFamily::Config,
             Self::Access(_) => RowFamily::Access,
             Self::Audit(_) | Self::AuditRange | Self::HealthTransition(_) | Self::HealthTransitionRange => {
                 RowFamily::Audit
@@ -201,6 +213,10 @@ pub enum Row {
     MigrationBase(Md5),
     /// In [`RowKey::Proposal`].
     Proposal(Box<Proposal>),
+    /// In [`RowKey::ProposedChange`].
+    ProposedChange(Box<ProposedChange>),
+    /// In [`RowKey::WaitingChanges`].
+    WaitingChanges(Vec<String>),
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -428,6 +444,10 @@ pub enum Command {
     ReviewedConfig(Box<ConfigEdit>),
     /// [`Command::ImportConfig`] of a secret.
     ImportSecret(Box<ConfigImport>),
+    /// Applies, proposes or decides on a list of edits.
+    ConfigChange(Box<ChangeCommand>),
+    /// Encrypts or hides what older rows reveal of secrets.
+    Reseal(Reseal),
 }
 
 impl Command {
@@ -435,7 +455,10 @@ impl Command {
     /// have level 0.
     pub const fn level(&self) -> u32 {
         match self {
+            Self::ConfigChange(_) => 10,
             Self::ReviewedConfig(_) | Self::ImportSecret(_) => 9,
+            Self::Plugin { op: PluginOp::Bind(FilterBinding { has_patterns: true, .. }), .. } => 10,
+            Self::Reseal(_) => 10,
             Self::Migration { .. } | Self::ForgetBases(_) => 8,
             Self::Plugin { kind: PluginKind::ConfigValidator, .. }
             | Self::PluginReview { kind: PluginKind::ConfigValidator, .. } => 9,
@@ -455,7 +478,7 @@ impl Command {
 }
 
 /// The highest level of a command that this release can apply.
-pub const MAX_COMMAND_LEVEL: u32 = 9;
+pub const MAX_COMMAND_LEVEL: u32 = 10;
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -586,6 +609,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             return config::edit(rows, edit, Origin::Local);
         }
         Command::ImportConfig(import) | Command::ImportSecret(import) => return config::import(rows, import),
+        Command::ConfigChange(command) => return change::run(rows, command),
         Command::Migration { change, at } => return migration::run(rows, change, *at),
         Command::ForgetBases(keys) => return migration::forget(rows, keys),
         Command::Upload(op) => return upload::run(rows, op),
@@ -601,6 +625,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             }
         }
         Command::TrimHistory(trims) => history::trim(rows, trims)?,
+        Command::Reseal(op) => reseal::run(rows, op)?,
         Command::TrimAudit(trim) => trim.changes(rows)?,
         Command::EnableHistoryAppend => history::enable_append(rows)?,
         Command::Access(op) => return access::run(rows, op),

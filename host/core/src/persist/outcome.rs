@@ -58,10 +58,18 @@ outcomes! {
         /// The service still has persistent instances.
         NotEmpty,
     }
-    /// The result of removing or purging a version of a configuration.
-    RemoveOutcome {
+    /// The result of any edit of a configuration, of a list of them, or of a decision on a proposal.
+    EditOutcome {
         /// A condition failed.
         Conflict,
+        /// Another author's proposal is in the slot.
+        Exists,
+        /// The configuration already has the maximum number of beta releases.
+        TooMany,
+        /// The uploaded content is incomplete.
+        IncompleteUpload,
+        /// The configuration does not exist, or the proposal does not wait.
+        Missing,
         /// The configuration that is being purged still has history.
         NotEmpty,
     }

@@ -1,78 +1,117 @@
-//! Stores proposals and records their end.
+//! The rows of proposals, and how a write supersedes them.
 
-use super::{Reply, Row, RowChange, RowKey, Rows, put, remove, upload};
+use super::staged::StagedRows;
+use super::{Row, RowChange, RowKey, Rows, put, remove, upload};
 use crate::config::{
-    ConfigEdit, ConfigKey, Md5, NewProposal, PROPOSAL_CONTENT, Proposal, ProposalDecision, ProposalOutcome,
-    PublishMetadata,
+    Config, ConfigEdit, ConfigKey, ConfigVersion, GrayRule, PROPOSAL_CONTENT, ProposalDecision,
+    ProposalOutcome, ProposedChange,
 };
 
-fn read<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Proposal>>, R::Error> {
-    Ok(match rows.get(&RowKey::Proposal(key.clone()))? {
-        Some(Row::Proposal(proposal)) => Some(proposal),
+impl ProposedChange {
+    /// Returns the key of its row.
+    pub fn row(&self) -> RowKey {
+        match self.keys().next().filter(|_| self.is_slot) {
+            Some(key) => RowKey::Proposal(key.clone()),
+            None => RowKey::ProposedChange(self.id.to_string()),
+        }
+    }
+
+    /// Returns the key of the row with the text of the edit at `position`, which is for `key`.
+    pub fn text_row(&self, position: usize, key: &ConfigKey) -> RowKey {
+        let suffix = if self.is_slot { String::new() } else { format!("-{}-{position}", self.id) };
+        RowKey::ConfigContent(key.clone(), format!("{PROPOSAL_CONTENT}{suffix}"))
+    }
+}
+
+/// Returns the proposal `id`, if it waits.
+pub(super) fn waiting<R: Rows>(rows: &R, id: &str) -> Result<Option<Box<ProposedChange>>, R::Error> {
+    Ok(match rows.get(&RowKey::ProposedChange(id.to_owned()))? {
+        Some(Row::ProposedChange(proposal)) if proposal.decision.is_none() => Some(proposal),
         _ => None,
     })
 }
 
-/// Returns the proposal for `key`, if it is undecided.
-pub(super) fn waiting<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Option<Box<Proposal>>, R::Error> {
-    Ok(read(rows, key)?.filter(|proposal| proposal.decision.is_none()))
+fn waiting_ids<R: Rows>(rows: &R, key: &ConfigKey) -> Result<Vec<String>, R::Error> {
+    Ok(match rows.get(&RowKey::WaitingChanges(key.clone()))? {
+        Some(Row::WaitingChanges(ids)) => ids,
+        _ => Vec::new(),
+    })
 }
 
-pub(super) fn content_key(key: &ConfigKey) -> RowKey {
-    RowKey::ConfigContent(key.clone(), PROPOSAL_CONTENT.to_owned())
-}
-
-/// Stores `content` as a proposal. Replies `Exists` if that of another author is waiting.
-pub(super) fn store<R: Rows>(
-    rows: &R,
-    edit: &ConfigEdit,
-    new: &NewProposal,
-    (md5, size, metadata): (Md5, u64, &PublishMetadata),
-    content: Row,
-) -> Result<(Reply, Vec<RowChange>), R::Error> {
-    let (author, content_key) = (edit.user.clone().unwrap_or_default(), content_key(&edit.key));
-    let mut changes = match waiting(rows, &edit.key)? {
-        Some(other) if other.author != author => return Ok((Reply::Exists, Vec::new())),
-        Some(own) => upload::remove_content(rows, content_key.clone(), own.size)?,
-        None => Vec::new(),
-    };
-    changes.retain(|change| change.key != content_key);
-    if let Some(key) = new.evict.as_ref().filter(|key| **key != edit.key)
-        && read(rows, key)?.is_some_and(|old| old.decision.is_some())
-    {
-        changes.push(remove(RowKey::Proposal(key.clone())));
+/// Writes `proposal`, and lists it for its configurations only while it waits.
+pub(super) fn write<R: Rows>(rows: &mut StagedRows<'_, R>, proposal: ProposedChange) -> Result<(), R::Error> {
+    for key in proposal.keys() {
+        let mut ids = waiting_ids(rows, key)?;
+        ids.retain(|id| **id != *proposal.id);
+        ids.extend(proposal.decision.is_none().then(|| proposal.id.to_string()));
+        let row = (!ids.is_empty()).then_some(Row::WaitingChanges(ids));
+        rows.stage([RowChange { key: RowKey::WaitingChanges(key.clone()), row }]);
     }
-    let proposal = Proposal {
-        id: new.id.clone(),
-        author,
-        ip: edit.ip.clone(),
-        at: edit.at,
-        comment: edit.terms.comment.clone(),
-        md5,
-        size,
-        metadata: metadata.clone(),
-        decision: None,
-    };
-    changes.push(put(RowKey::Proposal(edit.key.clone()), Row::Proposal(Box::new(proposal))));
-    changes.push(put(content_key, content));
-    Ok((Reply::Done, changes))
+    rows.stage([put(proposal.row(), Row::ProposedChange(Box::new(proposal)))]);
+    Ok(())
 }
 
-/// Returns the change that records `edit` as the end of `proposal`.
-pub(super) fn decide(edit: &ConfigEdit, mut proposal: Box<Proposal>, outcome: ProposalOutcome) -> RowChange {
-    let (user, reason) = (edit.user.clone(), edit.terms.comment.clone());
-    proposal.decision = Some(ProposalDecision { outcome, user, at: edit.at, reason });
-    put(RowKey::Proposal(edit.key.clone()), Row::Proposal(proposal))
+/// Records `edit` as the end of `proposal`.
+pub(super) fn end<R: Rows>(
+    rows: &mut StagedRows<'_, R>,
+    proposal: ProposedChange,
+    edit: &ConfigEdit,
+    outcome: ProposalOutcome,
+) -> Result<(), R::Error> {
+    let decision = ProposalDecision { outcome, user: edit.user.clone(), at: edit.at, reason: None };
+    write(rows, ProposedChange { decision: Some(decision), ..proposal })
 }
 
-/// Ends `proposal` and removes its content.
-pub(super) fn discard<R: Rows>(
+/// Returns the changes that remove the proposal in the row `key` with its texts, if it has ended.
+pub(super) fn forget<R: Rows>(rows: &R, key: &RowKey) -> Result<Vec<RowChange>, R::Error> {
+    let mut changes = vec![remove(key.clone())];
+    match rows.get(key)? {
+        Some(Row::Proposal(slot)) if slot.decision.is_some() => {}
+        Some(Row::ProposedChange(proposal)) if proposal.decision.is_some() => {
+            for (position, config, _, size, _) in proposal.texts() {
+                changes.extend(upload::remove_content(rows, proposal.text_row(position, config), size)?);
+            }
+        }
+        _ => changes.clear(),
+    }
+    Ok(changes)
+}
+
+/// Returns the changes that end each proposal which would undo something that `edit` does in `changes`.
+pub(super) fn supersede<R: Rows>(
     rows: &R,
     edit: &ConfigEdit,
-    proposal: Box<Proposal>,
-    outcome: ProposalOutcome,
+    changes: &[RowChange],
 ) -> Result<Vec<RowChange>, R::Error> {
-    let mut changes = upload::remove_content(rows, content_key(&edit.key), proposal.size)?;
-    changes.push(decide(edit, proposal, outcome));
-    Ok(changes)
+    let (ids, key) = (waiting_ids(rows, &edit.key)?, RowKey::Config(edit.key.clone()));
+    let Some(after) = changes.iter().find(|change| !ids.is_empty() && change.key == key) else {
+        return Ok(Vec::new());
+    };
+    let before = rows.get(&key)?;
+    let has_changed =
+        |name: &String| match (version(before.as_ref(), name), version(after.row.as_ref(), name)) {
+            (Some((old, old_rule)), Some((new, new_rule))) => {
+                (old.md5 != new.md5 && edit.terms.same_as != Some(old.md5))
+                    || (old.kind, &old.encrypted_key, old_rule) != (new.kind, &new.encrypted_key, new_rule)
+            }
+            (old, new) => old.is_some() != new.is_some(),
+        };
+    let mut staged = StagedRows::new(rows);
+    for id in ids {
+        if let Some(proposal) = waiting(rows, &id)?
+            && proposal.edits.iter().any(|own| own.key == edit.key && own.watched.iter().any(has_changed))
+        {
+            end(&mut staged, *proposal, edit, ProposalOutcome::Superseded)?;
+        }
+    }
+    Ok(staged.into_changes())
+}
+
+fn version<'a>(row: Option<&'a Row>, name: &str) -> Option<(&'a ConfigVersion, Option<&'a GrayRule>)> {
+    let Some(Row::Config(config)) = row else { return None };
+    let Config { formal, gray, .. } = &**config;
+    match name {
+        "" => Some((formal.as_ref()?, None)),
+        name => gray.get(name).map(|gray| (&gray.version, Some(&gray.rule))),
+    }
 }

@@ -5,8 +5,8 @@
 
 use super::difference::{Difference, Review, merge_differences};
 use super::reason::RollbackReason;
-use crate::health::ServiceScope;
 use crate::plugin::Settings;
+use crate::scope::{Names, Scope};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,8 +63,11 @@ pub struct DesiredPlugin {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct FilterBinding {
-    /// Services to filter; `cluster` is unused.
-    pub scope: ServiceScope,
+    /// Services to filter.
+    pub scope: BoundNames,
+    /// Whether `*` in its names is a wildcard, which requires command level 10. Earlier releases stored it as a literal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_patterns: bool,
     /// Settings passed to the plugin.
     pub settings: Settings,
     /// Fallback if the plugin fails, as written in the settings. `None` uses the manifest's.
@@ -72,6 +75,36 @@ pub struct FilterBinding {
     pub on_fault: Option<String>,
     /// Timeout of one call.
     pub timeout: Millis,
+}
+
+impl FilterBinding {
+    /// Returns the scope that its names stand for.
+    pub fn effective_scope(&self) -> Scope {
+        let BoundNames { namespace, group, service, .. } = self.scope.clone();
+        let [namespace, group, service] = [namespace, group, service]
+            .map(|text| if self.has_patterns { Names::patterns(text) } else { Names::literal(text) });
+        Scope { namespace, group, service, ..Scope::default() }
+    }
+}
+
+/// The stored form of a binding's scope, which identifies the binding.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BoundNames {
+    /// Namespace id.
+    pub namespace: Option<String>,
+    /// Group.
+    pub group: Option<String>,
+    /// Bare service name.
+    pub service: Option<String>,
+    /// Unused. It is kept so that all releases store the same row.
+    pub cluster: Option<String>,
+}
+
+impl BoundNames {
+    /// Returns whether a name contains `*`.
+    pub fn has_star(&self) -> bool {
+        [&self.namespace, &self.group, &self.service].into_iter().flatten().any(|name| name.contains('*'))
+    }
 }
 
 /// Maximum number of bindings per filter. Further ones are ignored.
@@ -243,7 +276,7 @@ pub enum PluginOp {
     /// Binds a push filter, replacing any binding with the same scope.
     Bind(FilterBinding),
     /// Removes the binding of a scope.
-    Unbind(ServiceScope),
+    Unbind(BoundNames),
 }
 
 impl PluginOp {
@@ -557,11 +590,12 @@ mod tests {
 
     #[test]
     fn bindings_are_unique_per_scope_and_limited() {
-        let scope = |service: &str| ServiceScope { service: Some(service.into()), ..ServiceScope::default() };
+        let scope = |service: &str| BoundNames { service: Some(service.into()), ..BoundNames::default() };
         let bind = |service: &str, ms| {
             let settings = Settings::new();
             PluginOp::Bind(FilterBinding {
                 scope: scope(service),
+                has_patterns: false,
                 settings,
                 on_fault: None,
                 timeout: Millis(ms),
@@ -574,6 +608,18 @@ mod tests {
         assert_eq!((row.bindings.len(), apply_op(Some(&row), &PluginOp::Unbind(scope("a")))), (1, None));
         let many: Vec<PluginOp> = (0..=MAX_BINDINGS).map(|nth| bind(&nth.to_string(), 1)).collect();
         assert_eq!(after(&many).bindings.len(), MAX_BINDINGS);
+    }
+
+    #[test]
+    fn a_star_that_an_older_release_stored_stays_literal() {
+        let stored = r#"{"scope":{"namespace":null,"group":null,"service":"shop-*","cluster":null},"settings":{},"timeout":200}"#;
+        let binding: FilterBinding = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&binding).unwrap(), stored);
+        let shop = crate::ServiceKey::new("", "", "shop-a");
+        assert!(!binding.effective_scope().covers_service(&shop));
+        let again = FilterBinding { has_patterns: true, ..binding.clone() };
+        let row = after(&[PluginOp::Bind(binding), PluginOp::Bind(again)]);
+        assert!(matches!(&row.bindings[..], [only] if only.effective_scope().covers_service(&shop)));
     }
 
     #[test]

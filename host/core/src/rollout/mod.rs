@@ -17,8 +17,8 @@ mod verdict;
 
 pub use call::{CallEffect, CallFailure, ObservedCall, fingerprint};
 pub use desired::{
-    CandidateVersion, ClusterGrants, DesiredPlugin, FilterBinding, MAX_BINDINGS, MAX_GRANTS, PluginDigests,
-    PluginOp, Promotion, RolledBackVersion, apply_op, may_activate,
+    BoundNames, CandidateVersion, ClusterGrants, DesiredPlugin, FilterBinding, MAX_BINDINGS, MAX_GRANTS,
+    PluginDigests, PluginOp, Promotion, RolledBackVersion, apply_op, may_activate,
 };
 pub use difference::{
     AddressList, Comparison, Difference, MAX_DIFFERENCES, Review, VerdictSummary, merge_differences,

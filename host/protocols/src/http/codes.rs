@@ -85,6 +85,7 @@ codes! {
     UPGRADE_REQUIRED = 60007, "upgrade required";
     ENCRYPTION_KEY_MISSING = 60008, "encryption key missing";
     SECRETS_CHOICE_REQUIRED = 60009, "choice for secrets required";
+    CHANGE_TOO_LARGE = 60010, "change too large";
 }
 
 /// The `code` inside a heartbeat response (not the envelope). Source: Nacos `NamingResponseCode`.

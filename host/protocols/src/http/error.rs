@@ -180,6 +180,14 @@ impl ApiError {
         self.status
     }
 
+    /// Returns the code in the response's envelope, if the error has one of its own.
+    pub fn code(&self) -> Option<ResultCode> {
+        match self.kind {
+            ApiErrorKind::Coded { code, .. } => Some(code),
+            _ => None,
+        }
+    }
+
     /// Returns whether the node, rather than the request, caused the error.
     pub fn is_server_error(&self) -> bool {
         matches!(self.kind, ApiErrorKind::Server(_))

@@ -75,6 +75,8 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::Migration => (MIGRATION, RowOwner::Nothing, None),
         RowKey::MigrationBase(config) => (MIGRATION_BASE, RowOwner::Config(config), None),
         RowKey::Proposal(config) => (PROPOSAL, RowOwner::Config(config), None),
+        RowKey::ProposedChange(id) => (PROPOSED_CHANGE, RowOwner::Nothing, Some(id.into())),
+        RowKey::WaitingChanges(config) => (WAITING_CHANGES, RowOwner::Config(config), None),
     };
     let value = match row {
         Row::Labels(value) => serde_json::value::to_raw_value(value),
@@ -103,6 +105,8 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         Row::Migration(value) => serde_json::value::to_raw_value(value),
         Row::MigrationBase(value) => serde_json::value::to_raw_value(value),
         Row::Proposal(value) => serde_json::value::to_raw_value(value),
+        Row::ProposedChange(value) => serde_json::value::to_raw_value(value),
+        Row::WaitingChanges(value) => serde_json::value::to_raw_value(value),
         Row::Chunked(_) | Row::Upload(_) => {
             return Err(io::Error::other("content must be joined before it is written"));
         }
@@ -146,6 +150,8 @@ const NAMESPACE_QUOTA: &str = "namespace-quota";
 const MIGRATION: &str = "migration";
 const MIGRATION_BASE: &str = "migration-base";
 const PROPOSAL: &str = "proposal";
+const PROPOSED_CHANGE: &str = "proposed-change";
+const WAITING_CHANGES: &str = "waiting-changes";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -220,6 +226,8 @@ impl ParsedLine<'_> {
             MIGRATION => (RowKey::Migration, Row::Migration(self.value()?)),
             MIGRATION_BASE => (RowKey::MigrationBase(self.config()?), Row::MigrationBase(self.value()?)),
             PROPOSAL => (RowKey::Proposal(self.config()?), Row::Proposal(self.value()?)),
+            PROPOSED_CHANGE => (RowKey::ProposedChange(self.id()?), Row::ProposedChange(self.value()?)),
+            WAITING_CHANGES => (RowKey::WaitingChanges(self.config()?), Row::WaitingChanges(self.value()?)),
             kind => {
                 let known = PluginKind::from_world(kind);
                 let kind = known.ok_or_else(|| format!("this release knows no rows of kind {kind:?}"))?;

@@ -27,8 +27,8 @@ use std::ops::{Range, RangeFrom};
 ///
 /// Format 2 added [appended](muster_core::config::Appended) history records. Format 3 added a
 /// [checksum](crate::storage::checksum) to rows and log entries. Format 4 added proposals, and comments in the
-/// history.
-pub(crate) const FORMAT: u32 = 4;
+/// history. Format 5 added proposals of several edits.
+pub(crate) const FORMAT: u32 = 5;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;
 
@@ -99,6 +99,8 @@ const CHUNK: u8 = 20;
 const MIGRATION: u8 = 21;
 const MIGRATION_BASE: u8 = 22;
 const PROPOSAL: u8 = 23;
+const PROPOSED_CHANGE: u8 = 24;
+const WAITING_CHANGES: u8 = 25;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -149,6 +151,8 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Migration => vec![MIGRATION],
         RowKey::MigrationBase(config) => config_key(MIGRATION_BASE, config),
         RowKey::Proposal(config) => config_key(PROPOSAL, config),
+        RowKey::ProposedChange(id) => with_part(vec![PROPOSED_CHANGE], id),
+        RowKey::WaitingChanges(config) => config_key(WAITING_CHANGES, config),
     }
 }
 
@@ -163,7 +167,7 @@ pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 4] {
         vec![CONFIG]..vec![CONFIG_CONTENT],
         vec![NAMESPACE]..vec![AUDIT],
         vec![QUOTA]..vec![QUOTA + 1],
-        vec![MIGRATION]..vec![PROPOSAL + 1],
+        vec![MIGRATION]..vec![WAITING_CHANGES],
     ]
 }
 
@@ -226,6 +230,11 @@ pub(crate) fn since_level_9() -> RangeFrom<Vec<u8>> {
     vec![PROPOSAL]..
 }
 
+/// Returns the keys written by commands of level 10.
+pub(crate) fn since_level_10() -> RangeFrom<Vec<u8>> {
+    vec![PROPOSED_CHANGE]..
+}
+
 /// Returns the key range of a service's instances.
 pub(crate) fn instance_range(service: &ServiceKey) -> Range<Vec<u8>> {
     prefix_range(service_key(INSTANCE, service))
@@ -264,6 +273,8 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         MIGRATION => RowKey::Migration,
         MIGRATION_BASE => RowKey::MigrationBase(take_config(&mut rest)?),
         PROPOSAL => RowKey::Proposal(take_config(&mut rest)?),
+        PROPOSED_CHANGE => RowKey::ProposedChange(take_part(&mut rest)?),
+        WAITING_CHANGES => RowKey::WaitingChanges(take_config(&mut rest)?),
         _ => return None,
     };
     rest.is_empty().then_some(key)
@@ -439,6 +450,8 @@ mod tests {
             Just(RowKey::Migration),
             config().prop_map(RowKey::MigrationBase),
             config().prop_map(RowKey::Proposal),
+            part().prop_map(RowKey::ProposedChange),
+            config().prop_map(RowKey::WaitingChanges),
         ]
     }
 

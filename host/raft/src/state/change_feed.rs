@@ -63,6 +63,7 @@ impl ChangeFeed {
                     | RowKey::Migration
                     | RowKey::MigrationBase(_)
                     | RowKey::Proposal(_)
+                    | RowKey::ProposedChange(_)
             )
     }
 

@@ -3,7 +3,7 @@
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{
     ROWS, history_index_range, history_range, instance_range, overlay_range, parse_row_key, row_key,
-    since_level_1, since_level_3, since_level_4, since_level_6, since_level_8, since_level_9,
+    since_level_1, since_level_3, since_level_4, since_level_6, since_level_8, since_level_9, since_level_10,
 };
 use crate::storage::checksum;
 use crate::storage::db_error::TxnError;
@@ -239,6 +239,7 @@ pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
     };
     let counters = config_counters(&rows)?;
     Ok(match () {
+        () if has_rows(since_level_10())? => 10,
         () if has_rows(since_level_9())? || counters.has_secrets => 9,
         () if has_rows(since_level_8())? => 8,
         () if has_rows(since_level_6())? => 6,

@@ -4,9 +4,9 @@ use crate::storage::db::TxnError;
 use crate::storage::rows::{LatestRows, encoded};
 use crate::types::inner_command;
 use muster_core::access::AccessCommand;
-use muster_core::config::{ConfigOp, NamespaceOp};
+use muster_core::config::{ConfigOp, NamespaceOp, ProposalOutcome};
 use muster_core::migration::MigrationChange;
-use muster_core::persist::{CHUNK_PAGE, Command, RowChange, RowKey, UploadOp, apply};
+use muster_core::persist::{CHUNK_PAGE, ChangeCommand, Command, RowChange, RowKey, UploadOp, apply};
 use muster_core::rollout::PluginOp;
 
 /// Bytes of the smallest page of the data file. Larger ones are powers of two.
@@ -72,6 +72,9 @@ fn removes(command: &Command) -> bool {
     match command {
         Command::Config(edit) | Command::ChunkedConfig(edit) | Command::ReviewedConfig(edit) => {
             matches!(edit.op, ConfigOp::Remove { .. } | ConfigOp::Purge { .. } | ConfigOp::Abort { .. })
+        }
+        Command::ConfigChange(change) => {
+            matches!(&**change, ChangeCommand::Decide { decision, .. } if decision.outcome == ProposalOutcome::Aborted)
         }
         Command::Migration { change, .. } => matches!(**change, MigrationChange::End {}),
         Command::Access(op) => matches!(

@@ -91,6 +91,7 @@ impl Store {
                 | Command::Upload(_)
                 | Command::EnableHistoryAppend
                 | Command::TrimAudit(_)
+                | Command::Reseal(_)
                 | Command::Audited(_)
                 | Command::AuditedHealth(_)
                 | Command::ForgetBases(_)

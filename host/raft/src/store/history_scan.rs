@@ -10,14 +10,14 @@ use muster_core::config::{ConfigKey, HistoryRecord};
 use muster_core::persist::{Row, RowChange, RowKey};
 
 impl Store {
-    /// Folds the history records of all configurations into `state`, in no order and without reading contents.
+    /// Folds the numbered history records of all configurations into `state`, in no order and without reading contents.
     ///
     /// # Errors
     /// Returns [`GetError`] if reading fails.
     pub fn fold_history<T: Send + 'static>(
         &self,
         mut state: T,
-        visit: impl Fn(&mut T, &ConfigKey, &HistoryRecord) + Send + 'static,
+        visit: impl Fn(&mut T, &ConfigKey, u64, &HistoryRecord) + Send + 'static,
     ) -> BoxFuture<'_, Result<T, GetError>> {
         Box::pin(async move {
             let read = blocking(&self.0.context.db, move |db| {
@@ -28,11 +28,11 @@ impl Store {
                             let (key, value) = entry?;
                             let RowChange { key, row } = read_change(key.value(), value.value())?;
                             match (key, row) {
-                                (RowKey::History(key, _), Some(Row::History(record))) => {
-                                    visit(&mut state, &key, &record)
+                                (RowKey::History(key, number), Some(Row::History(record))) => {
+                                    visit(&mut state, &key, number, &record)
                                 }
-                                (_, Some(Row::Appended(found))) => {
-                                    visit(&mut state, &found.key, &found.record)
+                                (RowKey::HistoryLocator(number), Some(Row::Appended(found))) => {
+                                    visit(&mut state, &found.key, number, &found.record)
                                 }
                                 _ => {}
                             }

@@ -99,7 +99,8 @@ async fn export_has_one_line_per_row() {
     assert_eq!(fields(of_kind("config-text")[0]), "dataId group id kind namespace value");
     assert_eq!(fields(of_kind("past-text")[0]), "id kind value");
     let kinds = ["config", "config-text", "past", "past-text", "past-place", "config-counters", "namespace"];
-    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 2, 5, 10, 5, 1, 1]);
+    assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 4, 5, 10, 5, 1, 1]);
+    assert_eq!(["proposed-change", "waiting-changes"].map(|kind| of_kind(kind).len()), [2, 1]);
     assert_eq!(of_kind("past-appended").len(), 5);
     let kinds = [
         "access-policy",
@@ -186,7 +187,7 @@ async fn inconsistent_file_is_reported() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
-    assert_finding(&row, FindingKind::Damage, &["row Proposal", "Sidecar"]);
+    assert_finding(&row, FindingKind::Damage, &["row WaitingChanges", "Sidecar"]);
     assert_finding(&row, FindingKind::Damage, &["the snapshot and the rows contain the same entries"]);
 }
 

@@ -9,7 +9,8 @@ use muster_core::config::{
 };
 use muster_core::migration::{KeyedMd5, MigrationChange, MigrationSide};
 use muster_core::persist::{
-    AuditedCommand, Command, HealthTransition, MemoryRows, MetadataEdit, Row, RowChange, RowKey,
+    AuditedCommand, ChangeCommand, Command, HealthTransition, MemoryRows, MetadataEdit, Row, RowChange,
+    RowKey,
 };
 use muster_core::service::{ClusterSettings, Selector, ServiceMetadata};
 use muster_core::{Instance, Metadata, Millis, Overlay, ServiceKey};
@@ -217,7 +218,28 @@ pub(crate) fn one_of_each() -> Vec<Command> {
         reviewed(publish("a: approved", None), Some("1")),
         reviewed(edit(ConfigOp::Approve { id: "1".into(), emergency: true }), None),
         reviewed(publish("a: waiting", None), Some("2")),
+        proposed("3", vec![publish("a: replaced", None)], None),
+        proposed(
+            "4",
+            vec![publish("a: together", None), edit(ConfigOp::Remove { gray: Some("beta".into()) })],
+            Some("3"),
+        ),
     ]
+}
+
+fn proposed(id: &str, commands: Vec<Command>, replaces: Option<&str>) -> Command {
+    let edits = commands.into_iter().map(|command| match command {
+        Command::Config(edit) => *edit,
+        _ => unreachable!(),
+    });
+    let (edits, replaces) = (edits.collect(), replaces.into_iter().map(Into::into).collect());
+    Command::ConfigChange(Box::new(ChangeCommand::Propose {
+        id: id.into(),
+        edits,
+        bytes: 1,
+        replaces,
+        forget: Vec::new(),
+    }))
 }
 
 const QUOTA: Quota = Quota { quota: 9, max_size: 99, max_aggr_count: 999, max_aggr_size: 9_999 };

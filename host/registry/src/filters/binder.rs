@@ -2,11 +2,10 @@
 
 use super::binding::{ActiveBinding, bind, validate_settings};
 use super::retries::RETRY_POLL_INTERVAL;
-use super::{FilterError, LocalFilters, PushFilters, covers, lock};
+use super::{FilterError, LocalFilters, PushFilters, lock};
 use crate::naming::NamingHandle;
 use muster_base::tasks::TaskResult;
 use muster_core::ServiceKey;
-use muster_core::health::ServiceScope;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{FilterBinding, MAX_BINDINGS};
 use muster_rollout::desired_state::DesiredPlugins;
@@ -98,7 +97,7 @@ impl FilterBinder {
         if labels_changed || !changed.is_empty() {
             let filters = self.filters.clone();
             self.push(move |service| {
-                changed.iter().any(|scope| covers(scope, service))
+                changed.iter().any(|scope| scope.covers_service(service))
                     || (labels_changed && filters.applies_to(service))
             })
             .await;
@@ -137,7 +136,7 @@ impl FilterBinder {
             let changed = self.filters.refresh_secrets(&self.secrets);
             if !due.is_empty() || !changed.is_empty() {
                 self.push(move |service| {
-                    due.contains(service) || changed.iter().any(|scope| covers(scope, service))
+                    due.contains(service) || changed.iter().any(|scope| scope.covers_service(service))
                 })
                 .await;
             }
@@ -185,13 +184,13 @@ pub(crate) fn to_filter_settings(
     plugin: &str,
     bound: FilterBinding,
 ) -> Result<settings::FilterSettings, BindError> {
-    let FilterBinding { scope, settings, on_fault, timeout } = bound;
+    let scope = bound.effective_scope();
+    let FilterBinding { settings, on_fault, timeout, .. } = bound;
     let policy = |name: String| FilterPolicy::from_name(&name).ok_or(BindError::Policy(name));
     let timeout = Duration::from_millis(timeout.0);
     if !FILTER_TIMEOUT_RANGE.contains(&timeout) {
         return Err(BindError::Timeout);
     }
-    let scope = ServiceScope { cluster: None, ..scope };
     Ok(settings::FilterSettings {
         plugin: plugin.to_owned(),
         scope,

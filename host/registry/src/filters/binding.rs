@@ -4,8 +4,8 @@ use super::error::FilterError;
 use super::{PushFilters, lock};
 use arc_swap::ArcSwap;
 use muster_core::ServiceKey;
-use muster_core::health::ServiceScope;
 use muster_core::plugin::{PluginKind, Settings};
+use muster_core::scope::Scope;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, FilterPolicy};
 use muster_wasm::{OnFault, PluginHost, PushFilter};
@@ -16,7 +16,7 @@ pub(super) struct ActiveBinding {
     pub(super) plugin: String,
     /// Whether the binding is replicated to all members.
     pub(super) is_cluster_wide: bool,
-    pub(super) scope: ServiceScope,
+    pub(super) scope: Scope,
     pub(super) filter: PushFilter,
     /// The settings as configured, with references to secrets.
     pub(super) configured_settings: Settings,
@@ -56,14 +56,14 @@ impl ActiveBinding {
 impl PushFilters {
     /// Replaces the cluster-wide bindings, which take precedence over local ones. Returns the scopes that
     /// changed.
-    pub(super) fn set_cluster_bindings(&self, cluster_wide: Vec<ActiveBinding>) -> Vec<ServiceScope> {
+    pub(super) fn set_cluster_bindings(&self, cluster_wide: Vec<ActiveBinding>) -> Vec<Scope> {
         let before = self.0.bindings.load_full();
         let find_existing = |new: &ActiveBinding| before.iter().find(|old| new.is_equivalent(old)).cloned();
         let cluster_wide =
             cluster_wide.into_iter().map(|new| find_existing(&new).unwrap_or_else(|| Arc::new(new)));
         let local = self.0.local.load();
         let mut bindings: Vec<_> = cluster_wide.chain(local.bindings.iter().cloned()).collect();
-        bindings.sort_by_key(|binding| std::cmp::Reverse(specificity(&binding.scope)));
+        bindings.sort_by_key(|binding| std::cmp::Reverse(binding.scope.specificity()));
         let is_missing = |item: &&Arc<ActiveBinding>, list: &[Arc<ActiveBinding>]| {
             !list.iter().any(|other| Arc::ptr_eq(item, other))
         };
@@ -73,14 +73,14 @@ impl PushFilters {
         self.0.bindings.store(Arc::new(bindings));
         // The last results in these scopes came from a different filter.
         lock(&self.0.last_results)
-            .remove_services(|service| changed.iter().any(|scope| covers(scope, service)));
+            .remove_services(|service| changed.iter().any(|scope| scope.covers_service(service)));
         changed
     }
 
     /// Resolves the secrets of all bindings again. Returns the scopes whose settings changed.
     ///
     /// A binding whose secret is no longer defined keeps the previous value.
-    pub(super) fn refresh_secrets(&self, secrets: &SecretStore) -> Vec<ServiceScope> {
+    pub(super) fn refresh_secrets(&self, secrets: &SecretStore) -> Vec<Scope> {
         // Only bindings from the settings file may have secrets.
         let local = self.0.local.load();
         let changed = local.bindings.iter().filter_map(|binding| {
@@ -115,11 +115,11 @@ impl PushFilters {
 
     /// Returns whether a filter is bound to `service`.
     pub fn applies_to(&self, service: &ServiceKey) -> bool {
-        self.0.bindings.load().iter().any(|binding| covers(&binding.scope, service))
+        self.0.bindings.load().iter().any(|binding| binding.scope.covers_service(service))
     }
 
     pub(super) fn binding(&self, service: &ServiceKey) -> Option<Arc<ActiveBinding>> {
-        self.0.bindings.load().iter().find(|binding| covers(&binding.scope, service)).cloned()
+        self.0.bindings.load().iter().find(|binding| binding.scope.covers_service(service)).cloned()
     }
 }
 
@@ -173,18 +173,4 @@ pub(super) fn bind(
         on_fault,
         timeout,
     })
-}
-
-pub(crate) fn covers(scope: &ServiceScope, service: &ServiceKey) -> bool {
-    let matches = |expected: &Option<String>, actual: &str| {
-        expected.as_deref().is_none_or(|expected| expected == actual)
-    };
-    matches(&scope.namespace, service.namespace())
-        && matches(&scope.group, service.group())
-        && matches(&scope.service, service.name())
-}
-
-/// Sort key: service outranks group, which outranks namespace, which outranks the global scope.
-fn specificity(scope: &ServiceScope) -> (bool, bool, bool) {
-    (scope.service.is_some(), scope.group.is_some(), scope.namespace.is_some())
 }

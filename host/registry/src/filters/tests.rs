@@ -2,9 +2,9 @@ use super::*;
 use crate::lists::ListBuilder;
 use crate::naming::PublishedServices;
 use crate::wire;
-use muster_core::health::ServiceScope;
 use muster_core::naming::{InstanceQuery, Protection, ServiceSnapshot};
 use muster_core::plugin::PluginKind;
+use muster_core::scope::{Names, Scope};
 use muster_core::{Instance, ServiceKey};
 use muster_rollout::plugins;
 use muster_settings::FilterPolicy;
@@ -27,7 +27,7 @@ async fn host() -> PluginHost {
 fn filter(service: Option<&str>, settings: &[(&str, &str)]) -> settings::FilterSettings {
     settings::FilterSettings {
         plugin: PLUGIN.into(),
-        scope: ServiceScope { service: service.map(Into::into), ..ServiceScope::default() },
+        scope: Scope { service: Names::patterns(service), ..Scope::default() },
         on_fault: None,
         timeout: Duration::from_secs(5),
         settings: settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),

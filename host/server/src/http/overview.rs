@@ -4,6 +4,7 @@ use crate::survey::activity::View;
 use crate::survey::cluster::{ClusterSurvey, Surveyor};
 use crate::survey::problem::{self, Problem, Subject};
 use crate::survey::rules;
+use crate::survey::settings_rules::RuleChecker;
 use muster_api::overview::{ClusterTotals, ConfigTotals, GetOverview, LoadSample, Overview, ServiceTotals};
 use muster_api::views::ServiceSummary;
 use muster_base::status::NodeStatus;
@@ -31,7 +32,7 @@ pub(crate) struct OverviewApi {
     pub(crate) surveyor: Arc<Surveyor>,
     pub(crate) services: Arc<NamingApi>,
     pub(crate) configs: Arc<ConfigIndex>,
-    pub(crate) config_service: muster_config::ConfigService,
+    pub(crate) rules: RuleChecker,
     pub(crate) rollouts: RolloutHandle,
     pub(crate) events: Events,
     pub(crate) status: Arc<NodeStatus>,

@@ -3,7 +3,7 @@
 use super::lockouts::reply_redacted;
 use super::overview::{self, OverviewApi};
 use crate::survey::activity::View;
-use crate::survey::health::{add_migration, verdict, warn_of_unknown_services, warn_of_unmatched_rule};
+use crate::survey::health::{add_migration, verdict, warn_of_unknown_services};
 use muster_api::members::{ClusterHealth, GetStatus, StatusResponse};
 use muster_api::migration::MigrationSummary;
 use muster_protocols::async_handler;
@@ -58,9 +58,11 @@ async fn health(call: &Call<'_>) -> ClusterHealth {
         warn_of_unknown_services(&mut health, reason);
     }
     if call.app.status.data_loaded.failure().is_none() {
-        for rule in call.app.config_service.unmatched_rules() {
-            warn_of_unmatched_rule(&mut health, &rule);
-        }
+        let rules = call.app.rules.clone();
+        // It fails only during shutdown.
+        let warnings = tokio::task::spawn_blocking(move || rules.warnings()).await.unwrap_or_default();
+        health.warning_count += warnings.len();
+        health.warnings.extend(warnings);
     }
     if let Some(migration) = call.app.configs.migration().current() {
         add_migration(&mut health, MigrationSummary::new(&migration, call.app.surveyor.clock.date()));

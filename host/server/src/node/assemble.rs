@@ -18,6 +18,7 @@ use muster_base::clock::Clock;
 use muster_base::status::{NodeStatus, ServerStatus};
 use muster_cluster::{MemberLinks, Psk};
 use muster_config::{ConfigIndex, ConfigService};
+use muster_core::events::ProposalLocation;
 use muster_core::persist::{RowChange, RowFamily};
 use muster_events::Events;
 use muster_raft::{ChangeFeed, InitialRows, RowObserver, Store, Transport};
@@ -34,6 +35,8 @@ struct ChangeDispatcher {
     events: Events,
     configs: Arc<ConfigIndex>,
     accounts: Arc<AccountIndex>,
+    /// The console's address in browsers, without a final slash.
+    console_url: Option<String>,
 }
 
 impl RowObserver for ChangeDispatcher {
@@ -41,7 +44,14 @@ impl RowObserver for ChangeDispatcher {
         let events = self.events.prepare(
             &changes,
             |key| self.configs.stored(key),
-            |key| self.configs.proposals().get(key),
+            |id| self.configs.proposals().get(id),
+            |proposal| ProposalLocation {
+                namespace_name: proposal
+                    .keys()
+                    .next()
+                    .and_then(|key| self.configs.namespace_name(key.namespace())),
+                link: self.console_url.as_ref().map(|url| format!("{url}/#/proposals?id={}", proposal.id)),
+            },
         );
         let (access_changes, others): (Vec<_>, Vec<_>) =
             changes.into_iter().partition(|change| change.key.family() == RowFamily::Access);
@@ -109,8 +119,16 @@ impl OpenedNode {
         let (configs, accounts) = (Arc::new(ConfigIndex::default()), Arc::new(AccountIndex::default()));
         configs.set_keyring(keyring);
         let events = Events::new(&settings.hooks);
-        let dispatcher =
-            ChangeDispatcher { events: events.clone(), configs: configs.clone(), accounts: accounts.clone() };
+        let console_url = (settings.http.console_url.clone())
+            .or_else(|| Some(settings.access.oidc.as_ref()?.console_url.clone()))
+            .or_else(|| settings.http.console.then(|| ready::console_url(settings, http.1, &host)))
+            .map(|url| url.trim_end_matches('/').to_owned());
+        let dispatcher = ChangeDispatcher {
+            events: events.clone(),
+            configs: configs.clone(),
+            accounts: accounts.clone(),
+            console_url,
+        };
         let feed = ChangeFeed { naming: committed, observer: Some(Arc::new(dispatcher)) };
         // Poll the store first: its file is read on another thread while this one creates the plugin host.
         let (opened, plugins) =
@@ -173,6 +191,7 @@ impl OpenedNode {
         access.start(&stages.work, self.is_new);
         let configs =
             ConfigService::new(self.configs, store.clone(), clock.clone(), setup::config_options(settings));
+        configs.set_rules(setup::config_rules(settings));
         let context = setup::StartContext {
             settings,
             current_settings: Arc::new(ArcSwap::from_pointee(settings.clone())),
@@ -217,7 +236,7 @@ impl OpenedNode {
             grants: registry.grants.clone(),
             binder: registry.binder.clone(),
             hooks,
-            configs: configs.index().clone(),
+            configs: configs.clone(),
             rollouts: registry.rollout_context.clone(),
             clock: clock.clone(),
         };

@@ -8,6 +8,7 @@ use crate::http::{
 use crate::status::StatusCollector;
 use crate::survey::agreement::AgreementMonitor;
 use crate::survey::cluster::Surveyor;
+use crate::survey::settings_rules::RuleChecker;
 use muster_access::AccessControl;
 use muster_config::ConfigService;
 use muster_config::http::ConfigHttpState;
@@ -50,6 +51,7 @@ fn route_states(
         naming, push, grpc, plugins, grants, binder, rollouts, plugin_status, roster, ..
     } = registry;
     let published = naming.published().clone();
+    let accounts = AccessControl::clone(access);
     let used_namespaces = move || published.namespaces();
     let events = super::events::api(context, registry);
     RouteStates {
@@ -70,6 +72,7 @@ fn route_states(
             configs.clone(),
             status.clone(),
             used_namespaces,
+            move |name| accounts.is_removed(name),
             registry.services.peers.clone(),
         ),
         access: Arc::new(AccessControl::clone(access)),
@@ -95,7 +98,12 @@ fn route_states(
             }),
             services: registry.services.clone(),
             configs: configs.index().clone(),
-            config_service: configs.clone(),
+            rules: RuleChecker {
+                settings: context.current_settings.clone(),
+                configs: configs.clone(),
+                binder: binder.clone(),
+                access: access.clone(),
+            },
             events: context.events.clone(),
             status: status.clone(),
             rollouts: rollouts.clone(),

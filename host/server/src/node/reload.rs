@@ -7,7 +7,7 @@ use super::error::StartError;
 use super::{PortsTls, limits, setup, validators};
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
-use muster_config::{ConfigIndex, Keyring};
+use muster_config::{ConfigService, Keyring};
 use muster_events::hooks::{Hooks, PreparedHooks};
 use muster_protocols::tls::TlsTerminator;
 use muster_registry::filters::{FilterBinder, LocalFilters};
@@ -44,7 +44,7 @@ pub struct SettingsReloader {
     pub(super) grants: PluginGrants,
     pub(super) binder: FilterBinder,
     pub(super) hooks: Hooks,
-    pub(super) configs: Arc<ConfigIndex>,
+    pub(super) configs: ConfigService,
     pub(super) rollouts: RolloutContext,
     pub(super) clock: Clock,
 }
@@ -133,13 +133,14 @@ impl SettingsReloader {
             node.secrets.copy_all(&secrets);
             node.grants.replace_local(&settings);
             node.hooks.apply(hooks);
+            node.configs.set_rules(setup::config_rules(&settings));
             node.binder.naming.published().set_check_rules(settings.health.rules.clone());
             naming.replace_check_rules(now, settings.health.rules.clone());
             node.current.store(settings);
         });
         applied.await?;
         self.binder.replace_local(filters).await;
-        let configs = Arc::clone(&self.configs);
+        let configs = Arc::clone(self.configs.index());
         tokio::task::spawn_blocking(move || configs.set_keyring(keyring)).await?;
         let SettingsChanges { reloadable, need_restart } = changes;
         if !reloadable.is_empty() {

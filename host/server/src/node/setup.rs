@@ -224,10 +224,12 @@ pub(super) fn config_options(settings: &Settings) -> muster_config::ConfigOption
         history_bytes: settings.config.history_size.len() as u64,
         cache_bytes: settings.config.cache.len() as u64,
         max_listeners_per_client: settings.config.max_listeners_per_client,
-        syntax: settings.config.syntax.clone(),
-        approval: settings.config.approval.clone(),
         names: NameRules::new(settings.compat.relaxed_names),
     }
+}
+
+pub(super) fn config_rules(Settings { config, .. }: &Settings) -> muster_config::ConfigRules {
+    muster_config::ConfigRules { syntax: config.syntax.clone(), approval: config.approval.clone() }
 }
 
 pub(super) async fn bind_udp(settings: &Settings, options: UdpOptions) -> Result<UdpPush, StartError> {

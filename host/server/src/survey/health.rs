@@ -6,7 +6,6 @@ use super::rules;
 use muster_api::members::{ClusterHealth, CodedFinding, MemberReport};
 use muster_api::migration::MigrationSummary;
 use muster_api::overview::ProblemCode;
-use muster_config::rule_scopes::UnmatchedRule;
 use serde_json::json;
 
 /// Maximum number of warnings about services and configurations.
@@ -49,20 +48,6 @@ pub(crate) fn warn_of_unknown_services(health: &mut ClusterHealth, reason: &str)
         code: "services-unknown".into(),
         what: format!("the state of the services is not known: {reason}"),
         advice: "ask another member".into(),
-    });
-    health.warning_count += 1;
-}
-
-/// Adds the warning that a rule protects nothing.
-pub(crate) fn warn_of_unmatched_rule(health: &mut ClusterHealth, rule: &UnmatchedRule) {
-    let UnmatchedRule { table, position, intended_id } = rule;
-    health.warnings.push(CodedFinding {
-        code: "rule-unmatched".into(),
-        what: format!("{table} number {position} protects nothing: its namespace matches no namespace's ID"),
-        advice: match intended_id {
-            Some(id) => format!("write the ID {id} instead of the name"),
-            None => "correct it (see `muster namespace list`), or create the namespace".into(),
-        },
     });
     health.warning_count += 1;
 }

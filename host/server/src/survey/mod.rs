@@ -8,5 +8,6 @@ pub(crate) mod cluster;
 pub(crate) mod health;
 pub(crate) mod problem;
 pub(crate) mod rules;
+pub(crate) mod settings_rules;
 mod stale;
 mod timeline;

@@ -1,123 +1,151 @@
-//! Finds the changes that the node would refuse, before the first write.
+//! Has the node check the changes before the first write, and compares them with the waiting proposals.
 
+use super::ConfigApplyArgs;
 use super::plan::Change;
+use crate::config::findings::{print_finding, print_findings};
 use crate::config::write::formal;
-use crate::config::{ConfigScopeArgs, archive};
-use crate::node_error::NodeError;
 use crate::{Failure, eprint_line};
-use http::StatusCode;
-use muster_api::common::Verbatim;
-use muster_api::configs::{CheckConfig, ConfigCheck, ConfigRelease, ImportConfigs, ListReleases};
-use muster_base::escape;
-use muster_config::archive::{DirectoryContents, MetadataFormat};
-use muster_config::md5_of;
-use muster_config::transfer::ConflictPolicy;
-use muster_protocols::http::codes::DATA_VALIDATION_FAILED;
+use muster_api::configs::{ChangeRequest, CheckChange, ConfigRelease, EditAction, EditReview, ListReleases};
+use muster_config::archive::DirectoryContents;
+use muster_config::http::MAX_CHECKED_EDITS;
+use muster_protocols::http::codes::CHANGE_TOO_LARGE;
 use std::collections::BTreeSet;
-use std::fmt::Display;
 
-/// Prints a finding as compilers do, so that editors and CI systems link to its line.
-pub(super) fn print_finding(place: impl Display, is_error: bool, message: impl Display) {
-    let severity = if is_error { "error" } else { "warning" };
-    eprint_line(&escape::line(&format!("{place}: {severity}: {message}")));
+/// The contents in one check are at most this large, or it has only one. So it fits the default `http.max-body`.
+const MAX_CHECKED_BYTES: usize = 8 << 20;
+
+/// Returns the request for `changes`.
+pub(super) fn request(arguments: &ConfigApplyArgs, changes: &[Change]) -> ChangeRequest {
+    ChangeRequest {
+        namespace_id: Some(arguments.scope.namespace.clone()),
+        edits: changes.iter().map(Change::edit).collect(),
+        comment: arguments.propose.clone().or(arguments.comment.terms().comment),
+        propose: arguments.propose.is_some(),
+        ..ChangeRequest::default()
+    }
 }
 
-/// Prints the findings for the content of a change. Returns whether one of them refuses it.
-pub(super) async fn check_content(scope: &ConfigScopeArgs, change: &Change) -> Result<bool, Failure> {
-    let Some((path, item)) = &change.file else { return Ok(false) };
-    let path = path.display();
-    if !item.metadata.encrypted_key.is_empty() {
-        return Ok(false);
+/// Prints the node's findings, and fails if it would refuse a change. Returns whether it takes them all at once.
+pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -> Result<bool, Failure> {
+    let (total, mut rest) = (changes.len(), changes);
+    let (mut refused, mut is_atomic, mut may_write) = (0, true, true);
+    while !rest.is_empty() {
+        let mut bytes = 0;
+        let fitting = rest.iter().take(MAX_CHECKED_EDITS).take_while(|change| {
+            bytes += change.file.as_ref().map_or(0, |(_, item)| item.content.len());
+            bytes <= MAX_CHECKED_BYTES
+        });
+        let count = fitting.count().max(1);
+        let (part, after) = std::mem::take(&mut rest).split_at_mut(count);
+        rest = after;
+        let review = match arguments.scope.server.call(&CheckChange(request(arguments, part))).await {
+            Err(failure) if failure.error.is_unknown_route() => {
+                eprint_line("muster: warning: this node's release checks each change only when it is made");
+                return refuse(
+                    rest.iter().chain(&*part).filter(|change| lacks_data_key(change)).count(),
+                    total,
+                )
+                .map(|()| false);
+            }
+            result => result?.data,
+        };
+        let is_too_large =
+            review.refusal.as_ref().is_some_and(|why| why.code == Some(CHANGE_TOO_LARGE.number));
+        is_atomic &= count == total && !is_too_large;
+        for (change, edit) in part.iter_mut().zip(&review.edits) {
+            refused += usize::from(report(arguments, change, edit));
+            (change.has_rules, may_write) = (edit.has_rules, may_write && edit.may_write);
+        }
+        if let Some(why) = review.refusal.filter(|_| arguments.propose.is_some() && refused == 0 && may_write)
+        {
+            return Err(Failure::failed(why.message));
+        }
     }
-    if formal(&change.state).is_some_and(|version| version.encrypted) {
-        print_finding(
-            path,
-            true,
-            "the configuration is encrypted: list its encryptedDataKey in .metadata.yml",
-        );
-        return Ok(true);
+    if !may_write && arguments.dry_run {
+        eprint_line("muster: warning: you may not write all of these");
     }
-    let request = CheckConfig {
-        config: change.config.clone(),
-        content: Verbatim(item.content.clone()),
-        kind: item.metadata.kind.map(Into::into),
-    };
-    let checked = scope.server.call(&request).await;
-    let ConfigCheck { error, rejected, findings, skipped, .. } =
-        checked.map_err(|reason| Failure::failed(format!("cannot check {path}: {reason}")))?.data;
-    if let Some(error) = error {
-        print_finding(format!("{path}:{}:{}", error.line, error.column), rejected, error.message);
-    }
-    for mut finding in findings {
-        let line = finding.line.take().map(|line| format!(":{line}")).unwrap_or_default();
-        print_finding(format!("{path}{line}"), finding.refuses, finding);
-    }
-    for validator in skipped {
-        print_finding(&path, false, format!("not checked by {}: {}", validator.plugin, validator.message));
-    }
-    Ok(rejected)
+    // The node refuses a proposal that is too large, which must not become several.
+    refuse(refused, total).map(|()| is_atomic || arguments.propose.is_some())
 }
 
-/// Reports a change that an approval rule refuses, and returns whether it is one. A dry run only warns.
-pub(super) fn check_approval(change: &Change, dry_run: bool) -> bool {
-    let Some(rule) = &change.state.approval else { return false };
-    let (is_allowed, message) = match change.file {
-        Some(_) => (rule.may_publish, "a change needs approval: pass --propose NOTE"),
-        None => (rule.may_delete, "an approval rule does not let you delete it: omit --prune"),
-    };
-    if !is_allowed {
-        print_finding(change.name(), !dry_run, message);
+fn refuse(refused: usize, total: usize) -> Result<(), Failure> {
+    if refused == 0 {
+        Ok(())
+    } else {
+        Err(Failure::failed(format!("{refused} of {} would be refused", count(total))))
     }
-    !is_allowed
 }
 
-/// Has the node rehearse the publishes as an import, which checks names, permissions and quotas.
-pub(super) async fn rehearse(
-    scope: &ConfigScopeArgs,
-    changes: &[&Change],
-    dry_run: bool,
-) -> Result<(), Failure> {
-    let mut items = changes.iter().filter_map(|change| Some(change.file.as_ref()?.1.clone())).peekable();
-    if items.peek().is_none() {
-        return Ok(());
-    }
-    let mut zip = Vec::new();
-    muster_config::archive::write(&mut zip, MetadataFormat::Current, || Ok(items.next()))
-        .map_err(Failure::failed)?;
-    let request = ImportConfigs {
-        namespace_id: Some(scope.namespace.clone()),
-        policy: Some(ConflictPolicy::Overwrite.to_string()),
-        dry_run: true,
-        create_namespace: false,
-    };
-    let Err(failure) = archive::upload(&scope.server, &request, &zip).await else { return Ok(()) };
-    // A user who may only read can still look for drift.
-    if dry_run && matches!(*failure.error, NodeError::Rejected { status: StatusCode::FORBIDDEN, .. }) {
-        eprint_line("muster: warning: you may not write all of these, so names and quotas were not checked");
-        return Ok(());
-    }
-    let reason = failure.to_string().replacen(&format!("{}: ", DATA_VALIDATION_FAILED.message), "", 1);
-    Err(Failure::failed(escape::line(reason.trim_end_matches(". Nothing was imported"))))
+pub(super) fn count(changes: usize) -> String {
+    if changes == 1 { "1 change".into() } else { format!("{changes} changes") }
 }
 
-/// Returns the waiting proposals in the directory's groups whose content is not that of their file, such as one that
-/// was reverted in Git. Each has the name of its configuration, and advice.
-pub(super) async fn other_proposals(
-    scope: &ConfigScopeArgs,
-    files: &DirectoryContents,
-) -> Result<Vec<(String, String)>, Failure> {
-    let waiting = match scope.server.call(&ListReleases { namespace_id: Some(scope.namespace.clone()) }).await
-    {
+/// Reports a file that would replace a content which its publisher has encrypted, and returns whether it is one.
+fn lacks_data_key(change: &Change) -> bool {
+    let is_encrypted = formal(&change.state).is_some_and(|version| version.encrypted);
+    let file =
+        change.file.as_ref().filter(|(_, item)| is_encrypted && item.metadata.encrypted_key.is_empty());
+    let advice = "the configuration is encrypted: list its encryptedDataKey in .metadata.yml";
+    file.inspect(|(path, _)| print_finding(path.display(), true, advice)).is_some()
+}
+
+/// Prints the findings for a change, and returns whether it is refused. A dry run may be made by another account
+/// than the real one, so it only warns of a missing permission or approval.
+fn report(
+    ConfigApplyArgs { dry_run, propose, .. }: &ConfigApplyArgs,
+    change: &Change,
+    edit: &EditReview,
+) -> bool {
+    let place = change.file.as_ref().map_or_else(|| change.name(), |(path, _)| path.display().to_string());
+    print_findings(&place, edit);
+    let needs_approval = edit.approvers.is_some() && propose.is_none();
+    if !edit.may_write && !dry_run {
+        print_finding(change.name(), true, "you may not write it");
+    } else if needs_approval {
+        print_finding(change.name(), !dry_run, "a change needs approval: pass --propose NOTE");
+    }
+    lacks_data_key(change) || edit.refusal.is_some() || (!dry_run && (needs_approval || !edit.may_write))
+}
+
+/// Returns the name and the proposed MD5 of each edit.
+pub(super) fn proposed(proposal: &ConfigRelease) -> Vec<((String, String), Option<String>)> {
+    let edits = proposal.edits.iter().map(|edit| {
+        let is_plain = edit.target.version.is_empty()
+            && (edit.md5.is_some() || edit.target.action == EditAction::Delete);
+        // No file has this MD5, so other kinds of edits equal no change of a directory.
+        let md5 = if is_plain { edit.md5.clone() } else { Some(String::new()) };
+        ((edit.target.group_name.clone(), edit.target.data_id.clone()), md5)
+    });
+    let ConfigRelease { group_name, data_id, md5, .. } = proposal.clone();
+    // An older node describes its one edit at the top.
+    edits.chain(proposal.edits.is_empty().then_some(((group_name, data_id), Some(md5)))).collect()
+}
+
+/// Returns the proposals that wait in the namespace.
+pub(super) async fn waiting_proposals(arguments: &ConfigApplyArgs) -> Result<Vec<ConfigRelease>, Failure> {
+    let request =
+        ListReleases { namespace_id: Some(arguments.scope.namespace.clone()), ..ListReleases::default() };
+    match arguments.scope.server.call(&request).await {
         // A release without this route has no proposals.
-        Err(failure) if failure.error.is_unknown_route() => return Ok(Vec::new()),
-        result => result?.data,
-    };
+        Err(failure) if failure.error.is_unknown_route() => Ok(Vec::new()),
+        result => Ok(result?.data),
+    }
+}
+
+/// Returns the proposed edits in the directory's groups that differ from it, such as one that was reverted in Git. Each
+/// has the name of its configuration, and advice.
+pub(super) fn other_edits(waiting: &[ConfigRelease], files: &DirectoryContents) -> Vec<(String, String)> {
     let groups: BTreeSet<_> = files.items.keys().map(|(group, _)| group).collect();
-    let describe = |ConfigRelease { group_name, data_id, id, author, md5, .. }| {
-        let file = files.items.get(&(group_name.clone(), data_id.clone()));
-        let differs = file.is_none_or(|(_, item)| md5_of(&item.content).to_string() != md5);
-        let advice = format!("review {id} by {author}, or end it with `muster config release abort`");
-        (differs && groups.contains(&group_name)).then(|| (format!("{group_name}/{data_id}"), advice))
-    };
-    Ok(waiting.into_iter().filter_map(describe).collect())
+    let mut found = Vec::new();
+    for proposal @ ConfigRelease { id, author, .. } in waiting {
+        for (name, md5) in proposed(proposal).into_iter().filter(|((group, _), _)| groups.contains(group)) {
+            if files.items.get(&name).map(|(_, item)| muster_config::md5_of(&item.content).to_string()) != md5
+            {
+                let advice =
+                    format!("review {id} by {author}, or end it with `muster config proposal reject`");
+                found.push((format!("{}/{}", name.0, name.1), advice));
+            }
+        }
+    }
+    found
 }

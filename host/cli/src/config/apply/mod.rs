@@ -5,16 +5,21 @@ mod plan;
 mod prune;
 
 use super::ConfigScopeArgs;
+use super::findings::print_finding;
 use super::write::{self, CommentArgs};
 use crate::output::{OutputArgs, announce_server, print_raw};
-use crate::{Failure, exit, namespace, print_line};
-use muster_api::configs::{ConfigTerms, ProposeConfig, ReleaseState, WriteConfig};
+use crate::{Failure, eprint_line, exit, namespace, print_line};
+use check::count;
+use muster_api::configs::{
+    ChangeRequest, ConfigRelease, ConfigTerms, ProposeConfig, SubmitChange, WriteConfig,
+};
 use muster_base::escape;
 use muster_config::archive::{DirectoryContents, read_directory};
-use muster_config::md5_of;
+use muster_protocols::http::codes::UPGRADE_REQUIRED;
 use plan::Change;
 use prune::PruneArgs;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Arguments of `config apply`.
@@ -33,8 +38,8 @@ pub(crate) struct ConfigApplyArgs {
     exit_code: bool,
     #[command(flatten)]
     prune: PruneArgs,
-    /// Propose each change for approval, with this note, instead of publishing it
-    #[arg(long, value_name = "NOTE", conflicts_with_all = ["prune", "comment"])]
+    /// Make the changes one proposal for approval, with this note
+    #[arg(long, value_name = "NOTE", conflicts_with = "comment")]
     propose: Option<String>,
     #[command(flatten)]
     comment: CommentArgs,
@@ -52,23 +57,19 @@ pub(super) async fn run(arguments: &ConfigApplyArgs) -> Result<u8, Failure> {
         ));
     }
     let files = read_files(&arguments.directory)?;
-    let changes = prepare(arguments, files).await;
-    let changes = changes.map_err(|reason| Failure::failed(format!("{reason}\nnothing was changed")))?;
-    execute(arguments, &changes).await?;
-    Ok(if arguments.exit_code && !changes.is_empty() { exit::FAILED } else { exit::OK })
+    let plan = prepare(arguments, files).await;
+    let plan = plan.map_err(|reason| Failure::failed(format!("{reason}\nnothing was changed")))?;
+    execute(arguments, &plan).await?;
+    Ok(if arguments.exit_code && !plan.changes.is_empty() { exit::FAILED } else { exit::OK })
 }
 
 fn read_files(directory: &Path) -> Result<DirectoryContents, Failure> {
     let files = read_directory(directory);
     for path in files.hidden.values() {
-        check::print_finding(
-            path.display(),
-            false,
-            "skipped, as it is hidden and not listed in .metadata.yml",
-        );
+        print_finding(path.display(), false, "skipped, as it is hidden and not listed in .metadata.yml");
     }
     for (path, reason) in &files.problems {
-        check::print_finding(path.display(), true, reason);
+        print_finding(path.display(), true, reason);
     }
     let reason = match () {
         () if !files.problems.is_empty() => "has errors",
@@ -78,54 +79,99 @@ fn read_files(directory: &Path) -> Result<DirectoryContents, Failure> {
     Err(Failure::usage(format!("{} {reason}; nothing was changed", directory.display())))
 }
 
-/// Returns the changes, if the node would accept all of them.
-async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Result<Vec<Change>, Failure> {
-    let ConfigApplyArgs { scope, dry_run, prune, propose, .. } = arguments;
+/// Changes that the node would accept.
+struct CheckedPlan {
+    changes: Vec<Change>,
+    /// Whether it takes them in one request.
+    is_atomic: bool,
+    waiting: Vec<ConfigRelease>,
+}
+
+async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Result<CheckedPlan, Failure> {
+    let ConfigApplyArgs { scope, prune, .. } = arguments;
     if namespace::is_missing(&scope.server, &scope.namespace).await {
         return Err(Failure::failed(format!(
             "namespace {} does not exist: see `muster namespace list`, or `muster namespace create`",
             scope.namespace
         )));
     }
-    let waiting = check::other_proposals(scope, &files).await?;
-    let changes = plan::plan(scope, files, prune).await?;
-    for (name, advice) in waiting {
+    let waiting = check::waiting_proposals(arguments).await?;
+    let others = check::other_edits(&waiting, &files);
+    let mut changes = plan::plan(scope, files, prune).await?;
+    for (name, advice) in others {
         // A change supersedes or replaces the proposal.
         let is_changed = changes.iter().any(|change| change.name() == name);
         let effect = if is_changed { "conflicts with this change" } else { "differs from the directory" };
-        check::print_finding(name, false, format!("a waiting proposal {effect}: {advice}"));
+        print_finding(name, false, format!("a waiting proposal {effect}: {advice}"));
     }
-    let (mut refused, mut direct) = (0, Vec::new());
-    for change in &changes {
-        let is_invalid = check::check_content(scope, change).await?;
-        let needs_approval = propose.is_none() && check::check_approval(change, *dry_run);
-        refused += usize::from(is_invalid || (needs_approval && !dry_run));
-        direct.extend((propose.is_none() && !needs_approval).then_some(change));
-    }
-    if refused > 0 {
-        return Err(Failure::failed(format!("{refused} of {} would be refused", count(changes.len()))));
-    }
-    check::rehearse(scope, &direct, *dry_run).await?;
-    Ok(changes)
+    let is_atomic = check::check(arguments, &mut changes).await?;
+    // If they are made one by one, each must meet the rules that it was checked against.
+    changes.sort_by_key(|change| !change.has_rules);
+    Ok(CheckedPlan { changes, is_atomic, waiting })
 }
 
-/// Makes the changes up to the first that fails, and prints the status of each.
-async fn execute(arguments: &ConfigApplyArgs, changes: &[Change]) -> Result<(), Failure> {
+/// Makes or proposes all changes in one request, and returns the id of the proposal. Returns `None` if a member's
+/// release cannot.
+async fn send_all(
+    arguments: &ConfigApplyArgs,
+    CheckedPlan { changes, waiting, .. }: &CheckedPlan,
+) -> Option<Result<Option<String>, Failure>> {
+    let name = |change: &Change| (change.config.group_name.clone(), change.config.data_id.clone());
+    let planned: BTreeMap<_, _> = changes.iter().map(|change| (name(change), change.md5())).collect();
+    let mut replaces = Vec::new();
+    for proposal in waiting.iter().filter(|_| arguments.propose.is_some()) {
+        let proposed = BTreeMap::from_iter(check::proposed(proposal));
+        if proposed == planned {
+            // Proposing it again would notify the approvers again, and void a review in progress.
+            return Some(Ok(Some(proposal.id.clone())));
+        }
+        if proposal.own && proposed.keys().any(|name| planned.contains_key(name)) {
+            replaces.push(proposal.id.clone());
+        }
+    }
+    let request = SubmitChange(ChangeRequest { replaces, ..check::request(arguments, changes) });
+    match arguments.scope.server.call(&request).await {
+        Err(failure) if failure.error.has_code(UPGRADE_REQUIRED) => None,
+        result => Some(result.map(|done| done.data.proposal).map_err(Into::into)),
+    }
+}
+
+/// Makes the changes together, or else up to the first that fails, and prints the status of each.
+async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), Failure> {
+    let changes = &plan.changes;
     let ConfigApplyArgs { scope, dry_run, propose, output, .. } = arguments;
     let is_text = output.is_table();
     if is_text {
         announce_server(&scope.server.url);
     }
-    let (mut reports, mut applied, mut failure) = (Vec::new(), 0, None);
+    let is_sent = plan.is_atomic && !dry_run && !changes.is_empty();
+    let together = if is_sent { send_all(arguments, plan).await } else { None };
+    if together.is_none() && (is_sent || !plan.is_atomic) && changes.len() > 1 {
+        eprint_line(
+            "muster: warning: these changes are made one by one: they are too large, or a member is too old",
+        );
+    }
+    let proposal = together.as_ref().and_then(|result| result.as_ref().ok()?.as_deref());
+    let mut failure = together.as_ref().and_then(|result| Some(result.as_ref().err()?.to_string()));
+    let (mut reports, mut applied, success) =
+        (Vec::new(), 0, if propose.is_some() { "waiting" } else { "done" });
     for change in changes {
         let title = format!("{} {}", change.action(), change.name());
         let status = match () {
             () if *dry_run => "planned",
+            () if together.is_some() && failure.is_some() => "failed",
+            () if together.is_some() => success,
             () if failure.is_some() => "skipped",
-            () => send(arguments, change).await.inspect(|_| applied += 1).unwrap_or_else(|reason| {
-                failure = Some(format!("cannot {title}: {reason}"));
-                "failed"
-            }),
+            () => match send(arguments, change, &plan.waiting).await {
+                Ok(()) => {
+                    applied += 1;
+                    success
+                }
+                Err(reason) => {
+                    failure = Some(format!("cannot {title}: {reason}"));
+                    "failed"
+                }
+            },
         };
         let (details, diff) = (change.details(), dry_run.then(|| change.diff()).flatten());
         if is_text {
@@ -143,43 +189,50 @@ async fn execute(arguments: &ConfigApplyArgs, changes: &[Change]) -> Result<(), 
             "status": status,
         }));
     }
-    output.print(&json!({ "dryRun": dry_run, "changes": reports, "error": failure }))?;
+    output
+        .print(&json!({ "dryRun": dry_run, "changes": reports, "proposal": proposal, "error": failure }))?;
     let (total, verb) = (count(changes.len()), if propose.is_some() { "proposed" } else { "made" });
     if let Some(failure) = failure {
+        let done = if together.is_some() {
+            "the changes are made all or none".into()
+        } else {
+            format!("{applied} of {total} {verb}")
+        };
         return Err(Failure::failed(format!(
-            "{failure}\n{applied} of {total} {verb}; fix the cause, and see what is left with --dry-run"
+            "{failure}\n{done}; fix the cause, and see what is left with --dry-run"
         )));
     }
     if is_text {
         print_line(&match () {
             () if changes.is_empty() => "no changes".into(),
             () if *dry_run => format!("{total} planned; run without --dry-run to apply"),
-            () => format!("{total} {verb}"),
+            () => format!("{total} {verb}{}", proposal.map(|id| format!(" as {id}")).unwrap_or_default()),
         });
     }
     Ok(())
 }
 
-/// Makes or proposes a change, unless the configuration has changed since the plan. Returns its status.
-async fn send(arguments: &ConfigApplyArgs, change: &Change) -> Result<&'static str, Failure> {
-    let server = &arguments.scope.server;
+/// Makes or proposes one change, unless the configuration has changed since the plan.
+async fn send(
+    arguments: &ConfigApplyArgs,
+    change: &Change,
+    waiting: &[ConfigRelease],
+) -> Result<(), Failure> {
+    let (server, config) = (&arguments.scope.server, change.config.clone());
     let terms = ConfigTerms { expected_md5: Some(change.expected_md5()), ..arguments.comment.terms() };
     match (change.publication(), &arguments.propose) {
-        (None, _) => write::remove(server, change.config.clone(), terms).await.map(|()| "done"),
-        (Some(publish), None) => write::publish(server, publish, terms).await.map(|_| "done"),
+        (None, None) => write::remove(server, config, terms).await,
+        (None, Some(_)) => {
+            Err(Failure::failed("a deletion can be proposed only once every member is upgraded"))
+        }
+        (Some(publish), None) => write::publish(server, publish, terms).await.map(drop),
         (Some(publish), Some(note)) => {
-            // Proposing it again would notify the approvers again, and void a review in progress.
-            let waiting =
-                change.state.release.as_ref().filter(|release| release.state == ReleaseState::Waiting);
-            if waiting.is_none_or(|release| release.md5 != md5_of(&publish.content.0).to_string()) {
+            let edit = [((config.group_name, config.data_id), change.md5())];
+            if waiting.iter().all(|proposal| check::proposed(proposal) != edit) {
                 let terms = ConfigTerms { comment: Some(note.clone()), ..terms };
                 server.call(&ProposeConfig(WriteConfig { publish, terms })).await?;
             }
-            Ok("waiting")
+            Ok(())
         }
     }
-}
-
-fn count(changes: usize) -> String {
-    if changes == 1 { "1 change".into() } else { format!("{changes} changes") }
 }

@@ -2,10 +2,11 @@
 
 use super::prune::PruneArgs;
 use crate::Failure;
+use crate::config::findings::has_same_lines;
 use crate::config::write::{ABSENT, formal, read_state};
 use crate::config::{ConfigScopeArgs, list};
 use muster_api::common::{ConfigParams, Verbatim};
-use muster_api::configs::{ConfigState, PublishConfig};
+use muster_api::configs::{ChangeEdit, ConfigState, EditAction, PublishConfig};
 use muster_config::archive::{ArchiveItem, DirectoryContents};
 use muster_config::md5_of;
 use muster_core::config::{ConfigType, PublishMetadata};
@@ -24,6 +25,8 @@ pub(super) struct Change {
     pub(super) file: Option<(PathBuf, ArchiveItem)>,
     /// The state that the change was planned for.
     pub(super) state: ConfigState<'static>,
+    /// Whether a validator reads its rules from the configuration.
+    pub(super) has_rules: bool,
 }
 
 /// Returns the changes, with the deletions last.
@@ -49,7 +52,11 @@ pub(super) async fn plan(
         let config = ConfigParams { namespace_id: Some(scope.namespace.clone()), group_name, data_id };
         let state = read_state(&scope.server, config.clone()).await;
         let state = state.map_err(|reason| Failure::failed(format!("cannot read {name}: {reason}")))?;
-        if state.content.as_deref() == file.as_ref().map(|(_, item)| &*item.content) {
+        let is_done = match &file {
+            Some((_, item)) => state.content.as_deref() == Some(&item.content),
+            None => formal(&state).is_none(),
+        };
+        if is_done {
             continue;
         }
         if file.is_none() && prune.keeps_secret(&name, &config.data_id, &state) {
@@ -61,7 +68,7 @@ pub(super) async fn plan(
             let kind = ConfigType::from_name(&current.kind.0);
             item.metadata = PublishMetadata { kind, encrypted_key, ..PublishMetadata::default() };
         }
-        changes.push(Change { config, file, state });
+        changes.push(Change { config, file, state, has_rules: false });
     }
     Ok(changes)
 }
@@ -71,8 +78,8 @@ impl Change {
         format!("{}/{}", self.config.group_name, self.config.data_id)
     }
 
-    pub(super) const fn action(&self) -> &'static str {
-        match (&self.state.content, &self.file) {
+    pub(super) fn action(&self) -> &'static str {
+        match (formal(&self.state), &self.file) {
             (_, None) => "delete",
             (None, Some(_)) => "create",
             (Some(_), Some(_)) => "update",
@@ -83,7 +90,35 @@ impl Change {
         formal(&self.state).map_or(ABSENT, |version| &version.md5).to_owned()
     }
 
-    /// Returns the request that publishes the file.
+    /// Returns the MD5 of the file.
+    pub(super) fn md5(&self) -> Option<String> {
+        self.file.as_ref().map(|(_, item)| md5_of(&item.content).to_string())
+    }
+
+    /// Returns it as an edit, which fails if the configuration has changed since the plan.
+    pub(super) fn edit(&self) -> ChangeEdit {
+        let ConfigParams { group_name, data_id, .. } = self.config.clone();
+        let edit = ChangeEdit {
+            group_name,
+            data_id,
+            expected_md5: Some(self.expected_md5()),
+            ..ChangeEdit::default()
+        };
+        let Some((_, ArchiveItem { content, metadata, .. })) = &self.file else {
+            return ChangeEdit { action: EditAction::Delete, ..edit };
+        };
+        ChangeEdit {
+            content: Some(Verbatim(content.clone())),
+            kind: metadata.kind.map(Into::into),
+            app_name: metadata.app.as_deref().map(Into::into),
+            description: metadata.description.as_deref().map(Into::into),
+            tags: metadata.tags.as_ref().map(|tags| tags.iter().map(ToString::to_string).collect()),
+            encrypted_data_key: Some(metadata.encrypted_key.to_string()),
+            ..edit
+        }
+    }
+
+    /// Returns the request that publishes the file by itself, which nodes of every release take.
     pub(super) fn publication(&self) -> Option<PublishConfig> {
         let (_, ArchiveItem { content, metadata, .. }) = self.file.as_ref()?;
         Some(PublishConfig {
@@ -113,8 +148,7 @@ impl Change {
 
     /// Returns what a reader of the difference would miss.
     pub(super) fn details(&self) -> Vec<String> {
-        let lines = |text| str::trim_start_matches(text, '\u{feff}').lines();
-        let is_invisible = self.contents().is_some_and(|(old, new)| lines(old).eq(lines(new)));
+        let is_invisible = self.contents().is_some_and(|(old, new)| has_same_lines(old, new));
         let invisible = is_invisible.then(|| "only line endings or a byte order mark differ".to_owned());
         let betas = self.state.versions.iter().filter(|version| !version.name.is_empty());
         let betas = betas.map(|beta| format!("the clients of the beta release {} keep it", beta.name));

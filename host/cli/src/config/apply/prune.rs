@@ -1,7 +1,7 @@
 //! Decides what `--prune` deletes.
 
-use super::check::print_finding;
 use crate::Failure;
+use crate::config::findings::print_finding;
 use muster_api::configs::ConfigState;
 use muster_config::archive::DirectoryContents;
 use muster_core::config::CIPHER_PREFIX;

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::facts::{CHANGE_BURST, FactSelection};
-use crate::health::ServiceScope;
 use crate::named_check::{CheckSource, NamedCheck};
+use crate::scope::{Names, Scope};
 use Outcome::{Failed, FailedNow, Inconclusive, Passed};
 
 pub(super) fn pairs(pairs: &[(&str, &str)]) -> Metadata {
@@ -211,7 +211,7 @@ fn set_checker(kind: &str) -> Command {
 /// Binds a check named after its type to each service pattern.
 fn bound(bindings: &[(&str, &str)]) -> CheckRules {
     let rule = |(pattern, kind): &(&str, &str)| CheckRule {
-        scope: ServiceScope { service: Some((*pattern).into()), ..ServiceScope::default() },
+        scope: Scope { service: Names::patterns([*pattern]), ..Scope::default() },
         overrides: CheckOverrides { check: Some((*kind).into()), ..CheckOverrides::default() },
     };
     let facts = FactSelection { metadata: ["role".to_owned()].into(), ..FactSelection::default() };

@@ -1,11 +1,12 @@
 //! Flap damping, as readers see it.
 
 use super::*;
-use crate::health::{CheckOverrides, CheckRule, CheckRules, ServiceScope};
+use crate::health::{CheckOverrides, CheckRule, CheckRules};
+use crate::scope::{Names, Scope};
 
 /// Returns a node that damps only `service`, with a half-life of a minute.
 fn damped(service: &str) -> TestNode {
-    let scope = ServiceScope { service: Some(service.to_owned()), ..ServiceScope::default() };
+    let scope = Scope { service: Names::patterns([service]), ..Scope::default() };
     let overrides = CheckOverrides {
         flap_half_life: Some(Millis::from_secs(60)),
         rise: Some(1),

@@ -9,12 +9,12 @@ use muster_api::plugins::{
 };
 use muster_core::Millis;
 use muster_core::access::{ResourceKind, ResourceRef};
-use muster_core::health::ServiceScope;
-use muster_core::persist::Command;
+use muster_core::persist::{Command, Reseal};
 use muster_core::plugin::{PluginKind, Settings};
-use muster_core::rollout::{FilterBinding, PluginOp};
+use muster_core::rollout::{BoundNames, FilterBinding, PluginOp};
 use muster_protocols::http::{HttpCall, V3};
 use muster_protocols::route;
+use muster_raft::ProposeError;
 use muster_rollout::RolloutError;
 use muster_settings::{self as settings, FILTER_TIMEOUT};
 use serde_json::{Map, Value};
@@ -33,9 +33,9 @@ fn filters(
     bindings.retain(|(filter, _)| call.may_read(ResourceRef::global(ResourceKind::Plugins, &filter.plugin)));
     let view = bindings.into_iter().map(|(filter, is_cluster_wide)| PushFilterBinding {
         plugin: filter.plugin,
-        namespace: filter.scope.namespace,
-        group: filter.scope.group,
-        service: filter.scope.service,
+        namespace: filter.scope.namespace.text(),
+        group: filter.scope.group.text(),
+        service: filter.scope.service.text(),
         settings: filter.settings,
         on_fault: filter.on_fault.map(settings::FilterPolicy::as_str).unwrap_or_default().into(),
         timeout_millis: u64::try_from(filter.timeout.as_millis()).unwrap_or(u64::MAX),
@@ -55,14 +55,30 @@ async fn bind(
         Some(text) => settings::parse_duration(text)
             .ok_or_else(|| ApiError::illegal("timeout: must be a duration such as 200ms or 1s"))?,
     };
+    let scope = scope(&request.binding);
     let bound = FilterBinding {
-        scope: scope(&request.binding),
+        has_patterns: scope.has_star(),
+        scope,
         settings: parse_settings(request.settings.as_deref().unwrap_or("{}"))?,
         on_fault: request.on_fault,
         timeout: Millis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)),
     };
     call.app.binder.validate_binding(name, &bound).await?;
+    if bound.has_patterns {
+        ensure_patterns_are_supported(call).await?;
+    }
     commit(call, name, PluginOp::Bind(bound)).await
+}
+
+/// A leader of release 0.4.0 would accept the binding and ignore its wildcards, so the members would filter differently.
+/// It does refuse this empty command of the same level.
+async fn ensure_patterns_are_supported(call: &HttpCall<'_, PluginApi>) -> Result<(), ApiError> {
+    match call.app.naming.propose_raw::<()>(Command::Reseal(Reseal::Audit(Vec::new()))).await {
+        Err(ProposeError::Unstorable { .. }) => Err(ApiError::illegal(
+            "a binding with * needs every member to be upgraded and running, so nothing was changed",
+        )),
+        result => Ok(result.map_err(RolloutError::from)?),
+    }
 }
 
 async fn unbind(
@@ -96,9 +112,9 @@ async fn commit(
     filters(call, ListFilterBindings {})
 }
 
-fn scope(binding: &FilterBindingParams) -> ServiceScope {
+fn scope(binding: &FilterBindingParams) -> BoundNames {
     let FilterBindingParams { namespace, group, service, .. } = binding.clone();
-    ServiceScope { namespace, group, service, cluster: None }
+    BoundNames { namespace, group, service, cluster: None }
 }
 
 /// Flattens a JSON object to strings, as for checker settings.

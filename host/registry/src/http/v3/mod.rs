@@ -1,5 +1,6 @@
 //! v3: the client API, the admin API and Muster's extensions.
 
+mod address;
 mod admin;
 mod client;
 pub(super) mod clients;
@@ -25,6 +26,7 @@ pub(super) const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat:
 /// Registers `/v3/client/ns`, `/v3/admin/ns` and the explain routes.
 pub(crate) fn routes(table: &mut Table<'_>) {
     client::routes(table);
+    address::routes(table);
     admin::routes(table);
     explain::routes(table);
     overrides::routes(table);

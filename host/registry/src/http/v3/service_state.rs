@@ -40,13 +40,9 @@ impl Serialize for Instances {
             let registered = overridden.flatten().map(|one| &one.registered);
             let registered = registered.or_else(|| self.registered.get(&instance.address()));
             InstanceState {
-                ip: instance.ip.to_string(),
-                port: instance.port,
-                cluster_name: instance.cluster.to_string(),
-                healthy: instance.healthy,
-                values: (&**instance).into(),
                 registered: registered.map(|registered| (&**registered).into()),
                 overrides: overridden.map(|one| one.map(|one| (&one.overrides).into()).unwrap_or_default()),
+                ..InstanceState::from(&**instance)
             }
         }))
     }

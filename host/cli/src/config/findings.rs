@@ -1,0 +1,52 @@
+//! Prints what the node's checks found in an edit.
+
+use crate::eprint_line;
+use muster_api::configs::{ConfigFinding, ConfigSyntaxError, EditReview};
+use muster_base::escape;
+use std::fmt::Display;
+
+/// Prints a finding as compilers do, so that editors and CI systems link to its line.
+pub(super) fn print_finding(place: impl Display, is_error: bool, message: impl Display) {
+    let severity = if is_error { "error" } else { "warning" };
+    eprint_line(&escape::line(&format!("{place}: {severity}: {message}")));
+}
+
+/// Prints everything about `edit` but its permission and approval. Only what refuses it is an error.
+pub(super) fn print_findings(place: &str, edit: &EditReview) {
+    let EditReview { refusal, syntax_error, findings, skipped, .. } = edit;
+    if let Some(ConfigSyntaxError { line, column, message }) = syntax_error {
+        let refuses = refusal.as_ref().is_some_and(|reason| reason.contains(message));
+        print_finding(format!("{place}:{line}:{column}"), refuses, message);
+    }
+    for finding in findings {
+        let line = finding.line.map(|line| format!(":{line}")).unwrap_or_default();
+        print_finding(
+            format!("{place}{line}"),
+            finding.refuses,
+            ConfigFinding { line: None, ..finding.clone() },
+        );
+    }
+    for validator in skipped {
+        print_finding(place, false, format!("not checked by {}: {}", validator.plugin, validator.message));
+    }
+    if let Some(reason) = other_refusal(refusal.as_deref(), syntax_error.as_ref(), findings) {
+        print_finding(place, true, reason);
+    }
+}
+
+/// Returns the reason for a refusal, unless it repeats the syntax error or the findings.
+pub(super) fn other_refusal<'r>(
+    refusal: Option<&'r str>,
+    error: Option<&ConfigSyntaxError>,
+    findings: &[ConfigFinding],
+) -> Option<&'r str> {
+    let refusing = findings.iter().find(|finding| finding.refuses).map(|finding| &finding.message);
+    let mut shown = error.map(|error| &error.message).into_iter().chain(refusing);
+    refusal.filter(|reason| !shown.any(|message| reason.contains(message)))
+}
+
+/// Returns whether two contents differ at most in their line endings and byte order mark, which no difference shows.
+pub(super) fn has_same_lines(old: &str, new: &str) -> bool {
+    let lines = |text| str::trim_start_matches(text, '\u{feff}').lines();
+    lines(old).eq(lines(new))
+}

@@ -1,0 +1,166 @@
+//! `muster instance drain`: disables all instances of a host, or enables them again.
+
+use super::client::{Request, ServiceClient};
+use crate::node_api::NodeClient;
+use crate::node_error::NodeError;
+use crate::{Failure, eprint_line, namespace};
+use muster_api::naming::{AddressInstance, GetAddress, ReadConsistency};
+use muster_base::escape;
+use muster_core::ids::ServiceKey;
+use muster_core::naming::OverrideField;
+use muster_settings::declaration::parse_address;
+use std::collections::BTreeSet;
+use std::net::Ipv6Addr;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct DrainArgs {
+    /// IP address or host name, as it is registered; with a port, only the instances there
+    #[arg(value_name = "HOST[:PORT]", value_parser = address)]
+    address: (String, Option<u16>),
+    /// Only the services of the namespace with this ID or name [default: all namespaces]
+    #[arg(long, short, value_name = "NAMESPACE")]
+    namespace: Option<String>,
+    /// Remove the overrides that disable the instances
+    #[arg(long)]
+    undo: bool,
+    /// Disable even the last healthy instances of a service
+    #[arg(long, conflicts_with = "undo")]
+    force: bool,
+    /// List the instances, and change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    server: NodeClient,
+}
+
+fn address(text: &str) -> Result<(String, Option<u16>), &'static str> {
+    if text.parse::<Ipv6Addr>().is_ok() {
+        return Ok((text.to_owned(), None));
+    }
+    let with_port = parse_address(text).map(|(host, port)| (host, Some(port)));
+    let address = with_port.or_else(|| parse_address(&format!("{text}:1")).map(|(host, _)| (host, None)));
+    address.ok_or("expected HOST, HOST:PORT or [IPV6]:PORT")
+}
+
+impl DrainArgs {
+    fn client(&self, found: &AddressInstance) -> ServiceClient<'_> {
+        let key = ServiceKey::new(&found.namespace_id, &found.group_name, &found.service_name);
+        ServiceClient { server: &self.server, key }
+    }
+
+    fn label(&self, found: &AddressInstance) -> String {
+        escape::line(&format!("{} in {}", found.instance.address(), self.client(found).label())).to_string()
+    }
+
+    /// An instance that its client has disabled needs the override too, because the client may enable it again.
+    fn needs_change(&self, found: &AddressInstance) -> bool {
+        let is_drained = found.instance.overrides.as_ref().is_some_and(|set| set.enabled == Some(false));
+        is_drained == self.undo
+    }
+
+    const fn outcome(&self) -> &'static str {
+        if self.undo { "enabled" } else { "disabled" }
+    }
+
+    fn check_last_instances(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
+        let is_last = |found: &&AddressInstance| {
+            found.available_elsewhere == 0 && found.instance.healthy && found.instance.values.enabled
+        };
+        let services: BTreeSet<_> =
+            instances.iter().filter(is_last).map(|found| self.client(found).label()).collect();
+        if self.undo || self.force || services.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::failed(format!(
+            "nothing was disabled, because these services would have no healthy instance left: {}. Start others, or \
+             pass --force",
+            escape::line(&Vec::from_iter(services).join(", "))
+        )))
+    }
+
+    /// Goes on after a refusal, which concerns one service, but not after a failure of the node.
+    async fn change(&self, instances: &[AddressInstance]) {
+        for found in instances.iter().filter(|found| self.needs_change(found)) {
+            let request = if self.undo {
+                Request::remove_overrides(&found.instance, &[OverrideField::Enabled])
+            } else {
+                Request::patch(&found.instance, Some(false), None, None)
+            };
+            let stays_disabled =
+                self.undo && found.instance.registered.as_ref().is_some_and(|own| !own.enabled);
+            match self.client(found).send(&request).await {
+                Ok(()) if stays_disabled => {}
+                Ok(()) => self.server.print(&format!("{} {}", self.outcome(), self.label(found))),
+                Err(failure) => {
+                    let cause = escape::line(&failure.to_string()).to_string();
+                    eprint_line(&format!("muster: {}: {cause}", self.label(found)));
+                    if !matches!(&*failure.error, NodeError::Rejected { status, .. } if status.is_client_error())
+                    {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Reports the state that the node has after the changes.
+    fn report(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
+        let (left, done): (Vec<_>, Vec<_>) = instances.iter().partition(|found| self.needs_change(found));
+        let (total, outcome) = (instances.len(), self.outcome());
+        if !left.is_empty() {
+            let names: Vec<_> = left.iter().map(|found| self.label(found)).collect();
+            let count = left.len();
+            return Err(Failure::failed(format!(
+                "{count} of {total} were not {outcome}:\n{}",
+                names.join("\n")
+            )));
+        }
+        let (changed, kept): (Vec<_>, Vec<_>) =
+            done.into_iter().partition(|found| found.instance.values.enabled == self.undo);
+        for found in kept.iter().filter(|_| self.undo) {
+            self.server.print(&format!("{} stays disabled, as its client registered it", self.label(found)));
+        }
+        self.server.print(&format!("{} of {total} at {} are {outcome}", changed.len(), self.address.0));
+        Ok(())
+    }
+}
+
+pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
+    let DrainArgs { address: (ip, port), server, .. } = arguments;
+    let namespace_id = match &arguments.namespace {
+        Some(argument) => {
+            Some(ServiceKey::new(&namespace::resolve(server, argument).await?, "", "").namespace().to_owned())
+        }
+        None => None,
+    };
+    let request =
+        GetAddress { ip: ip.clone(), port: *port, namespace_id, consistency: Some(ReadConsistency::Strong) };
+    let before = server.call(&request).await?.data;
+    if before.instances.is_empty() {
+        let among = if before.complete { "" } else { " in the services that you may read" };
+        return Err(Failure::failed(format!(
+            "there is no instance at this address{among}; see `muster instance list`"
+        )));
+    }
+    if arguments.dry_run {
+        for found in before.instances.iter().filter(|found| arguments.needs_change(found)) {
+            let action = if arguments.undo { "enable" } else { "disable" };
+            let obstacle = if found.writable { "" } else { ", but you may not change that service" };
+            server.print(&format!("would {action} {}{obstacle}", arguments.label(found)));
+        }
+    }
+    arguments.check_last_instances(&before.instances)?;
+    if !arguments.dry_run {
+        arguments.change(&before.instances).await;
+        let unknown =
+            |failure| Failure::failed(format!("the result is not known, so run it again: {failure}"));
+        arguments.report(&server.call(&request).await.map_err(unknown)?.data.instances)?;
+    }
+    if before.complete {
+        return Ok(());
+    }
+    Err(Failure::failed(
+        "the address may have more instances, in services that you may not read; pass -n with a namespace whose \
+         services you may all read",
+    ))
+}

@@ -1,0 +1,134 @@
+//! Describes a checked change, in the same way for its author and for its approvers.
+
+use super::Call;
+use crate::admission::Verdict;
+use crate::change::{Change, Edit};
+use crate::syntax::ContentSyntaxError;
+use crate::version_of;
+use muster_api::configs::{
+    BetaRule, BetaRuleKind, ChangeRefusal, ConfigSyntaxError, EditAction, EditReview, EditTarget,
+    ReviewedVersion,
+};
+use muster_core::config::{Config, ConfigKey, ConfigOp, ConfigType, GrayRule};
+use muster_protocols::http::ApiError;
+use std::collections::HashSet;
+
+pub(super) fn beta_rule(rule: &GrayRule) -> BetaRule {
+    let kind = match rule {
+        GrayRule::Beta(_) => BetaRuleKind::Addresses,
+        GrayRule::Tag(_) => BetaRuleKind::Tag,
+        GrayRule::Labels(_) => BetaRuleKind::Labels,
+    };
+    BetaRule { kind, expression: rule.expression() }
+}
+
+pub(super) fn syntax_error(error: ContentSyntaxError) -> ConfigSyntaxError {
+    ConfigSyntaxError { line: error.line, column: error.column, message: error.message }
+}
+
+pub(super) fn refusal(error: &ApiError) -> ChangeRefusal {
+    let (status, code) = (error.status().as_u16(), error.code().map(|code| code.number));
+    ChangeRefusal { status, code, message: error.text().into_owned() }
+}
+
+pub(super) fn target(key: &ConfigKey, op: &ConfigOp) -> EditTarget {
+    let action = match op {
+        ConfigOp::Promote { .. } => EditAction::Promote,
+        ConfigOp::Remove { gray: Some(_) } => EditAction::Stop,
+        ConfigOp::Remove { gray: None } => EditAction::Delete,
+        ConfigOp::Annotate { .. } => EditAction::Details,
+        _ => EditAction::Publish,
+    };
+    EditTarget {
+        action,
+        group_name: key.group().into(),
+        data_id: key.data_id().into(),
+        version: op.version(),
+    }
+}
+
+/// Returns the gray name of the version that the clients which `op` affects get now.
+pub(super) fn replaced_version(config: Option<&Config>, op: &ConfigOp) -> String {
+    let name = op.version();
+    let exists = config.is_some_and(|config| config.gray.contains_key(name.as_str()));
+    match op {
+        ConfigOp::Publish { .. } if !exists => String::new(),
+        ConfigOp::Promote { .. } => String::new(),
+        _ => name,
+    }
+}
+
+fn stored(config: Option<&Config>, name: &str) -> Option<ReviewedVersion> {
+    let version = version_of(config?, name)?;
+    Some(ReviewedVersion {
+        content: None,
+        md5: Some(version.md5.to_string()),
+        rule: config?.gray.get(name).map(|gray| beta_rule(&gray.rule)),
+        kind: version.kind.into(),
+        app_name: version.app.clone(),
+        description: version.annotations.as_ref().and_then(|notes| notes.description.clone()),
+        tags: version.tags().to_vec(),
+    })
+}
+
+/// Returns the version that `op` would write.
+fn written(config: Option<&Config>, op: &ConfigOp) -> Option<ReviewedVersion> {
+    let current = stored(config, &op.version());
+    match op {
+        ConfigOp::Publish { metadata, gray, .. } => {
+            let (kind, app_name, tags) = match current {
+                Some(current) => (current.kind, current.app_name, current.tags),
+                None => (ConfigType::default().into(), Box::default(), Vec::new()),
+            };
+            Some(ReviewedVersion {
+                content: None,
+                md5: None,
+                rule: gray.as_ref().map(beta_rule),
+                kind: metadata.kind.map_or(kind, Into::into),
+                app_name: metadata.app.clone().unwrap_or(app_name),
+                description: metadata.description.clone(),
+                tags: metadata.tags.clone().unwrap_or(tags),
+            })
+        }
+        ConfigOp::Promote { gray } => {
+            let (beta, kind) = (current?, version_of(config?, gray)?.promoted_kind(config?.formal.as_ref()));
+            let md5 = beta.md5.clone();
+            Some(ReviewedVersion { md5, rule: None, kind: kind.into(), ..stored(config, "").unwrap_or(beta) })
+        }
+        ConfigOp::Annotate { description, tags } => current.map(|current| ReviewedVersion {
+            description: description.clone().or(current.description),
+            tags: tags.clone().unwrap_or(current.tags),
+            ..current
+        }),
+        _ => None,
+    }
+}
+
+/// Describes each edit of `change` with its verdict, but without contents.
+pub(super) fn edits(call: &Call<'_>, change: &Change, verdicts: &[Verdict]) -> Vec<EditReview> {
+    let edited: HashSet<_> = change.edits.iter().map(|edit| (&edit.key, edit.op.version())).collect();
+    let describe = |(Edit { key, op, .. }, verdict): (&Edit, &Verdict)| {
+        let config = call.app.configs.index().get(key);
+        let config = config.as_deref();
+        let is_for_all =
+            !matches!(op, ConfigOp::Annotate { .. }) && op.versions().any(|name| name.is_empty());
+        let betas = config.iter().flat_map(|config| config.gray.keys()).map(ToString::to_string);
+        EditReview {
+            target: target(key, op),
+            before: stored(config, &replaced_version(config, op)),
+            after: written(config, op),
+            may_write: verdict.may_write,
+            approvers: verdict.approval.as_ref().map(|rule| rule.approvers().to_owned()),
+            refusal: verdict.refusal.as_ref().map(ToString::to_string),
+            syntax_error: verdict.syntax_error.clone().map(syntax_error),
+            findings: verdict.validation.findings.clone(),
+            skipped: verdict.validation.skipped.clone(),
+            secret: verdict.is_secret,
+            has_rules: call.app.configs.has_rules(key),
+            remaining_betas: betas
+                .filter(|name| is_for_all && !edited.contains(&(key, name.clone())))
+                .collect(),
+        }
+    };
+    change.edits.iter().zip(verdicts).map(describe).collect()
+}

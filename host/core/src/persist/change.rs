@@ -1,0 +1,164 @@
+//! Applies a list of edits atomically, at once or after its approval.
+
+use super::config::{self, Origin};
+use super::staged::StagedRows;
+use super::{Reply, Row, RowChange, RowKey, Rows, proposal, put, remove, upload};
+use crate::config::{
+    ConfigEdit, ConfigOp, EditTerms, HistoryRetention, ProposalDecision, ProposalOutcome, ProposedChange,
+    ProposedEdit,
+};
+use serde::{Deserialize, Serialize};
+
+/// An operation on a list of edits, each of another version. Their conditions refer to the state before the first.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum ChangeCommand {
+    /// Applies all edits, or none.
+    Apply(Vec<ConfigEdit>),
+    /// Stores the edits as a proposal, if they could be applied now. The first has its author, time and note.
+    Propose {
+        /// Its id.
+        id: Box<str>,
+        /// Its edits.
+        edits: Vec<ConfigEdit>,
+        /// See [`ProposedChange::bytes`].
+        bytes: u64,
+        /// The proposals of the same author that it ends.
+        replaces: Vec<Box<str>>,
+        /// The rows of ended proposals to remove, which keeps them bounded.
+        forget: Vec<RowKey>,
+    },
+    /// Ends a waiting proposal. An approval applies its edits in the name of its author.
+    Decide {
+        /// Its id.
+        id: Box<str>,
+        /// The decision.
+        decision: ProposalDecision,
+        /// History retention limits.
+        retention: HistoryRetention,
+    },
+}
+
+/// Computes the reply and the row changes for `command`.
+pub(super) fn run<R: Rows>(rows: &R, command: &ChangeCommand) -> Result<(Reply, Vec<RowChange>), R::Error> {
+    let mut staged = StagedRows::new(rows);
+    let reply = match command {
+        ChangeCommand::Apply(edits) => apply(&mut staged, edits.clone())?,
+        ChangeCommand::Propose { id, edits, bytes, replaces, forget } => {
+            for key in forget {
+                staged.stage(proposal::forget(rows, key)?);
+            }
+            match apply(&mut StagedRows::new(rows), edits.clone())? {
+                Reply::Done => propose(&mut staged, id, edits, *bytes, replaces)?,
+                rejection => rejection,
+            }
+        }
+        ChangeCommand::Decide { id, decision, retention } => decide(&mut staged, id, decision, *retention)?,
+    };
+    Ok((reply, if reply == Reply::Done { staged.into_changes() } else { Vec::new() }))
+}
+
+fn apply<R: Rows>(rows: &mut StagedRows<'_, R>, mut edits: Vec<ConfigEdit>) -> Result<Reply, R::Error> {
+    for edit in &mut edits {
+        if !edit.terms.hold_for(config::read_config(rows, &edit.key)?.as_deref()) {
+            return Ok(Reply::Conflict);
+        }
+        edit.terms.expected.clear();
+    }
+    for edit in &edits {
+        match config::edit(rows, edit, Origin::Local)? {
+            (Reply::Done, changes) => rows.stage(changes),
+            (rejection, _) => return Ok(rejection),
+        }
+    }
+    Ok(Reply::Done)
+}
+
+fn propose<R: Rows>(
+    rows: &mut StagedRows<'_, R>,
+    id: &str,
+    edits: &[ConfigEdit],
+    bytes: u64,
+    replaces: &[Box<str>],
+) -> Result<Reply, R::Error> {
+    let Some(first) = edits.first() else { return Ok(Reply::Missing) };
+    let mut new = ProposedChange {
+        id: id.into(),
+        author: first.user.clone().unwrap_or_default(),
+        ip: first.ip.clone(),
+        at: first.at,
+        comment: first.terms.comment.clone(),
+        edits: Vec::new(),
+        bytes,
+        decision: None,
+        is_slot: false,
+    };
+    if rows.get(&new.row())?.is_some() {
+        return Ok(Reply::Exists);
+    }
+    for (position, ConfigEdit { key, op, terms, .. }) in edits.iter().enumerate() {
+        let watched = op.versions().chain(terms.expected.iter().map(|seen| seen.name.to_string())).collect();
+        let (text, size) = match op {
+            ConfigOp::Publish { content, .. } => (Some(Row::Text(content.clone())), content.len() as u64),
+            ConfigOp::CommitUpload { upload: id, .. } => {
+                let Some(pending) = upload::pending(rows, *id)? else { return Ok(Reply::IncompleteUpload) };
+                rows.stage([remove(RowKey::Upload(*id))]);
+                (Some(Row::Chunked(pending.reference(*id))), pending.bytes)
+            }
+            ConfigOp::PublishPieces { .. } => return Ok(Reply::IncompleteUpload),
+            _ => (None, 0),
+        };
+        rows.stage(text.map(|text| put(new.text_row(position, key), text)));
+        let op = match op {
+            ConfigOp::Publish { md5, metadata, gray, .. }
+            | ConfigOp::CommitUpload { md5, metadata, gray, .. } => {
+                let (metadata, gray) = (metadata.clone(), gray.clone());
+                ConfigOp::Publish { content: String::new(), md5: *md5, metadata, gray, expected_md5: None }
+            }
+            op => op.clone(),
+        };
+        new.edits.push(ProposedEdit { key: key.clone(), op, size, watched });
+    }
+    for id in replaces {
+        if let Some(old) = proposal::waiting(rows, id)?.filter(|old| old.author == new.author) {
+            proposal::end(rows, *old, first, ProposalOutcome::Replaced)?;
+        }
+    }
+    proposal::write(rows, new)?;
+    Ok(Reply::Done)
+}
+
+fn decide<R: Rows>(
+    rows: &mut StagedRows<'_, R>,
+    id: &str,
+    decision: &ProposalDecision,
+    retention: HistoryRetention,
+) -> Result<Reply, R::Error> {
+    let Some(found) = proposal::waiting(rows, id)? else { return Ok(Reply::Missing) };
+    // First, so that its own edits do not supersede it.
+    proposal::write(rows, ProposedChange { decision: Some(decision.clone()), ..(*found).clone() })?;
+    let is_emergency = decision.outcome == ProposalOutcome::EmergencyApproved;
+    if !is_emergency && decision.outcome != ProposalOutcome::Approved {
+        return Ok(Reply::Done);
+    }
+    let (comment, approver) = (found.comment.clone(), decision.user.clone());
+    let terms = EditTerms { comment, approver, is_emergency, ..EditTerms::default() };
+    let mut edits = Vec::new();
+    for (position, ProposedEdit { key, mut op, .. }) in found.edits.iter().cloned().enumerate() {
+        if let ConfigOp::Publish { content, .. } = &mut op {
+            // A copy, since the proposal keeps its text and the chunks have one owner.
+            let text = match rows.get(&found.text_row(position, &key))? {
+                Some(Row::Text(text)) => Some(text),
+                Some(Row::Chunked(chunks)) => chunks.join(|key| rows.get(key))?,
+                _ => None,
+            };
+            let Some(text) = text else { return Ok(Reply::IncompleteUpload) };
+            *content = text;
+        }
+        let (user, ip) = (Some(found.author.clone()), found.ip.clone());
+        edits.push(ConfigEdit { key, op, at: decision.at, user, ip, retention, terms: terms.clone() });
+    }
+    apply(rows, edits)
+}
+
+#[cfg(test)]
+mod tests;

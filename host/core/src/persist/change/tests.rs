@@ -1,0 +1,102 @@
+use super::*;
+use crate::config::{ConfigKey, ExpectedVersion, Md5};
+use crate::persist::{Command, MAX_INLINE, MemoryRows, UploadOp};
+use crate::time::Millis;
+
+const RETENTION: HistoryRetention = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
+
+fn key(name: &str) -> ConfigKey {
+    ConfigKey::new("", "G", name)
+}
+
+fn edit(name: &str, op: ConfigOp) -> ConfigEdit {
+    let (user, terms) = (Some("ann".into()), EditTerms::default());
+    ConfigEdit { key: key(name), op, at: Millis(1), user, ip: "".into(), retention: RETENTION, terms }
+}
+
+fn publish(name: &str, text: &str) -> ConfigEdit {
+    let (md5, metadata) = (Md5([text.as_bytes()[0]; 16]), Box::default());
+    edit(name, ConfigOp::Publish { content: text.into(), md5, metadata, gray: None, expected_md5: None })
+}
+
+fn run(rows: &mut MemoryRows, command: ChangeCommand) -> Reply {
+    rows.run(&Command::ConfigChange(Box::new(command))).0
+}
+
+fn propose(rows: &mut MemoryRows, id: &str, edits: Vec<ConfigEdit>, forget: &[&str]) {
+    let forget = forget.iter().map(|id| RowKey::ProposedChange((*id).into())).collect();
+    let command = ChangeCommand::Propose { id: id.into(), edits, bytes: 0, replaces: Vec::new(), forget };
+    assert_eq!(run(rows, command), Reply::Done);
+}
+
+fn approve(rows: &mut MemoryRows, id: &str) -> Reply {
+    let decision =
+        ProposalDecision { outcome: ProposalOutcome::Approved, user: None, at: Millis(2), reason: None };
+    run(rows, ChangeCommand::Decide { id: id.into(), decision, retention: RETENTION })
+}
+
+fn content(rows: &MemoryRows, name: &str) -> Option<Row> {
+    rows.0.get(&RowKey::ConfigContent(key(name), String::new())).cloned()
+}
+
+#[test]
+fn a_rejected_edit_leaves_every_row_as_it_was() {
+    let mut rows = MemoryRows::default();
+    rows.run(&publish("b", "old").command());
+    let (before, mut stale) = (rows.clone(), publish("b", "new"));
+    stale.terms.expected.push(ExpectedVersion { name: "".into(), md5: None, rule: None });
+    let missing = edit("c", ConfigOp::Annotate { description: None, tags: None });
+    for (last, reply) in [(stale, Reply::Conflict), (missing, Reply::Missing)] {
+        assert_eq!(run(&mut rows, ChangeCommand::Apply(vec![publish("a", "new"), last])), reply);
+        assert_eq!(rows, before);
+    }
+}
+
+#[test]
+fn a_list_of_edits_writes_the_same_rows_as_its_edits_in_turn() {
+    let retention = HistoryRetention { max_bytes: 8, ..RETENTION };
+    let limited = |edit| ConfigEdit { retention, ..edit };
+    let mut together = MemoryRows::default();
+    for text in ["one", "two"] {
+        together.run(&publish("a", text).command());
+    }
+    let mut in_turn = together.clone();
+    let edits = [publish("b", "new"), edit("a", ConfigOp::Remove { gray: None })].map(limited);
+    assert_eq!(run(&mut together, ChangeCommand::Apply(edits.to_vec())), Reply::Done);
+    edits.into_iter().for_each(|edit| drop(in_turn.run(&edit.command())));
+    assert_eq!(together, in_turn);
+}
+
+#[test]
+fn only_a_real_change_supersedes_and_it_ends_the_whole_proposal() {
+    let mut rows = MemoryRows::default();
+    rows.run(&publish("a", "old").command());
+    propose(&mut rows, "1", vec![publish("a", "first"), publish("b", "first")], &[]);
+    propose(&mut rows, "2", vec![publish("a", "second")], &[]);
+    rows.run(&publish("a", "old").command());
+    assert_eq!((approve(&mut rows, "2"), approve(&mut rows, "1")), (Reply::Done, Reply::Missing));
+    assert_eq!((content(&rows, "a"), content(&rows, "b")), (Some(Row::Text("second".into())), None));
+    assert!(!rows.0.keys().any(|key| matches!(key, RowKey::WaitingChanges(_))));
+}
+
+#[test]
+fn forgetting_a_proposal_removes_its_chunks_but_not_what_it_published() {
+    let (mut rows, text) = (MemoryRows::default(), "x".repeat(MAX_INLINE + 1));
+    rows.run(&Command::Upload(UploadOp::Begin { id: 7, chunks: 1, bytes: text.len() as u64 }));
+    rows.run(&Command::Upload(UploadOp::Chunk { id: 7, number: 0, text: text.clone() }));
+    let (md5, metadata) = (Md5([1; 16]), Box::default());
+    let upload =
+        edit("a", ConfigOp::CommitUpload { upload: 7, md5, metadata, gray: None, expected_md5: None });
+    propose(&mut rows, "1", vec![upload], &[]);
+    propose(&mut rows, "2", vec![publish("b", "x")], &["1"]);
+    assert_eq!(approve(&mut rows, "1"), Reply::Done, "a waiting proposal is never forgotten");
+    propose(&mut rows, "3", vec![publish("b", "x")], &["1"]);
+    assert!(content(&rows, "a") == Some(Row::Text(text)));
+    let is_left = |row: &RowKey| match row {
+        RowKey::ConfigContent(_, name) => name.starts_with("proposal-1"),
+        row => {
+            matches!(row, RowKey::Chunk(..) | RowKey::Upload(_)) || *row == RowKey::ProposedChange("1".into())
+        }
+    };
+    assert!(!rows.0.keys().any(is_left));
+}

@@ -1,0 +1,161 @@
+//! Scopes: the services or configurations to which a rule applies.
+//!
+//! Every kind of rule has a [`Scope`]. The kinds differ only in which of several matching rules applies.
+
+use crate::ids::ServiceKey;
+use crate::wildcard::WildcardPattern;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Name {
+    text: String,
+    /// `None` if only `text` itself matches.
+    pattern: Option<WildcardPattern>,
+}
+
+impl Name {
+    pub(crate) fn matches(&self, name: &str) -> bool {
+        self.pattern.as_ref().map_or_else(|| self.text == name, |pattern| pattern.matches(name))
+    }
+}
+
+/// The alternatives for one part of a scope. Without any, everything matches.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Names(Vec<Name>);
+
+impl Names {
+    /// Matches any of `texts`, in which `*` is a wildcard.
+    pub fn patterns(texts: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        let name = |text: String| Name {
+            pattern: text.contains('*').then(|| WildcardPattern::wildcard(&text)),
+            text,
+        };
+        Self(texts.into_iter().map(Into::into).map(name).collect())
+    }
+
+    /// Matches exactly `text`, or everything without one.
+    pub fn literal(text: Option<String>) -> Self {
+        Self(text.into_iter().map(|text| Name { text, pattern: None }).collect())
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Name> {
+        self.0.iter()
+    }
+
+    /// Returns whether any name or pattern is given.
+    pub fn is_set(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Returns whether `name` matches.
+    pub fn matches(&self, name: &str) -> bool {
+        self.0.is_empty() || self.0.iter().any(|one| one.matches(name))
+    }
+
+    /// Returns the names as they were written, separated by commas.
+    pub fn text(&self) -> Option<String> {
+        self.is_set().then(|| self.0.iter().map(|name| name.text.as_str()).collect::<Vec<_>>().join(","))
+    }
+
+    /// Ranks exact names over patterns, and longer patterns over shorter ones.
+    fn precision(&self) -> usize {
+        let patterns = self.0.iter().filter(|name| name.pattern.is_some());
+        patterns.map(|name| name.text.replace('*', "").len()).min().unwrap_or(usize::MAX)
+    }
+}
+
+/// The services or configurations to which a rule applies. The default covers all.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Scope {
+    /// Namespace ids.
+    pub namespace: Names,
+    /// Groups.
+    pub group: Names,
+    /// Bare service names.
+    pub service: Names,
+    /// Service clusters.
+    pub cluster: Names,
+    /// Data ids of configurations.
+    pub data_id: Names,
+}
+
+impl Scope {
+    /// Returns whether it covers the service `key`, or some of its clusters.
+    pub fn covers_service(&self, key: &ServiceKey) -> bool {
+        self.namespace.matches(key.namespace())
+            && self.group.matches(key.group())
+            && self.service.matches(key.name())
+    }
+
+    /// Returns whether it covers `cluster` of the service `key`.
+    pub fn covers_cluster(&self, key: &ServiceKey, cluster: &str) -> bool {
+        self.covers_service(key) && self.cluster.matches(cluster)
+    }
+
+    /// Ranks the scopes of services: cluster over service over group over namespace over global; then exact names
+    /// over patterns, and longer patterns over shorter ones.
+    pub fn specificity(&self) -> ([bool; 4], [usize; 4]) {
+        let parts = [&self.cluster, &self.service, &self.group, &self.namespace];
+        (parts.map(Names::is_set), parts.map(Names::precision))
+    }
+
+    /// Formats the scope for display: `settings: group=G service=s` or `settings: everywhere`.
+    pub fn describe(&self) -> String {
+        let Self { namespace, group, service, cluster, data_id } = self;
+        let named = [
+            ("namespace", namespace),
+            ("group", group),
+            ("service", service),
+            ("cluster", cluster),
+            ("data-id", data_id),
+        ];
+        let parts: Vec<_> =
+            named.iter().filter_map(|(key, names)| Some(format!("{key}={}", names.text()?))).collect();
+        format!("settings: {}", if parts.is_empty() { "everywhere".to_owned() } else { parts.join(" ") })
+    }
+}
+
+/// What a kind of rule applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScopeTarget {
+    /// Services.
+    Services,
+    /// Configurations.
+    Configs,
+    /// Both.
+    All,
+}
+
+/// The scope of one rule.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuleScope {
+    /// Names the rule for an operator, such as `[[config.approval]] number 2`.
+    pub rule: String,
+    /// What the rule applies to.
+    pub target: ScopeTarget,
+    /// Its scope.
+    pub scope: Scope,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn exact_names_outrank_patterns_and_a_literal_star_is_no_wildcard() {
+        let of = |service| Scope { service, ..Scope::default() };
+        let ranked = [
+            Scope::default(),
+            Scope { namespace: Names::patterns(["public"]), ..Scope::default() },
+            Scope { group: Names::patterns(["*"]), ..Scope::default() },
+            of(Names::patterns(["s*"])),
+            of(Names::patterns(["shop-*"])),
+            of(Names::patterns(["shop-a"])),
+        ];
+        let shop = ServiceKey::new("", "", "shop-a");
+        assert!(ranked.iter().all(|scope| scope.covers_service(&shop)));
+        assert!(ranked.windows(2).all(|pair| pair[0].specificity() < pair[1].specificity()));
+        let literal = of(Names::literal(Some("shop-*".into())));
+        assert!(!literal.covers_service(&shop) && literal.covers_service(&ServiceKey::new("", "", "shop-*")));
+        assert!(!of(Names::patterns([""])).covers_service(&shop));
+    }
+}

@@ -1,0 +1,95 @@
+//! `/v3/admin/muster/address`: the instances of one host, in all services.
+
+use crate::http::call::Call;
+use crate::http::router::{HttpResult, Table};
+use crate::http::{long_reply, reply};
+use muster_api::naming::{AddressInstance, AddressInstances, GetAddress, InstanceState, ReadConsistency};
+use muster_core::ServiceKey;
+use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_core::instance::Instance;
+use muster_protocols::async_handler;
+use muster_protocols::http::V3;
+use std::net::Ipv6Addr;
+use std::sync::Arc;
+
+/// Maximum number of services whose overrides are read in one step of the naming loop.
+const SERVICES_PER_STEP: usize = 64;
+
+/// A service with instances at the address.
+struct FoundService {
+    key: ServiceKey,
+    instances: Vec<Arc<Instance>>,
+    available_elsewhere: usize,
+}
+
+pub(super) fn routes(table: &mut Table<'_>) {
+    table.route::<GetAddress>(V3, async_handler!(list));
+}
+
+async fn list(call: &Call<'_>) -> HttpResult {
+    let request: GetAddress = call.parse()?;
+    match request.consistency {
+        Some(ReadConsistency::Strong) => call.app.naming.read_barrier().await?,
+        Some(ReadConsistency::Local) | None => call.app.lists.ensure_all_current()?,
+    }
+    let searched =
+        ResourceRef::all_in(ResourceKind::Services, request.namespace_id.as_deref().unwrap_or("*"));
+    let complete = call.principal.allows(Action::Read, &searched);
+    let (published, principal) = (call.app.naming.published().clone(), call.principal.clone());
+    let search = move || {
+        let GetAddress { ip, port, namespace_id, .. } = request;
+        // An IPv6 address has several spellings.
+        let ipv6 = ip.parse::<Ipv6Addr>().ok();
+        let is_here = |instance: &Instance| {
+            port.is_none_or(|port| port == instance.port)
+                && (instance.ip.eq_ignore_ascii_case(&ip)
+                    || (ipv6.is_some() && instance.ip.parse().ok() == ipv6))
+        };
+        let mut found = Vec::new();
+        for service in published.all() {
+            let (key, all) = (&service.snapshot.key, &service.snapshot.instances);
+            let instances: Vec<_> = all.iter().filter(|one| is_here(one)).cloned().collect();
+            if !instances.is_empty()
+                && namespace_id.as_ref().is_none_or(|id| id == key.namespace())
+                && principal.allows(Action::Read, &key.into())
+            {
+                let available_elsewhere =
+                    all.iter().filter(|one| one.enabled && one.healthy && !is_here(one)).count();
+                found.push(FoundService { key: key.clone(), instances, available_elsewhere });
+            }
+        }
+        found.sort_unstable_by(|left, right| left.key.cmp(&right.key));
+        found
+    };
+    let found = call.app.lists.catalog().offload(&long_reply::caller(call), search).await?;
+    let mut instances = Vec::new();
+    for services in found.chunks(SERVICES_PER_STEP) {
+        let keys: Vec<_> = services.iter().map(|service| service.key.clone()).collect();
+        let overridden = call
+            .app
+            .naming
+            .step(move |naming, _| {
+                keys.iter().map(|key| naming.overridden_instances(key)).collect::<Vec<_>>()
+            })
+            .await?;
+        for (service, overridden) in services.iter().zip(overridden) {
+            let key = &service.key;
+            instances.extend(service.instances.iter().map(|instance| {
+                let overridden = overridden.get(&instance.metadata_id());
+                AddressInstance {
+                    namespace_id: key.namespace().to_owned(),
+                    group_name: key.group().to_owned(),
+                    service_name: key.name().to_owned(),
+                    writable: call.principal.allows(Action::Write, &key.into()),
+                    available_elsewhere: service.available_elsewhere,
+                    instance: InstanceState {
+                        registered: overridden.map(|one| (&*one.registered).into()),
+                        overrides: Some(overridden.map(|one| (&one.overrides).into()).unwrap_or_default()),
+                        ..InstanceState::from(&**instance)
+                    },
+                }
+            }));
+        }
+    }
+    long_reply::json(call, instances.len(), reply::enveloped(AddressInstances { complete, instances })).await
+}

@@ -1,0 +1,66 @@
+//! Warns of rules that cannot work as they were written.
+
+use muster_access::AccessControl;
+use muster_api::members::CodedFinding;
+use muster_config::ConfigService;
+use muster_core::scope::{RuleScope, ScopeTarget};
+use muster_core::unmatched::{Inventory, Unmatched};
+use muster_registry::filters::FilterBinder;
+use muster_settings::CurrentSettings;
+
+/// Compares the rules of this node with its data.
+#[derive(Clone)]
+pub(crate) struct RuleChecker {
+    pub(crate) settings: CurrentSettings,
+    pub(crate) configs: ConfigService,
+    pub(crate) binder: FilterBinder,
+    pub(crate) access: AccessControl,
+}
+
+fn warning(code: &str, what: String, advice: impl Into<String>) -> CodedFinding {
+    CodedFinding { code: code.into(), what, advice: advice.into() }
+}
+
+impl RuleChecker {
+    /// Returns the warnings, in time linear in the number of services and configurations.
+    pub(crate) fn warnings(&self) -> Vec<CodedFinding> {
+        let settings = self.settings.load_full();
+        let (mut warnings, mut scopes) = (Vec::new(), settings.scopes.clone());
+        for (rule, position) in settings.config.approval.0.iter().zip(1..) {
+            if !self.access.is_role_assigned(&rule.approvers) {
+                warnings.push(warning(
+                    "rule-without-approvers",
+                    format!(
+                        "nobody has the role of the approvers in [[config.approval]] number {position}, so only \
+                         administrators can approve"
+                    ),
+                    "correct `approvers`, or run `muster role assign`",
+                ));
+            }
+        }
+        for (plugin, binding) in self.binder.desired.filter_bindings() {
+            let rule = format!("a binding of the filter {plugin}");
+            if binding.scope.has_star() && !binding.has_patterns {
+                warnings.push(warning(
+                    "rule-unmatched",
+                    format!("{rule} was stored by an earlier release, so its * is not a wildcard"),
+                    "see `muster plugin filters`; bind it again once all members are upgraded, or unbind it",
+                ));
+            } else {
+                scopes.push(RuleScope {
+                    rule,
+                    target: ScopeTarget::Services,
+                    scope: binding.effective_scope(),
+                });
+            }
+        }
+        if !scopes.is_empty() {
+            let services = self.binder.naming.published().all();
+            let services = services.iter().map(|service| service.snapshot.clone()).collect();
+            let unmatched = Inventory { services, ..self.configs.inventory() }.unmatched(&scopes);
+            let to_warning = |Unmatched { what, advice, .. }| warning("rule-unmatched", what, advice);
+            warnings.extend(unmatched.into_iter().map(to_warning));
+        }
+        warnings
+    }
+}

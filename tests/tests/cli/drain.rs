@@ -1,0 +1,60 @@
+//! `muster instance drain`.
+
+use super::approval::muster;
+use super::naming::{exits, prints, unchecked};
+use muster_tests::login::{UserSession, start_with_auth};
+use muster_tests::{Config, Node};
+
+/// Returns the addresses that a consumer gets.
+fn listed(node: &Node, query: &str) -> Vec<String> {
+    let list = node.get(format!("/nacos/v1/ns/instance/list?serviceName={query}")).json();
+    let hosts = list["hosts"].as_array().expect("hosts").iter();
+    hosts.map(|host| format!("{}:{}", host["ip"].as_str().expect("an ip"), host["port"])).collect()
+}
+
+#[test]
+fn a_host_is_drained_in_all_namespaces_and_restored() {
+    let node = unchecked(Config::new());
+    for instance in
+        ["web 127.0.0.5:80", "web 127.0.0.50:80", "web 127.0.0.5:81 --disabled", "db 127.0.0.5:90 -n prod"]
+    {
+        exits(&node, 0, &format!("instance register {instance}"));
+    }
+    let all = || [listed(&node, "web"), listed(&node, "db&namespaceId=prod")].concat();
+    let before = all();
+    assert_eq!(before.len(), 3);
+    prints(&node, 1, "instance drain 127.0.0.6", "no instance");
+    prints(&node, 2, "instance drain 127.0.0.5:x", "HOST:PORT");
+    prints(
+        &node,
+        1,
+        "instance drain 127.0.0.5",
+        "no healthy instance left: db (group DEFAULT_GROUP, namespace prod).",
+    );
+    prints(&node, 0, "instance drain 127.0.0.5 --force --dry-run", "would disable 127.0.0.5:80 in web");
+    assert_eq!(all(), before);
+
+    prints(&node, 0, "instance drain 127.0.0.5:80", "1 of 1 at 127.0.0.5 are disabled");
+    prints(&node, 0, "instance drain 127.0.0.5 --force", "3 of 3 at 127.0.0.5 are disabled");
+    assert_eq!(all(), ["127.0.0.50:80"]);
+    let output = exits(&node, 0, "instance drain 127.0.0.5 --undo");
+    assert!(output.contains("127.0.0.5:81 in web stays disabled") && output.contains("2 of 3 "), "{output}");
+    assert_eq!(all(), before);
+}
+
+#[test]
+fn a_partial_drain_is_a_failure() {
+    let node = start_with_auth(Config::new().text("health", "first-delay", "1h"));
+    let admin = UserSession::admin(&node);
+    for service in ["a", "b", "c", "hidden -n prod"] {
+        muster(&admin, 0, &format!("instance register {service} 127.0.0.5:80"), "registered");
+    }
+    let rights = [("public:*:*", "r"), ("public:*:naming/a", "w"), ("public:*:naming/c", "w")];
+    let dana = admin.create_user("dana", &rights);
+    let drain = "instance drain 127.0.0.5 --force";
+    let output = muster(&dana, 1, drain, "1 of 3 were not disabled:\n127.0.0.5:80 in b");
+    assert!(output.contains("disabled 127.0.0.5:80 in c") && !output.contains("hidden"), "{output}");
+    admin.grant("all", "dana", &[("public:*:*", "w")]);
+    muster(&dana, 1, drain, "services that you may not read");
+    muster(&dana, 0, &format!("{drain} -n public"), "3 of 3 ");
+}
