@@ -132,7 +132,7 @@ impl<'a> Oracle<'a> {
 
     /// Samples the proxy. It may be down, but must not fail a read that a member could serve.
     pub(super) fn watch_proxy(&self) {
-        let read = format!("{CONFIGS}&dataId={}", LISTENED[1]);
+        let read = format!("{CONFIGS}&dataId={}", LISTENED[0]);
         if let Ok(reply) = send(&self.site.pipeline, &self.site.proxy, "GET", &read) {
             let is_served = reply.status == 200 && version_of(&reply.body).is_some();
             self.record(ensure(is_served, || {
