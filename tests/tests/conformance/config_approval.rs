@@ -96,6 +96,12 @@ fn a_proposal_is_invisible_until_a_second_person_approves_it() {
     for text in ["proposal for configuration public/G/a", "emergency-approved", "outage", "too large"] {
         assert!(audit.contains(text), "{text}: {audit}");
     }
+
+    admin.send("POST", "/nacos/v3/admin/core/namespace?namespaceId=ns-7&namespaceName=Production").data();
+    let edits = [publish("a", "x"), publish("b", "x")];
+    post_json(&admin, CHANGE, &json!({"namespaceId": "ns-7", "edits": edits, "propose": true})).data();
+    let summary = hook.wait_until(|event| event["fields"]["edits"] == "2")["summary"].to_string();
+    assert!(summary.contains("configuration a (Production/G) and 1 more was proposed"), "{summary}");
 }
 
 #[test]

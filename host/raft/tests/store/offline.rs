@@ -118,7 +118,7 @@ async fn export_has_one_line_per_row() {
         "proposal",
     ];
     assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 30 + 14);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 35 + 14);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
