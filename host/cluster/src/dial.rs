@@ -10,7 +10,7 @@ use super::secure::{self, HandshakeError, PeerHello, SessionReader, SessionWrite
 use muster_base::member::PORT_OFFSET;
 use muster_core::cluster::fitness::Standing;
 use muster_core::cluster::{MemberState, NodeId};
-use muster_raft::{IdentityError, PeerGuard, RaftGroupId};
+use muster_raft::{IdentityError, IdentityRejection, JoinState, PeerGuard, RaftGroupId};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
@@ -59,7 +59,7 @@ impl ClusterHub {
         let timed_out = |_| DialError::other(format!("connection timed out after {CONNECT_TIMEOUT:?}"));
         let session = timeout(CONNECT_TIMEOUT, self.connect(address)).await.map_err(timed_out)??;
         let hello = session.0.clone();
-        self.ensure_same_group(&hello)?;
+        self.ensure_same_group(&hello).inspect_err(|_| self.yield_to_recovered_member(&hello))?;
         let is_own_id = hello.id == self.options().id.0;
         if is_own_id && hello.incarnation != self.incarnation() {
             return Err(DialError::other(
@@ -87,6 +87,16 @@ impl ClusterHub {
     fn ensure_same_group(&self, hello: &PeerHello) -> Result<(), ConnectFailure> {
         let is_foreign = self.is_foreign(hello.claim.as_ref().and_then(|claim| claim.group));
         if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }
+    }
+
+    /// Keeps this node from reviving its group if the listed node that sent `hello`, of another group, used to be a
+    /// member of it. Only `muster raft recover` leads there, and the operator has then given this group up.
+    fn yield_to_recovered_member(&self, hello: &PeerHello) {
+        let (members, address) = (self.store().status().members, to_raft_address(&hello.address));
+        let was_member = members.iter().any(|member| member.id == hello.id && member.address == address);
+        if was_member && *self.store().join_state().borrow() != JoinState::CaughtUp {
+            self.store().on_rejected(hello.id, IdentityRejection::Outdated);
+        }
     }
 
     /// Returns whether this node would join the group of a peer that its member list does not lead to, such as

@@ -255,7 +255,18 @@ impl Store {
     /// Returns the current Raft status.
     pub fn status(&self) -> RaftStatus {
         let silence = self.0.context.node_state.since_leader_contact();
-        RaftStatus::new(&self.0.engine.load().metrics.borrow(), silence)
+        let engine = self.0.engine.load();
+        let mut status = RaftStatus::new(&engine.metrics.borrow(), silence);
+        if status.role == RaftRole::Leader && status.members.len() > 1 && engine.elections.is_disk_stalled() {
+            // It has stopped sending heartbeats, so the others have no leader either.
+            status.leader = None;
+        }
+        status
+    }
+
+    /// Returns whether a write to the log has been in progress for several seconds.
+    pub fn is_disk_stalled(&self) -> bool {
+        self.0.engine.load().elections.is_disk_stalled()
     }
 
     /// Waits for a permanent failure, after which the node should stop. Failures that reopening the file

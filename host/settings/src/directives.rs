@@ -215,7 +215,7 @@ mod tests {
         assert_eq!(read("muster_raft::db::open=warn").unwrap(), "muster_raft::storage::db::open=warn");
         assert_eq!(read("muster::rollout=debug").unwrap(), "muster_rollout=debug");
         assert!(read("muster_registry=debug").unwrap().contains("muster_rollout=debug"));
-        assert_eq!(read("muster_raft=debug").unwrap(), "muster_raft=debug");
+        assert_eq!(read("muster_config=debug").unwrap(), "muster_config=debug");
     }
 
     #[test]

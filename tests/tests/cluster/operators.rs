@@ -6,7 +6,8 @@ use muster_tests::observe::{
     wait_for_leader,
 };
 use muster_tests::process::Process;
-use muster_tests::{Cluster, Config, Node, name};
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, Config, Node, name, never};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
@@ -91,15 +92,21 @@ fn cluster_recovers_from_permanent_quorum_loss() {
     assert_eq!((&alone["role"], alone["members"].as_array().map(Vec::len)), (&json!("leader"), Some(1)));
     assert!(alone["group"].is_string() && alone["group"] != before["group"], "{alone}");
 
-    // A new node can join; a former member with its old data cannot.
+    // A new node can join; former members with their old data cannot, nor revive their group.
     cluster.grow(4);
     cluster.wait_all_ready();
     wait_for_leader(&cluster, 2);
     register(cluster.node(3), &service, 4);
     wait_all_list_ports(&cluster, &service, &[1, 2, 3, 4], SHORT_TIMEOUT);
-    cluster.revive(0);
-    wait_for_fitness(cluster.node(0), "refused");
-    assert_withdrawn(cluster.node(0));
+    for former in [0, 1] {
+        cluster.revive(former);
+        wait_for_fitness(cluster.node(former), "refused");
+    }
+    never(Duration::from_secs(3), || {
+        let leaders = [0, 1].map(|former| status(cluster.node(former))["role"] == "leader");
+        ensure(leaders == [false; 2], || format!("{leaders:?}"))
+    });
+    [0, 1].into_iter().for_each(|former| assert_withdrawn(cluster.node(former)));
     register(cluster.node(3), &service, 5);
     assert_eq!(status(cluster.node(0))["group"], before["group"]);
     assert_eq!(status(cluster.node(2))["members"].as_array().map(Vec::len), Some(2));

@@ -12,9 +12,9 @@ use serde::{Deserialize, Serialize};
 
 /// Age of the oldest missing entry below which a stale member has caught up. Under load it is never zero.
 const CAUGHT_UP_WITHIN: Millis = Millis::from_secs(5);
-/// How long the report of a fit member counts. It outlasts an election, during which no member is fit.
-const FIT_PEER_TTL: Millis = Millis::from_secs(5);
-/// Time that a member has to catch up after it first hears of a fit one, as when a partition ends.
+/// How long the report of a better member counts. It outlasts an election, during which no member is fit.
+const BETTER_PEER_TTL: Millis = Millis::from_secs(5);
+/// Time that a member has to catch up after it first hears of a better one, as when a partition ends.
 const CATCH_UP_GRACE: Millis = Millis::from_secs(3);
 /// Time without a quorum after which a restarted member stops waiting for one, and is isolated.
 const START_PATIENCE: Millis = Millis::from_secs(15);
@@ -170,6 +170,8 @@ pub struct Observation {
     pub committed: u64,
     /// Whether another member has reported that it is fit since the previous observation.
     pub heard_fit_peer: bool,
+    /// The highest index that a ready member has reported since the previous observation; 0 if none has.
+    pub served_by_peer: u64,
     /// Whether it lacks a key that a stored secret needs and another member has.
     pub lacks_key: bool,
     /// The number of listed members, including itself.
@@ -208,11 +210,11 @@ impl Streak {
 pub struct FitnessTracker {
     backlog: Backlog,
     is_stale: bool,
-    fit_peer_heard_at: Option<Millis>,
-    with_fit_peer: Streak,
-    /// The member has no leader although another has.
+    better_peer_heard_at: Option<Millis>,
+    with_better_peer: Streak,
+    /// The member has no leader, and a better member is known.
     left_out: Streak,
-    /// Neither the member nor any that it hears has a leader.
+    /// The member has no leader, and no better member is known.
     alone: Streak,
 }
 
@@ -220,22 +222,24 @@ impl FitnessTracker {
     /// Returns the fitness after `seen`. `now` is monotonic.
     pub fn observe(&mut self, now: Millis, seen: &Observation) -> Fitness {
         let Observation { data, has_quorum, .. } = *seen;
-        self.fit_peer_heard_at = seen.heard_fit_peer.then_some(now).or(self.fit_peer_heard_at);
-        let has_fit_peer = self.fit_peer_heard_at.is_some_and(|at| now.since(at) <= FIT_PEER_TTL);
-        let had_time_to_catch_up = self.with_fit_peer.observe(now, has_fit_peer) >= CATCH_UP_GRACE;
-        let has_stopped_waiting = self.alone.observe(now, !has_quorum && !has_fit_peer) >= START_PATIENCE;
+        // Even without a quorum, a member that serves newer data is better: clients must not go back in time.
+        let heard_better_peer = seen.heard_fit_peer || seen.served_by_peer > seen.applied;
+        self.better_peer_heard_at = heard_better_peer.then_some(now).or(self.better_peer_heard_at);
+        let has_better_peer = self.better_peer_heard_at.is_some_and(|at| now.since(at) <= BETTER_PEER_TTL);
+        let had_time_to_catch_up = self.with_better_peer.observe(now, has_better_peer) >= CATCH_UP_GRACE;
+        let has_stopped_waiting = self.alone.observe(now, !has_quorum && !has_better_peer) >= START_PATIENCE;
         let behind_for = self.backlog.observe(now, seen.applied, seen.committed);
-        let behind_for = behind_for.max(self.left_out.observe(now, !has_quorum && has_fit_peer));
+        let behind_for = behind_for.max(self.left_out.observe(now, !has_quorum && has_better_peer));
         self.is_stale = behind_for >= if self.is_stale { CAUGHT_UP_WITHIN } else { STALE_AFTER };
         let unfit = match data {
-            DataState::Damaged => Some((Defect::Damaged, has_fit_peer)),
+            DataState::Damaged => Some((Defect::Damaged, has_better_peer)),
             DataState::Refused => Some((Defect::Refused, true)),
             DataState::Removed => Some((Defect::Removed, true)),
             _ if seen.is_outsider() => Some((Defect::Refused, true)),
             DataState::Missing => Some((Defect::Starting, seen.members > 1)),
             _ if self.is_stale => Some((Defect::Stale, had_time_to_catch_up)),
             DataState::Loaded if !has_stopped_waiting => Some((Defect::Starting, had_time_to_catch_up)),
-            _ if seen.lacks_key => Some((Defect::MissingKey, has_fit_peer)),
+            _ if seen.lacks_key => Some((Defect::MissingKey, has_better_peer)),
             DataState::Loaded | DataState::CaughtUp => None,
         };
         Fitness {

@@ -141,8 +141,12 @@ impl ElectionDriver {
 
     /// Returns whether this leader should keep its leadership.
     fn may_lead(&self) -> bool {
-        let stalled = self.log.current_write_duration().is_some_and(|since| since > MAX_DISK_STALL);
-        !stalled && !has_lost_quorum(&self.metrics.borrow())
+        !self.is_disk_stalled() && !has_lost_quorum(&self.metrics.borrow())
+    }
+
+    /// Returns whether Raft is blocked on the disk. Its metrics do not change meanwhile.
+    pub(crate) fn is_disk_stalled(&self) -> bool {
+        self.log.current_write_duration().is_some_and(|since| since > MAX_DISK_STALL)
     }
 
     fn send_heartbeats(&self, heartbeats: &mut JoinSet<()>, term: u64) {

@@ -11,6 +11,9 @@ pub struct ProgressReport {
     /// Whether it is fit.
     #[serde(rename = "is_current")]
     pub is_fit: bool,
+    /// The index that it serves to clients; 0 if it is not ready, or runs a release that does not say.
+    #[serde(default)]
+    pub served: u64,
 }
 
 /// Combines the reports of the other members.
@@ -22,11 +25,13 @@ impl PeerProgress {
         let mut best = self.0.lock();
         best.applied = best.applied.max(report.applied);
         best.is_fit |= report.is_fit;
+        best.served = best.served.max(report.served);
     }
 
     /// Returns what was recorded since the last call. The highest index is kept, since it stays committed.
     pub(crate) fn take(&self) -> ProgressReport {
         let mut best = self.0.lock();
-        ProgressReport { applied: best.applied, is_fit: std::mem::take(&mut best.is_fit) }
+        let kept = ProgressReport { applied: best.applied, ..ProgressReport::default() };
+        std::mem::replace(&mut best, kept)
     }
 }

@@ -58,14 +58,19 @@ impl Store {
         self.fitness().lag() == Lag::Withdrawn
     }
 
-    /// Returns the highest index that another member has applied, and whether one has reported that it is fit since
-    /// the last call.
+    /// Returns the highest index that another member has applied, and the best of the rest that members have reported
+    /// since the last call.
     pub fn take_peer_progress(&self) -> ProgressReport {
         self.0.context.node_state.peer_progress().take()
     }
 
     pub(super) fn progress_report(&self) -> ProgressReport {
-        ProgressReport { applied: self.status().last_applied.unwrap_or(0), is_fit: self.fitness().is_fit() }
+        let (applied, fitness) = (self.status().last_applied.unwrap_or(0), self.fitness());
+        ProgressReport {
+            applied,
+            is_fit: fitness.is_fit(),
+            served: if fitness.is_ready() { applied } else { 0 },
+        }
     }
 
     /// Exchanges progress with all other members now.
@@ -83,7 +88,7 @@ impl Store {
                 if let Ok(RaftResponse::Heartbeat(report)) = response {
                     // Older releases do not say whether they are fit, but a leader is.
                     let is_fit = report.is_current.unwrap_or(leader == Some(id));
-                    let report = ProgressReport { applied: report.applied.unwrap_or(0), is_fit };
+                    let report = ProgressReport { applied: report.applied.unwrap_or(0), is_fit, served: 0 };
                     context.node_state.peer_progress().record_report(report);
                 }
             };

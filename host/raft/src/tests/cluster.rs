@@ -444,6 +444,29 @@ async fn short_disk_stall_causes_no_election() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_whose_disk_hangs_reports_no_leader_even_if_none_replaces_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let network = MemoryNetwork::default();
+    let [leader, follower, stopped] = start_three(&network, directory.path()).await;
+    wait_for_leadership(&leader).await;
+    stopped.stop(&network).await;
+    let (db, store) = (leader.store.0.context.db.clone(), leader.store.clone());
+    let (has_begun, begun) = tokio::sync::oneshot::channel();
+    let stalled = tokio::task::spawn_blocking(move || {
+        db.write(redb::Durability::None, |_| {
+            has_begun.send(()).unwrap();
+            std::thread::sleep(Duration::from_secs(5));
+            Ok((store.status().leader, store.is_writable()))
+        })
+    });
+    begun.await.unwrap();
+    let _ = leader.store.propose(Command::DeleteService { service: ServiceKey::new("", "", "none") }).await;
+    assert_eq!(stalled.await.unwrap().unwrap(), (None, Err(ProposeError::NoLeader)));
+    leader.stop(&network).await;
+    follower.stop(&network).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn member_that_cannot_apply_entries_learns_of_them_and_acknowledges_no_write() {
     let directory = tempfile::tempdir().unwrap();
     let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());

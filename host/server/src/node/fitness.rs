@@ -73,6 +73,7 @@ impl FitnessMonitor {
             applied: raft.last_applied.unwrap_or(0),
             committed: peers.applied,
             heard_fit_peer: peers.is_fit,
+            served_by_peer: peers.served,
             lacks_key,
             members: self.roster.len(),
             rejected_by: self.links.as_ref().map(MemberLinks::rejections).unwrap_or_default(),
@@ -99,7 +100,10 @@ impl FitnessMonitor {
         self.status.data_fresh.set(unless(fitness.is_fresh()).or(no_leader));
         self.status.data_current.set(unless(fitness.is_current()));
         self.status.data_loaded.set(not_loaded.or_else(|| unless(!fitness.is_withdrawn)));
-        self.status.writes_possible.set(unwritable_reason(self.store.is_writable().err(), &raft).or(stale));
+        let is_stalled = !fitness.has_quorum && self.store.is_disk_stalled();
+        let stalled = is_stalled.then(|| "no leader, and its disk does not complete a write".to_owned());
+        let unwritable = stalled.or_else(|| unwritable_reason(self.store.is_writable().err(), &raft));
+        self.status.writes_possible.set(unwritable.or(stale));
         self.status.set_fitness(fitness);
     }
 

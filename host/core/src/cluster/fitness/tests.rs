@@ -25,6 +25,7 @@ fn at(applied: u64, committed: u64) -> Observation {
         applied,
         committed,
         heard_fit_peer: true,
+        served_by_peer: 0,
         lacks_key: false,
         members: 3,
         rejected_by: Vec::new(),
@@ -71,6 +72,18 @@ fn unfit_member_serves_on_while_no_other_is_fit() {
         history(|second| hearing(second, alone(DataState::Damaged))),
         "0: damaged withdrawn, 35: damaged unready, 60: damaged withdrawn"
     );
+}
+
+#[test]
+fn stale_member_stays_withdrawn_beside_an_isolated_one_with_newer_data() {
+    let seen = |served_by_peer| {
+        move |second| match second {
+            0..30 => at(5, 7),
+            _ => Observation { committed: 7, served_by_peer, ..alone(DataState::CaughtUp) },
+        }
+    };
+    assert_eq!(history(seen(6)), "0: fit, 15: stale withdrawn");
+    assert_eq!(history(seen(5)), "0: fit, 15: stale withdrawn, 35: stale");
 }
 
 #[test]

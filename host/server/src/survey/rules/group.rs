@@ -5,6 +5,7 @@ use crate::survey::cluster::ClusterSurvey;
 use crate::survey::problem::{Finding, Problem, Subject};
 use muster_api::members::RaftMember;
 use muster_api::overview::ProblemCode as Code;
+use muster_cluster::raft_address;
 use muster_core::cluster::NodeId;
 use std::collections::BTreeMap;
 
@@ -46,6 +47,13 @@ pub(super) fn problems(survey: &ClusterSurvey) -> Vec<Problem> {
 }
 
 fn unlisted(survey: &ClusterSurvey, RaftMember { id, address, .. }: &RaftMember) -> Problem {
+    let is_replaced =
+        survey.members.iter().any(|member| raft_address(&member.listed.ip, member.listed.port) == *address);
+    if is_replaced && !survey.quorum().available {
+        let what = format!("{id} belongs to the Raft group, but the node at {address} runs without its data");
+        let advice = "start it with its data directory; if that is lost, see \"Recover from the loss of a quorum\" in the manual";
+        return Problem::of_member(Code::MemberUnlisted, address, what, advice);
+    }
     let advice = if survey.comparison.reached.contains(&NodeId(*id)) {
         "other members are in contact with it: add it to this member's list, and check that its name resolves correctly".into()
     } else if survey.quorum().available {

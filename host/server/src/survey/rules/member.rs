@@ -66,9 +66,15 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
             .with_since(member.last_report())
             .with_detail(Some(reason));
     }
+    // Only if every member of the group is accounted for, since this one may be listed under another name.
+    let is_another =
+        |voter| survey.members.iter().any(|other| other.listed.address != *name && other.is(voter));
+    let is_outside_group = survey.group().iter().all(is_another);
     // Removing a member takes a quorum, and is wrong for one that runs.
     let advice = if member.listed.id.is_some_and(|id| survey.comparison.reached.contains(&id)) {
         format!("{START}; if it runs, check the network between it and this member")
+    } else if survey.quorum().available && is_outside_group {
+        "it is not in the Raft group: start it with an empty data directory, or remove it from the member list".into()
     } else if survey.quorum().available {
         format!(
             "{START}; if it is permanently lost, remove it from the member list and run `muster raft remove`"
