@@ -3,13 +3,14 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from '@playwright/test';
 import { api, button, Config, editor, review, typeContent } from './support/configs';
-import { test as base, expect, expectAccessible, MARKUP, row, screenshot, unique } from './support/fixtures';
+import { test as base, confirm, expect, expectAccessible, MARKUP, row, screenshot, unique } from './support/fixtures';
 import { type Node, startNode } from './support/node';
 
 const PASSWORD = 'a long password';
 const SETTINGS = [
   'config.approval = [{ namespace = "prod", approvers = "owners", exempt = ["nacos"] }]',
-  'validator = [{ plugin = "json-schema", namespace = "test", rules = "SCHEMAS/{data-id}.json", mode = "refuse" }]',
+  'validator = [{ plugin = "json-schema", namespace = "test", rules = "SCHEMAS/{data-id}.json", mode = "refuse" },',
+  '  { plugin = "json-schema", namespace = "prod", rules = "SCHEMAS/{data-id}.json" }]',
 ];
 
 const test = base.extend<object, { node: Node }>({
@@ -27,13 +28,14 @@ const test = base.extend<object, { node: Node }>({
   baseURL: ({ node }, use) => use(node.url),
 });
 
-test.use({ user: null });
+// The preview of an import learns from a refusal that it needs approval.
+test.use({ user: null, expectedErrors: /400.*\/import/, viewport: { width: 1366, height: 768 } });
 
 function signIn(page: Page, username: string): Promise<unknown> {
   return api(page, 'POST', 'auth/session', { username, password: PASSWORD });
 }
 
-test('a proposal reaches no client until a second user approves the text that they read', async ({
+test('an approver sees what the author saw, a rejected text is proposed again, and other changes are proposed too', async ({
   page,
   browser,
   baseURL,
@@ -41,6 +43,8 @@ test('a proposal reaches no client until a second user approves the text that th
   test.slow();
   await signIn(page, 'nacos');
   const config = await new Config(page, 'prod', `${unique('orders')}.yaml`).publish('pool: 10\n');
+  const schema = JSON.stringify({ properties: { pool: { maximum: 100 } } });
+  await new Config(page, 'prod', `${config.name}.json`).publish(schema, { groupName: 'SCHEMAS', type: 'json' });
   const [lee, kim] = [unique('lee'), unique('kim')];
   for (const [username, role] of [
     [lee, lee],
@@ -50,50 +54,106 @@ test('a proposal reaches no client until a second user approves the text that th
     await api(page, 'POST', 'auth/role', { username, role });
   }
   await api(page, 'POST', 'auth/permission', { role: lee, resource: 'prod:*:*', action: 'rw' });
-  await api(page, 'POST', 'auth/permission', { role: 'owners', resource: `prod:*:config/${config.name}`, action: 'r' });
-  const approve = (on: Page) => button(on, 'Approve and publish to everyone in prod');
-  async function propose(content: string): Promise<void> {
-    await typeContent(page, content);
-    await button(page, 'Review and publish').click();
-    await expect(button(review(page), /^Publish/)).toHaveCount(0);
-    await page.getByLabel('Comment').fill(MARKUP);
-    await button(page, 'Request approval for everyone in prod').click();
-    await expect(approve(page)).toBeDisabled();
-  }
+  await api(page, 'POST', 'auth/permission', {
+    role: 'owners',
+    resource: `prod:*:config/${config.name}*`,
+    action: 'r',
+  });
+  const proposal = (on: Page) => on.getByRole('region', { name: 'Proposal' });
+  const approve = (on: Page) => button(on, /^Approve and /);
+  const findings = /10 → 2000.*Line 1: pool: .*100.*line endings change to CRLF/;
   await signIn(page, lee);
   await config.open();
-  await propose('pool: 20\n');
+  await typeContent(page, 'pool: 2000\n');
+  await page.getByLabel('Line ending').selectOption('CRLF');
+  await button(page, 'Review and publish').click();
+  await expect(review(page)).toContainText(findings);
+  await expect(button(review(page), /^Publish/)).toHaveCount(0);
+  await page.getByLabel('Continue despite the errors').check();
+  await page.getByLabel('Comment').fill(MARKUP);
+  await button(page, 'Request approval for everyone in prod').click();
+  await expect(approve(page)).toBeDisabled();
 
-  const approver = await browser.newPage({ baseURL });
+  const approver = await browser.newPage({ baseURL, viewport: { width: 360, height: 740 } });
   await signIn(approver, kim);
   await approver.goto('#/configs?ns=prod');
-  await expect(row(approver, config.name)).toContainText('Waiting for approval');
-  await row(approver, config.name).getByRole('link').click();
-  await approver.getByRole('link', { name: 'Review the proposal' }).click();
-  await expect(approver.getByRole('region', { name: 'Waiting for approval' })).toContainText(/10 → 20/);
-  await expectAccessible(approver);
-  await screenshot(approver, 'config-proposal');
-
-  await button(page, 'Edit the proposal').click();
-  await expect(page.getByText('Draft, not published')).toBeVisible();
-  await propose('pool: 2000\n');
-  await expect(approver.getByText('The proposal was replaced')).toBeVisible();
-  await expect(approve(approver)).toBeHidden();
-  await button(approver, 'Show the new proposal').click();
-  await expect(editor(approver)).toContainText('pool: 2000');
-  await approver.getByLabel('Reason').fill('too large');
+  await expect(row(approver, 'Waiting for approval')).toContainText(config.name);
+  await approver.getByRole('link', { name: '1 proposal is waiting for approval' }).click();
+  await row(approver, 'Waiting for you').getByRole('link').click();
+  await expect(proposal(approver)).toContainText(findings);
+  await expect(approve(approver)).toBeDisabled();
+  await expect(approve(approver)).toBeInViewport();
+  await screenshot(approver, 'proposal-phone');
+  await expectAccessible(page);
+  await screenshot(page, 'proposal');
   await button(approver, 'Reject').click();
-  await expect(page.getByRole('main')).toContainText(new RegExp(`${kim} rejected the proposal.*too large`));
+  await approver.getByLabel('Reason').fill('too large');
+  await confirm(approver, 'Reject');
+  await expect(proposal(page)).toContainText(new RegExp(`Rejected by ${kim}.*too large`));
 
-  await page.getByRole('link', { name: 'Content', exact: true }).click();
-  await propose('pool: 30\n');
-  await button(approver, 'Show the new proposal').click();
-  expect(await config.receivedAt('127.0.6.41')).toBe('pool: 10\n');
-  await approve(approver).click();
-  await expect(page.getByText(`${kim} approved the proposal`)).toBeVisible();
-  expect(await config.receivedAt('127.0.6.41')).toBe('pool: 30\n');
-  await page.getByRole('link', { name: /^History/ }).click();
-  await expect(page.locator('[data-row]').first()).toContainText(`${MARKUP}${lee} · approved by ${kim}`);
+  /** Opens the author's new proposal as a link to it would, and approves it. */
+  async function approveIt(shows: RegExp): Promise<void> {
+    await expect(proposal(page)).toContainText('Waiting for approval');
+    await approver.goto(page.url());
+    await expect(proposal(approver)).toContainText(shows);
+    await approve(approver).click();
+    await expect(proposal(page)).toContainText(`Approved by ${kim}`);
+  }
+  await button(page, 'Edit and propose again').click();
+  await expect(page.getByText('Draft, not published')).toBeVisible();
+  await expect(editor(page)).toContainText('pool: 2000');
+  await typeContent(page, 'pool: 30\n');
+  await button(page, 'Review and publish').click();
+  await page.getByLabel('Some clients first').check();
+  await page.getByLabel('Beta rule').fill('127.0.6.41');
+  await button(page, 'Request approval of the beta for 127.0.6.41 in prod').click();
+  await approveIt(/Beta for 127.0.6.41.*10 → 30/);
+  expect([await config.content(), await config.receivedAt('127.0.6.41')]).toEqual(['pool: 10\n', 'pool: 30\r\n']);
+  await config.open();
+  await button(page, 'Publish to everyone').click();
+  await button(page, 'Request approval for everyone in prod').click();
+  await approveIt(/Publish the beta to everyone.*10 → 30/);
+  expect([await config.content(), await config.content('beta')]).toEqual(['pool: 30\r\n', null]);
+  await config.open({ tab: 'history' });
+  await expect(page.getByRole('list', { name: 'History' })).toContainText(`${MARKUP}${lee} · approved by ${kim}`);
+
+  await page.getByRole('link', { name: 'Details' }).click();
+  await button(page, 'Edit details').click();
+  await page.getByLabel('Description').fill('Orders');
+  await confirm(page, 'Request approval of 1 change in prod');
+  await approveIt(/DescriptionNone → Orders/);
+
+  const copy = new Config(page, 'prod', `${config.name}-copy.yaml`);
+  await config.open({ tab: 'details' });
+  await button(page, 'Clone').click();
+  await page.getByLabel('Data ID').fill(copy.name);
+  await button(page, 'Preview').click();
+  await confirm(page, 'Request approval of 1 change in prod');
+  await approveIt(/Create/);
+  expect([await copy.content(), await copy.details()]).toEqual(['pool: 30\r\n', ['', 'Orders', []]]);
+
+  await page.goto(`#/configs?ns=prod&group=DEFAULT_GROUP&q=${config.name}`);
+  await expect(page.locator('[data-row]')).toHaveCount(2);
+  await page.getByRole('checkbox', { name: 'Select all' }).check();
+  const [archive] = await Promise.all([page.waitForEvent('download'), button(page, 'Export').click()]);
+  await button(page, 'Delete').click();
+  await confirm(page, 'Request approval of the deletion');
+  await approveIt(/Its clients lose the configuration/);
+  expect([await config.content(), await copy.content()]).toEqual([null, null]);
+
+  await page.goto('#/configs?ns=prod');
+  await button(page, 'Import').click();
+  await page.getByLabel('ZIP archive').setInputFiles(await archive.path());
+  await button(page, 'Preview').click();
+  await confirm(page, 'Request approval of 2 changes in prod');
+  await button(page, 'Edit and propose again').click();
+  await page.getByRole('dialog').getByRole('textbox', { name: 'Content', exact: true }).press('Control+a');
+  await page.keyboard.insertText('pool: 40\n');
+  await confirm(page, 'Request approval of 2 changes in prod');
+  await approveIt(/pool/);
+  expect([await config.content(), await copy.content()].sort()).toEqual(['pool: 30\r\n', 'pool: 40\r\n']);
+  await page.goto('#/proposals?show=ended');
+  await expect(row(page, config.name)).toContainText(['Replaced', 'Rejected']);
   await approver.close();
 });
 
@@ -109,7 +169,6 @@ test('a validator’s finding appears at its line, and blocks the publish until 
   await button(page, 'Review and publish').click();
   await expect(review(page)).toContainText(/Line 2: pool: .*200.*refuse content with these errors/);
   await expect(button(page, 'Publish to everyone in test')).toBeDisabled();
-  await expectAccessible(page);
   await screenshot(page, 'config-finding');
   await typeContent(page, 'name: a\npool: 50\n');
   await button(page, 'Publish to everyone in test').click();

@@ -72,7 +72,7 @@ test('changes to the same line must be resolved, and a draft can be discarded', 
   await expect(editor(page)).not.toContainText('5s');
 });
 
-test('a beta is previewed, published, promoted and stopped', async ({ page }) => {
+test('a beta is previewed and published, and one for a tag is stopped', async ({ page }) => {
   const config = await new Config(page).publish(ORIGINAL);
   for (const address of ['127.0.6.11', '127.0.6.12']) await config.listen(address, ORIGINAL);
   await config.open({ tab: 'listeners' });
@@ -87,11 +87,7 @@ test('a beta is previewed, published, promoted and stopped', async ({ page }) =>
   await publish(page, `Publish the beta for 127.0.6.12 in ${config.namespace}`);
   expect([await config.content(), await config.content('beta')]).toEqual([ORIGINAL, 'beta: 1\n']);
 
-  await button(page, 'Publish to everyone').click();
-  await expect(page.getByText('The beta for 127.0.6.12 ends with this publish.')).toBeVisible();
-  await publish(page);
-  expect([await config.content(), await config.content('beta')]).toEqual(['beta: 1\n', null]);
-
+  await api(page, 'DELETE', 'admin/cs/config', { ...config.key, grayName: 'beta' });
   await config.publish('beta: 2\n', { tag: 'canary' });
   await page.reload();
   await button(page, 'Stop the beta').click();
@@ -99,18 +95,9 @@ test('a beta is previewed, published, promoted and stopped', async ({ page }) =>
   expect(await config.content('tag_canary')).toBeNull();
 });
 
-test('history rolls a change back and restores a deleted configuration with its details', async ({ page }) => {
+test('details are edited, and a deleted configuration is restored with them', async ({ page }) => {
   const config = await new Config(page).publish('version: 1\n', { desc: 'Carts' });
-  await config.publish('version: 2\n', { desc: 'Carts' });
-  await config.open({ tab: 'history' });
-  await expect(page.getByRole('textbox', { name: 'Compared content' })).toContainText('version: 1');
-  await button(page, 'Roll back to before it').click();
-  await publish(page);
-  expect(await config.content()).toBe('version: 1\n');
-  // The details are saved only if the page has the current version.
-  await expect(editor(page)).toContainText('version: 1');
-
-  await page.getByRole('link', { name: 'Details' }).click();
+  await config.open({ tab: 'details' });
   await button(page, 'Edit details').click();
   await expect(page.getByLabel('Description')).toHaveValue('Carts');
   await page.getByLabel('Tags').fill('shop, eu');

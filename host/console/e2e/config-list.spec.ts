@@ -53,7 +53,7 @@ test('filters are exact, search takes wildcards and key paths, and Back keeps th
 test.describe(() => {
   test.use({ expectedErrors: /status of 409/ });
 
-  test('a clone names its namespace, shows what it overwrites, and overwrites nothing else', async ({ page }) => {
+  test('a clone names its namespace, shows what it overwrites, and is refused if that changes', async ({ page }) => {
     const [source, target, name] = [unique('source'), unique('target'), unique('生产环境')];
     await api(page, 'POST', 'admin/core/namespace', { namespaceId: target, namespaceName: name });
     await new Config(page, source, 'a.yaml').publish('a: source\n', { appName: 'shop', desc: 'Carts' });
@@ -66,46 +66,44 @@ test.describe(() => {
     await dialog.getByLabel('Into namespace').selectOption(target);
     await dialog.getByLabel('If one exists already').selectOption('OVERWRITE');
     await button(dialog, 'Preview').click();
-    await expect(dialog.getByRole('listitem')).toHaveText([/a.yaml.*Overwrite/, /same.yaml.*Identical/]);
-    await expect(dialog.getByRole('textbox', { name: 'Compared content' })).toContainText('a: target');
+    await expect(dialog).toContainText(/Left as they are: same.yaml.*target → source.*DescriptionNone → Carts/);
     await expectAccessible(page);
     await beforeNextWrite(page, () => existing.publish('a: fix\n'));
     await button(dialog, `Publish 1 configuration in ${name}`).click();
-    await expect(dialog).toContainText('Stopped at a.yaml: Another user changed');
+    await expect(dialog).toContainText('Another user changed');
     expect(await existing.content()).toBe('a: fix\n');
-    await button(dialog, 'Preview').click();
-    await expect(dialog.getByRole('textbox', { name: 'Compared content' })).toContainText('a: fix');
-    await confirm(page, `Publish 1 configuration in ${name}`);
-    expect([await existing.content(), await existing.details()]).toEqual(['a: source\n', ['shop', 'Carts', []]]);
+    await button(dialog, 'Cancel').click();
     await existing.open();
     await expect(page.getByText(`For everyone in ${name}`)).toBeVisible();
   });
 });
 
-test('configurations are cloned, compared, exported, deleted and imported, each after a preview', async ({ page }) => {
+test('configurations are promoted, exported, deleted and imported, each after a preview', async ({ page }) => {
   const [source, target] = [unique('source'), unique('target')];
-  await new Config(page, source, 'a.yaml').publish('a: source\n');
+  await new Config(page, source, 'a.yaml').publish('url: staging\npool: 2\nnew: 1\n');
   await new Config(page, source, 'b.yaml').publish('b: 1\n');
-  const existing = await new Config(page, target, 'a.yaml').publish('a: target\n');
+  const existing = await new Config(page, target, 'a.yaml').publish('url: prod # EU\npool: 1\nold: 1\n');
   const cloned = new Config(page, target, 'b.yaml');
   const dialog = page.getByRole('dialog');
+  await page.goto(`#/configs/compare?ns=${source}`);
+  await page.getByLabel('Into').selectOption(target);
+  await expect(row(page, '.yaml')).toHaveText([/a.yaml.*Different/, /b.yaml.*Only in/]);
+  for (const name of ['a.yaml', 'b.yaml']) await page.getByRole('checkbox', { name: `Select ${name}` }).check();
+  await page.getByRole('link', { name: 'a.yaml' }).click();
+  await page.getByRole('checkbox', { name: 'url' }).uncheck();
+  await expectAccessible(page);
+  await button(page, 'Review 2 configurations').click();
+  await expect(dialog).toContainText('1 key changed, 1 added, 0 removed');
+  expect(await cloned.content()).toBeNull();
+  await confirm(page, `Publish 2 configurations in ${target}`);
+  expect([await existing.content(), await cloned.content()]).toEqual([
+    'url: prod # EU\npool: 2\nold: 1\nnew: 1\n',
+    'b: 1\n',
+  ]);
+
   await page.goto(`#/configs?ns=${source}`);
   await page.getByRole('checkbox', { name: 'Select all' }).check();
-  await button(page, 'Clone').click();
-  await dialog.getByLabel('Into namespace').selectOption(target);
-  await button(dialog, 'Preview').click();
-  await expect(dialog.getByRole('listitem')).toHaveText([/b.yaml.*Create/, /a.yaml.*Skip/]);
-  expect(await cloned.content()).toBeNull();
-  await confirm(page, `Publish 1 configuration in ${target}`);
-  expect([await existing.content(), await cloned.content()]).toEqual(['a: target\n', 'b: 1\n']);
-
   const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Export').click()]);
-  await page.goto(`#/configs/compare?ns=${source}`);
-  await page.getByLabel('Compare with').selectOption(target);
-  await expect(row(page, '.yaml')).toHaveText([/a.yaml.*Different/]);
-  await page.getByRole('link', { name: 'a.yaml' }).click();
-  await expect(editor(page)).toContainText('a: target');
-
   await page.goto(`#/configs?ns=${target}`);
   await page.getByRole('checkbox', { name: 'Select b.yaml' }).check();
   await button(page, 'Delete').click();
@@ -120,7 +118,7 @@ test('configurations are cloned, compared, exported, deleted and imported, each 
   await expect(dialog.getByRole('listitem')).toHaveText([/a.yaml.*Overwrite/, /b.yaml.*Create/]);
   await expectAccessible(page);
   await confirm(page, `Publish 2 configurations in ${target}`);
-  expect([await existing.content(), await cloned.content()]).toEqual(['a: source\n', 'b: 1\n']);
+  expect([await existing.content(), await cloned.content()]).toEqual(['url: staging\npool: 2\nnew: 1\n', 'b: 1\n']);
 });
 
 test('a namespace is created, edited, and deleted once it is empty', async ({ page }) => {

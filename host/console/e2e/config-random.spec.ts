@@ -1,242 +1,395 @@
-// Two users change one configuration at random. Neither page receives events, so each acts on what it last loaded,
-// and sometimes the other user's write arrives just before its own. After every confirmation, each client must have
-// what the confirmed dialogs promised. CONSOLE_SEED and CONSOLE_STEPS select other runs.
-import type { Locator, Page } from '@playwright/test';
-import { api, beforeNextWrite, button, CONFIG_WRITES, Config, editor, review, typeContent } from './support/configs';
-import { expect, password, test } from './support/fixtures';
+// An author, an approver, an operator and a pipeline change configurations of `examples/production` at random, and its
+// leader is killed during an approval. No page receives events, so each user confirms what was loaded some steps ago.
+// After every step, each client must have what the confirmed dialogs promised, and each proposal its text.
+// CONSOLE_SEED and CONSOLE_STEPS select other runs.
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Browser, Locator, Page } from '@playwright/test';
+import { api, button, editor, review, typeContent } from './support/configs';
+import { test as base, expect } from './support/fixtures';
+import { APP, Model, PAIR, type Promised, type Proposal, pairContent } from './support/model';
+import { Production } from './support/production';
 
 const SEED = Number(process.env.CONSOLE_SEED ?? 1);
 /** A run goes on until each action has been confirmed, too. */
-const STEPS = Number(process.env.CONSOLE_STEPS ?? 16);
-const CLIENTS = ['127.0.6.31', '127.0.6.32', '127.0.6.33'];
-const RULES = ['127.0.6.31', '127.0.6.32', '127.0.6.31,127.0.6.32'];
-const INITIAL = 'nacos: 0\ndana: 0\nnacos-beta: 0\ndana-beta: 0\n';
-const ACTIONS = ['edit', 'beta', 'edit the beta', 'promote', 'roll back', 'stop'];
+const STEPS = Number(process.env.CONSOLE_STEPS ?? 0);
+const ROLES = {
+  author: ['edit', 'beta', 'promote the beta', 'promote from staging', 'propose again'],
+  operator: ['roll back', 'stop'],
+  approver: ['approve', 'approve the pair', 'reject'],
+  pipeline: ['deploy', 'deploy the pair', 'deploy a beta'],
+} as const;
 
-/** What the confirmed dialogs have promised. */
-interface Promised {
-  everyone: string;
-  beta?: { rule: string; content: string };
-}
-
-interface User {
-  name: string;
-  page: Page;
-  /** The state when the page was last loaded. */
-  seen: Promised;
-  action?: string;
-  /** The open dialog. A review has the audience that the user chose: a rule, or none for everyone. */
-  open?: { kind: 'stop' } | { kind: 'review'; rule: string | undefined; comment: string };
-}
+type Role = keyof typeof ROLES;
+type Action = (typeof ROLES)[Role][number];
+/** Confirms an open dialog, and returns whether the change was accepted. */
+type Confirm = () => Promise<boolean>;
 
 function text(textbox: Locator): Promise<string> {
   return textbox.evaluate((element) =>
-    [...element.querySelectorAll('.cm-line')].map((line) => line.textContent).join('\n'),
+    [...element.querySelectorAll(':scope > .cm-line')].map((line) => line.textContent).join('\n'),
   );
 }
 
+/** Loads a view anew. */
+async function load(page: Page, view: string): Promise<void> {
+  if (page.url() === 'about:blank') return void (await page.goto(`#/${view}`));
+  await page.evaluate(`history.replaceState(null, '', ${JSON.stringify(`#/${view}`)})`);
+  await page.reload();
+}
+
+/** Presses a button, and returns whether `success` or the report of a concurrent change follows. */
+async function press(target: Locator, success: () => Promise<boolean>): Promise<boolean> {
+  const refusal = target
+    .page()
+    .getByText(/another user changed/i)
+    .first();
+  await target.click();
+  await expect.poll(async () => (await refusal.isVisible()) || (await success()), { intervals: [50] }).toBe(true);
+  return !(await refusal.isVisible());
+}
+
 class Run {
-  promised: Promised = { everyone: INITIAL };
-  readonly published: { comment: string; content: string; rule: string | undefined }[] = [];
-  readonly unconfirmed = new Set(ACTIONS);
+  readonly unconfirmed = new Set<Action>(Object.values(ROLES).flat());
   readonly log: string[] = [];
+  private readonly open = new Map<Role, [Action, Confirm]>();
   private state = SEED;
+  private step = 0;
 
-  constructor(readonly config: Config) {}
+  constructor(
+    readonly model: Model,
+    readonly pages: Record<Exclude<Role, 'pipeline'>, Page>,
+  ) {}
 
-  pick<T>(choices: T[]): T {
+  pick<T>(choices: readonly T[]): T {
     this.state = (this.state * 48_271) % 2_147_483_647;
     return choices[(this.state >> 8) % choices.length] as T;
   }
 
-  async load(user: User): Promise<void> {
-    await user.page.reload();
-    await expect(editor(user.page)).toBeVisible();
-    user.seen = this.promised;
+  rule(): string {
+    return this.pick([[31], [32], [31, 32]])
+      .map((host) => `${this.model.cluster.network}.${host}`)
+      .join();
   }
 
-  /** Starts a change, up to the dialog that confirms it. */
-  async begin(user: User, step: number): Promise<void> {
-    const { page, name } = user;
-    await this.load(user);
-    const { everyone, beta } = this.promised;
-    const earlier = this.published.filter(({ content, rule }) => content !== (rule ? beta?.content : everyone));
-    const possible = [
-      ...(beta ? ['edit', 'edit the beta', 'promote', 'stop'] : ['edit', 'beta']),
-      ...(earlier.length > 0 ? ['roll back'] : []),
-    ];
-    const untried = possible.filter((action) => this.unconfirmed.has(action));
-    const action = this.pick(untried.length > 0 ? untried : possible);
-    user.action = action;
-    this.log.push(`${name}: ${action}`);
-    if (action === 'stop') {
-      await button(page, 'Stop the beta').click();
-      user.open = { kind: 'stop' };
-      return;
-    }
-    let rule: string | undefined;
-    if (action === 'promote') await button(page, 'Publish to everyone').click();
-    else if (action === 'roll back') {
-      const version = this.pick(earlier);
-      rule = version.rule && (beta?.rule ?? version.rule);
+  proposals(action: Action): Proposal[] {
+    return this.model.proposals.filter(({ kind, state }) => {
+      if (action === 'propose again') return kind === 'publish' && !['waiting', 'approved'].includes(state);
+      if (action === 'reject') return kind === 'publish' && state === 'waiting';
+      return (kind === 'pair') === (action === 'approve the pair') && state === 'waiting';
+    });
+  }
+
+  isPossible(action: Action): boolean {
+    const hasBeta = !!this.model.promised.beta;
+    if (action === 'stop' || action === 'promote the beta') return hasBeta;
+    if (action === 'beta' || action === 'deploy a beta') return !hasBeta;
+    return !/^(approve|reject|propose)/.test(action) || this.proposals(action).length > 0;
+  }
+
+  /** Returns whether an action is still to be confirmed, or makes such a one possible. */
+  isWanted(action: Action): boolean {
+    const prepares: Partial<Record<Action, Action[]>> = {
+      edit: ['approve', 'reject'],
+      'promote from staging': ['approve the pair'],
+      'deploy a beta': ['stop', 'promote the beta'],
+      stop: ['beta', 'deploy a beta'],
+    };
+    return (
+      this.unconfirmed.has(action) ||
+      !!prepares[action]?.some((next) => this.unconfirmed.has(next) && !this.isPossible(next))
+    );
+  }
+
+  /** One user confirms their open dialog, or else opens one. */
+  async takeStep(): Promise<void> {
+    this.step++;
+    const possible = (Object.keys(ROLES) as Role[]).flatMap((role) => {
+      const actions: readonly Action[] =
+        (this.open.get(role)?.slice(0, 1) as Action[]) ?? ROLES[role].filter((action) => this.isPossible(action));
+      return actions.map((action) => ({ role, action }));
+    });
+    const wanted = possible.filter(({ role, action }) => this.open.has(role) || this.isWanted(action));
+    const { role, action } = this.pick(wanted.length > 0 && this.step > STEPS ? wanted : possible);
+    const confirm = role === 'pipeline' ? () => this.deploy(action) : this.open.get(role)?.[1];
+    this.log.push(`${this.step}. ${role} ${confirm ? 'confirms' : 'opens'}: ${action}`);
+    if (role !== 'pipeline' && !confirm) this.open.set(role, [action, await this.begin(this.pages[role], action)]);
+    if (!confirm) return;
+    this.open.delete(role);
+    if (await confirm()) this.unconfirmed.delete(action);
+    else this.log.push('   refused');
+    await this.model.verify();
+  }
+
+  async deploy(action: Action): Promise<boolean> {
+    const { model, step } = this;
+    const pair = Object.fromEntries(PAIR.map((name) => [name, pairContent(step)]));
+    if (action === 'deploy the pair') await model.watchingPair(() => model.deploy(pair, `step ${step}.`));
+    else
+      await model.deploy(
+        { [APP]: `pipeline: ${step}\n` },
+        `step ${step}.`,
+        action === 'deploy' ? undefined : this.rule(),
+      );
+    return true;
+  }
+
+  begin(page: Page, action: Action): Promise<Confirm> {
+    if (action === 'stop') return this.beginStop(page);
+    if (action === 'promote from staging') return this.beginPair(page);
+    return /^(approve|reject)/.test(action) ? this.beginDecision(page, action) : this.beginDraft(page, action);
+  }
+
+  async openApp(page: Page): Promise<void> {
+    await load(page, `configs/detail?ns=prod&name=${APP}`);
+    await expect.poll(() => text(editor(page))).toBe(this.model.promised.everyone[APP]);
+  }
+
+  /** Returns the confirmation of a proposal whose review shows `texts`. */
+  proposing(target: Locator, kind: Proposal['kind'], texts: string[]): Confirm {
+    const [page, seen] = [target.page(), this.model.promised];
+    const proposed = (): string | undefined => /proposals\?id=([^&]+)/.exec(page.url())?.[1];
+    return async () => {
+      const isAccepted = await press(target, async () => !!proposed());
+      if (isAccepted) this.model.proposals.push({ id: proposed() ?? '', kind, texts, state: 'waiting' });
+      else expect(this.model.promised, 'a refusal needs a concurrent change').not.toEqual(seen);
+      return isAccepted;
+    };
+  }
+
+  async beginDraft(page: Page, action: Action): Promise<Confirm> {
+    const { promised, history } = this.model;
+    let content = `author: ${this.step}\n`;
+    if (action === 'propose again') {
+      const { id, texts } = this.pick(this.proposals(action));
+      await load(page, `proposals?id=${id}`);
+      await button(page, 'Edit and propose again').click();
+      await expect(page.getByText('Draft, not published')).toBeVisible();
+      await expect.poll(() => text(editor(page))).toBe(texts[0]);
+    } else await this.openApp(page);
+    if (action === 'promote the beta') {
+      await button(page, 'Publish to everyone').click();
+      content = promised.beta?.content ?? '';
+    } else if (action === 'roll back') {
+      const version = this.pick(history.filter(({ content }) => content !== promised.everyone[APP]));
       await page.getByRole('link', { name: /^History/ }).click();
-      await page
-        .getByRole('link', { name: version.rule ? /^Beta (started|changed)/ : /^Published/ })
-        .filter({ hasText: version.comment })
-        .click();
+      await page.getByRole('link', { name: version.comment }).click();
       await expect(page.locator('.history-list [aria-current]')).toContainText(version.comment);
       await button(page, 'Roll back to this version').click();
-      await expect(review(page)).toBeVisible();
-      await expect.poll(() => text(editor(page))).toBe(version.content);
+      content = version.content;
     } else {
-      let content = everyone;
-      if (action === 'edit the beta' && beta) {
-        ({ rule, content } = beta);
-        await button(page, 'Edit the beta').click();
-        await expect(page.getByText(`only for ${rule}`)).toBeVisible();
-      }
-      await expect.poll(() => text(editor(page))).toBe(content);
-      // The text passes through the published one.
-      await typeContent(page, everyone);
-      const key = action === 'edit' ? name : `${name}-beta`;
-      await typeContent(page, content.replace(new RegExp(`${key}: \\d+`), `${key}: ${step}`));
+      await typeContent(page, content);
       await button(page, 'Review and publish').click();
-      if (action === 'beta') {
-        rule = this.pick(RULES);
-        await page.getByLabel('Some clients first').check();
-        await page.getByLabel('Beta rule').fill(rule);
-      }
     }
-    user.open = { kind: 'review', rule, comment: `step ${step}.` };
-    await page.getByLabel('Comment').fill(`step ${step}.`);
-    await this.resolve(user);
+    if (action === 'beta') {
+      await page.getByLabel('Some clients first').check();
+      await page.getByLabel('Beta rule').fill(this.rule());
+    }
+    const request = button(review(page), /^Request approval/);
+    const merge = button(page, 'Merge the changes');
+    await expect(request.and(page.locator(':enabled')).or(merge)).toBeVisible();
+    if (await merge.isVisible()) {
+      // Something was published for everyone after the beta was started. The author keeps the beta's text.
+      await merge.click();
+      await typeContent(page, content);
+    }
+    await expect.poll(() => text(editor(page))).toBe(content);
+    await expect(request).toBeEnabled();
+    const confirm = this.proposing(request, action === 'promote the beta' ? 'promote' : 'publish', [content]);
+    return async () => {
+      if (await confirm()) return true;
+      await page.reload();
+      await expect.poll(() => text(editor(page)), 'a refused draft is kept').toBe(content);
+      await page.evaluate('sessionStorage.removeItem("muster.drafts")');
+      return false;
+    };
   }
 
-  /** Accepts each offered merge until the draft can be published, and discards it if lines conflict. */
-  async resolve(user: User): Promise<void> {
-    const { page } = user;
-    for (;;) {
-      const next = await page.waitForFunction(() => {
-        const offer = document.querySelector('.editor-area > [role=alert] button:first-child');
-        const panel = document.querySelector('.panel');
-        if (!panel) return 'gone';
-        if (offer) return offer.matches(':enabled') && offer.textContent;
-        if (panel.textContent?.includes('Resolve the conflicts')) return 'conflict';
-        return !!panel.querySelector('.primary:enabled') && 'ready';
-      });
-      const found = String(await next.jsonValue());
-      if (found === 'ready') break;
-      this.log.push(`${user.name}: ${found}`);
-      if (found === 'conflict') {
-        await button(page, 'Back to editing').click();
-        await button(page, 'Discard my draft').click();
-        await button(page.getByRole('dialog'), 'Discard my draft').click();
-        await expect(page.getByText('Draft, not published')).toBeHidden();
-      }
-      if (found === 'conflict' || found === 'gone') {
-        user.open = undefined;
-        return;
-      }
-      const message = await page.locator('.editor-area > [role=alert] strong').innerText();
-      await button(page, found).click();
-      await expect(page.getByText(message, { exact: true })).toBeHidden();
-      // A draft follows its beta to other addresses.
-      if (user.open?.kind === 'review' && user.open.rule && message.includes('beta')) {
-        const shown = await page.getByLabel('Beta rule').inputValue();
-        expect([user.open.rule, this.promised.beta?.rule]).toContain(shown);
-        user.open.rule = shown;
-      }
+  async beginPair(page: Page): Promise<Confirm> {
+    const content = `url: staging-db\nrelease: ${this.step}\n`;
+    for (const dataId of PAIR) {
+      const key = { namespaceId: 'staging', groupName: 'DEFAULT_GROUP', dataId };
+      await this.model.admin('POST', 'admin/cs/config', { ...key, content, type: 'yaml' });
     }
+    await load(page, 'configs/compare?ns=staging&with=prod');
+    for (const name of PAIR) {
+      await page.getByRole('link', { name, exact: true }).click();
+      await page.getByRole('region', { name }).getByLabel('release').check();
+    }
+    await button(page, 'Review 2 configurations').click();
+    const texts = PAIR.map(() => pairContent(this.step));
+    for (const name of PAIR) {
+      await button(page.getByRole('dialog'), RegExp(`^${name}`)).click();
+      await expect.poll(() => text(editor(page))).toBe(texts[0]);
+    }
+    const request = button(page, /^Request approval of 2 changes/);
+    await expect(request).toBeEnabled();
+    return this.proposing(request, 'pair', texts);
   }
 
-  /** Reads the open dialog, and returns its button and the state that it promises. */
-  async read({ page, open, seen }: User): Promise<[Locator, (before: Promised) => Promised]> {
-    const { namespace } = this.config;
-    if (open?.kind !== 'review') {
-      const dialog = page.getByRole('dialog', { name: `Beta for ${seen.beta?.rule}`, exact: true });
-      await expect(dialog).toContainText('Its clients return to the published version.');
-      return [button(dialog, `Stop the beta in ${namespace}`), ({ everyone }) => ({ everyone })];
-    }
-    const { rule } = open;
-    const content = await text(editor(page));
-    if (rule) {
-      const label = `Publish the beta for ${rule} in ${namespace}`;
-      return [button(review(page), label), ({ everyone }) => ({ everyone, beta: { rule, content } })];
-    }
-    const endsBeta = await page.getByText(`The beta for ${seen.beta?.rule} ends with this publish.`).isVisible();
-    const label = `Publish to everyone in ${namespace}${seen.beta && !endsBeta ? ' who is not in a beta' : ''}`;
-    return [button(review(page), label), ({ beta }) => ({ everyone: content, ...(beta && !endsBeta && { beta }) })];
+  async beginStop(page: Page): Promise<Confirm> {
+    const seen = this.model.promised;
+    await this.openApp(page);
+    await button(page, 'Stop the beta').click();
+    const dialog = page.getByRole('dialog', { name: `Beta for ${seen.beta?.rule}`, exact: true });
+    return async () => {
+      const { model } = this;
+      if (await press(button(dialog, /^Stop the beta in/), () => dialog.isHidden())) {
+        expect(model.promised.beta, 'no unseen beta is stopped').toEqual(seen.beta);
+        model.promised = { everyone: model.promised.everyone };
+        return true;
+      }
+      expect(model.promised, 'a refusal needs a concurrent change').not.toEqual(seen);
+      // A second look is all that it ever takes.
+      return !!model.promised.beta && (await this.beginStop(page))();
+    };
   }
 
-  /** Confirms the open dialog. The `rival` confirms its own while this write is on its way. */
-  async confirm(user: User, rival?: User): Promise<void> {
-    const { page, open, seen } = user;
-    const [confirm, promise] = await this.read(user);
-    const atClick = this.promised;
-    if (rival) await beforeNextWrite(page, () => this.confirm(rival));
-    await confirm.click();
-    const dialog = open?.kind === 'stop' ? page.getByRole('dialog') : review(page);
-    const refusal = dialog.getByText(/another user changed/i);
-    const hasEnded = async (): Promise<boolean> => (await refusal.isVisible()) || !(await dialog.isVisible());
-    // The wait includes the rival's whole confirmation.
-    await expect.poll(hasEnded, { timeout: 180_000, intervals: [50] }).toBe(true);
-    const isRefused = await refusal.isVisible();
-    await page.unroute(CONFIG_WRITES);
-    this.log.push(
-      `${user.name}: ${isRefused ? 'refused' : 'confirmed'}${atClick === this.promised ? '' : ' in a race'}`,
-    );
-    if (isRefused) expect(this.promised, 'a refusal needs a concurrent change').not.toEqual(seen);
-    else {
-      const [before, after] = [this.promised, promise(this.promised)];
-      expect(atClick, 'the dialog described the current state').toEqual(seen);
-      expect(before.everyone, 'nothing unseen is replaced').toBe(seen.everyone);
+  /** Reads each edit of the open proposal, and returns the state that they promise. */
+  async readProposal(page: Page, { kind, texts }: Proposal): Promise<(before: Promised) => Promised> {
+    const heading = page.getByRole('region', { name: 'Proposal' }).getByRole('heading', { level: 3 });
+    const names = kind === 'pair' ? PAIR : [APP];
+    for (const [index, name] of names.entries()) {
+      if (kind === 'pair') await button(page.getByRole('list', { name: 'Changes' }), RegExp(`^${name}`)).click();
+      await expect(heading).toContainText(name);
+      await expect.poll(() => text(editor(page)), 'the approver reads the author’s text').toBe(texts[index]);
+    }
+    const [title, content = ''] = [await heading.innerText(), texts[0]];
+    const [, rule] = /Beta for (\S+)/.exec(title) ?? [];
+    if (rule) return ({ everyone }) => ({ everyone, beta: { rule, content } });
+    const published = Object.fromEntries(names.map((name) => [name, content]));
+    const endsBeta = title.includes('Publish the beta to everyone');
+    return ({ everyone, beta }) => ({ everyone: { ...everyone, ...published }, ...(beta && !endsBeta && { beta }) });
+  }
+
+  async beginDecision(page: Page, action: Action): Promise<Confirm> {
+    const { model } = this;
+    const [proposal, seen] = [this.pick(this.proposals(action)), model.promised];
+    await load(page, 'proposals');
+    const waiting = model.proposals.filter(({ state }) => state === 'waiting').length;
+    await expect(page.getByRole('link', { name: /^Proposals/ })).toHaveText(`Proposals${waiting}`);
+    await page.locator(`[data-row][href$="${proposal.id}"]`).click();
+    const promise = await this.readProposal(page, proposal);
+    const title = (name: string) => (): Promise<boolean> =>
+      page.getByRole('heading', { name, exact: true }).isVisible();
+    if (action === 'reject') {
+      await button(page, 'Reject').click();
+      return async () => {
+        const wasWaiting = proposal.state === 'waiting';
+        await button(page.getByRole('dialog'), 'Reject').click();
+        await expect(
+          page.getByRole('heading', { name: wasWaiting ? 'Rejected' : /Superseded|Replaced/ }),
+        ).toBeVisible();
+        return wasWaiting;
+      };
+    }
+    const approve = button(page, /^Approve and/);
+    await expect(approve).toBeEnabled();
+    return async () => {
+      if (proposal.state !== 'waiting') {
+        await approve.click();
+        await expect(page.getByRole('heading', { name: /Superseded|Replaced/ })).toBeVisible();
+        return false;
+      }
+      const [before, after] = [model.promised, promise(model.promised)];
+      for (const name of [APP, ...PAIR])
+        if (after.everyone[name] !== before.everyone[name])
+          expect(before.everyone[name], 'nothing unseen is replaced').toBe(seen.everyone[name]);
       if (after.beta !== before.beta) expect(before.beta, 'no unseen beta is replaced').toEqual(seen.beta);
-      this.promised = after;
-      this.unconfirmed.delete(user.action ?? '');
-      if (open?.kind === 'review') {
-        const content = (open.rule && after.beta?.content) || after.everyone;
-        this.published.push({ comment: open.comment, rule: open.rule, content });
-      }
-    }
-    await this.expectClients();
-    if (isRefused && open?.kind === 'review') {
-      await this.load(user);
-      await this.resolve(user);
-    } else user.open = undefined;
+      const kills = proposal.kind === 'pair' && model.cluster.members.length === 3;
+      await model.watchingPair(async () => {
+        if (kills) await this.approveAndKill(approve, proposal);
+        else expect(await press(approve, title('Approved'))).toBe(true);
+      });
+      model.promised = after;
+      return true;
+    };
   }
 
-  async expectClients(): Promise<void> {
-    const { everyone, beta } = this.promised;
-    const expected = CLIENTS.map((address) => (beta?.rule.includes(address) ? beta.content : everyone));
-    expect(await Promise.all(CLIENTS.map((address) => this.config.receivedAt(address)))).toEqual(expected);
+  /** Kills the leader while an approval is on its way. If that loses the approval, the approver gives it again. */
+  async approveAndKill(approve: Locator, { id }: Proposal): Promise<void> {
+    const [{ model }, page] = [this, approve.page()];
+    const leader = async (): Promise<string | undefined> =>
+      (await model.admin<{ leader: string | null }>('GET', 'admin/muster/members')).leader?.split(':')[0];
+    const [old = '', delay] = [await leader(), this.pick([0, 5, 10, 20, 40])];
+    const sent = page.waitForRequest((request) => request.method() === 'PUT');
+    await Promise.all([approve.click(), sent.then(() => sleep(delay)).then(() => model.cluster.kill(old))]);
+    await (await sent).response();
+    await expect.poll(async () => model.cluster.members.includes((await leader()) ?? '')).toBe(true);
+    // Once a later write is applied everywhere, the approval is either applied too or lost for good.
+    await model.deploy({ 'barrier.yaml': 'a: 1\n' }, 'after the election');
+    for (const member of model.cluster.members)
+      await model.admin(
+        'GET',
+        'admin/muster/config',
+        { namespaceId: 'prod', groupName: 'DEFAULT_GROUP', dataId: APP, consistency: 'strong' },
+        member,
+      );
+    await load(page, `proposals?id=${id}`);
+    const approved = page.getByRole('heading', { name: 'Approved' });
+    await expect(approve.or(approved)).toBeVisible();
+    const isLost = await approve.isVisible();
+    this.log.push(`   killed ${old} after ${delay} ms; the approval was ${isLost ? 'lost' : 'stored'}`);
+    if (isLost) await approve.click();
+    await expect(approved).toBeVisible();
   }
 }
 
-test.use({ expectedErrors: /status of 409|404.*promotion/ });
+/** Gives the example's users the roles of the manual: an author and an operator write, and an approver reads. */
+async function prepare(cluster: Production): Promise<Model> {
+  const model = new Model(cluster, { admin: await cluster.logIn('nacos'), client: await cluster.logIn('shop') });
+  await model.admin('POST', 'auth/user', { username: 'operator', password: cluster.secret('owner.password') });
+  await model.admin('POST', 'auth/user', { username: 'approver', password: cluster.secret('owner.password') });
+  await model.admin('POST', 'auth/role', { username: 'operator', role: 'developers' });
+  await model.admin('POST', 'auth/role', { username: 'approver', role: 'prod-owners' });
+  await model.admin('DELETE', 'auth/permission', { role: 'prod-owners', resource: 'prod:*:*', action: 'rw' });
+  await model.admin('POST', 'auth/permission', { role: 'prod-owners', resource: 'prod:*:*', action: 'r' });
+  await model.admin('POST', 'auth/permission', { role: 'developers', resource: 'staging:*:*', action: 'r' });
+  await model.deploy({ [APP]: 'first: 1\n', [PAIR[0]]: pairContent(0), [PAIR[1]]: pairContent(0) }, 'first version.');
+  await model.deploy({ [APP]: 'second: 1\n' }, 'second version.');
+  await model.verify();
+  return model;
+}
 
-test(`every client has what the confirmed dialogs promised (seed ${SEED})`, async ({ page, browser, baseURL }) => {
-  test.setTimeout((STEPS + 20) * 30_000);
-  const run = new Run(await new Config(page).publish(INITIAL));
-  const other = await browser.newPage({ baseURL });
-  other.on('dialog', (dialog) => void dialog.accept());
-  await api(other, 'POST', 'auth/session', { username: 'dana', password: password() });
-  const users = Object.entries({ nacos: page, dana: other }).map(
-    ([name, page]): User => ({ name, page, seen: run.promised }),
-  );
+async function signIn(
+  browser: Browser,
+  cluster: Production,
+  username: string,
+  secret: string,
+  errors: Error[],
+): Promise<Page> {
+  const page = await browser.newPage({ baseURL: cluster.url, ignoreHTTPSErrors: true });
+  page.on('dialog', (dialog) => void dialog.accept()).on('pageerror', (error) => errors.push(error));
+  await page.addInitScript('EventSource = class extends EventTarget { close() {} }');
+  await api(page, 'POST', 'auth/session', { username, password: cluster.secret(secret) });
+  return page;
+}
+
+const test = base.extend<{ cluster: Production }>({
+  cluster: [
+    async ({ browserName: _ }, use) => {
+      const cluster = await Production.start();
+      await use(cluster);
+      await cluster.stop();
+    },
+    { timeout: 300_000 },
+  ],
+});
+
+test(`every client has what the confirmed dialogs promised (seed ${SEED})`, async ({ browser, cluster }) => {
+  test.setTimeout((STEPS + 30) * 20_000);
+  const model = await prepare(cluster);
+  const errors: Error[] = [];
+  const run = new Run(model, {
+    author: await signIn(browser, cluster, 'developer', 'developer.password', errors),
+    operator: await signIn(browser, cluster, 'operator', 'owner.password', errors),
+    approver: await signIn(browser, cluster, 'approver', 'owner.password', errors),
+  });
   try {
-    for (const { page } of users) {
-      await page.route('**/muster/events', () => undefined);
-      await new Config(page, run.config.namespace).open();
-    }
-    for (let step = 1; step <= STEPS || run.unconfirmed.size > 0; step++) {
-      const user = run.pick(users);
-      const rival = users.find((one) => one !== user && one.open);
-      if (user.open) await run.confirm(user, run.pick([rival, undefined]));
-      else await run.begin(user, step);
-    }
+    for (let step = 0; step < STEPS || run.unconfirmed.size > 0; step++) await run.takeStep();
+    expect(errors).toEqual([]);
+    for (const page of Object.values(run.pages)) await page.close();
   } finally {
     await test.info().attach('steps', { body: run.log.join('\n') });
     if (process.env.CONSOLE_SEED) console.log(run.log.join('\n'));
-    await other.close();
   }
 });

@@ -47,7 +47,7 @@ test('the check form sets the timing, and keeps a check that another user saved'
   const cluster = { serviceName, clusterName: 'DEFAULT', checkPort: 80, useInstancePort4Check: true };
   const setCheck = (path: string, more = {}): Promise<unknown> =>
     api('PUT', '/v3/admin/ns/cluster', { ...cluster, healthChecker: JSON.stringify({ type: 'HTTP', path }), ...more });
-  const path = page.getByLabel('path', { exact: true });
+  const path = page.getByLabel('Path', { exact: true });
   await api('POST', '/v3/admin/ns/instance', { ...instance, ephemeral: false });
   await open(page, view(serviceName, '&tab=check'));
   await page.getByLabel('Interval (ms)').fill('7000');
@@ -131,4 +131,39 @@ test('the activity names the steps of a proposal', async ({ page, api }) => {
   await api('PUT', '/v3/admin/muster/config/release', { ...config, id, reason: 'urgent' });
   await open(page, `activity?q=${config.dataId}`);
   await expect(row(page, config.dataId)).toContainText(['Approved', 'Requested approval']);
+});
+
+test('all instances at an address are disabled, and return to what their clients registered', async ({ page, api }) => {
+  const [ip, namespaceId] = ['127.0.6.77', unique('drained')];
+  for (const [serviceName, host, enabled] of [
+    ['alone', ip, true],
+    ['shared', ip, true],
+    ['shared', '127.0.6.78', true],
+    ['standby', ip, false],
+  ] as const) {
+    const metadata = JSON.stringify({
+      'preserved.heart.beat.timeout': '600000',
+      'preserved.ip.delete.timeout': '600000',
+    });
+    await api('POST', '/v3/admin/ns/instance', { namespaceId, serviceName, ip: host, port: 80, enabled, metadata });
+  }
+  const rows = row(page, namespaceId);
+  await open(page, `services/address?ip=${ip}`);
+  await expect(rows).toHaveText([/alone.*Enabled0/, /shared.*Enabled1/, /standby.*Disabled by its client/]);
+  await page.getByRole('button', { name: 'Disable all' }).click();
+  await expect(page.getByRole('dialog').locator('.notice')).toHaveText(
+    `No healthy instance will be left for: alone (${namespaceId})`,
+  );
+  await confirm(page, 'Disable 3 instances');
+  await expect(rows).toHaveText([/Disabled0/, /Disabled1/, /Disabled0/]);
+  await page.getByRole('button', { name: 'Enable all' }).click();
+  await confirm(page, 'Enable 3 instances');
+  await expect(rows).toHaveText([/Enabled0/, /Enabled1/, /Disabled by its client/]);
+  for (const [serviceName, host] of [
+    ['alone', ip],
+    ['shared', ip],
+    ['shared', '127.0.6.78'],
+    ['standby', ip],
+  ] as const)
+    await api('DELETE', '/v3/admin/ns/instance', { namespaceId, serviceName, ip: host, port: 80 });
 });

@@ -93,14 +93,14 @@ test('a check is tested before it is saved, and its result arrives without a rel
   const testNow = (): Promise<void> => page.getByRole('button', { name: 'Test now' }).click();
 
   await page.getByLabel('Check', { exact: true }).selectOption('HTTP');
-  await page.getByLabel('expect-regex').fill('(unclosed');
+  await page.getByLabel('Expect regex').fill('(unclosed');
   await testNow();
-  await expect(page.getByLabel('expect-regex')).toHaveAttribute('aria-invalid', 'true');
-  await page.getByLabel('expect-regex').clear();
-  await page.getByLabel('path', { exact: true }).fill('/ready');
+  await expect(page.getByLabel('Expect regex')).toHaveAttribute('aria-invalid', 'true');
+  await page.getByLabel('Expect regex').clear();
+  await page.getByLabel('Path', { exact: true }).fill('/ready');
   await testNow();
   await expect(result).toContainText('Passed');
-  await page.getByLabel('path', { exact: true }).fill('/broken');
+  await page.getByLabel('Path', { exact: true }).fill('/broken');
   await testNow();
   await expect(result).toContainText(/Failed.*500/);
 

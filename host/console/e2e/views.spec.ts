@@ -13,9 +13,11 @@ const VIEWS: Record<string, [string, string | RegExp, string | RegExp]> = {
   check: [`${INVENTORY}&tab=check`, 'Save for zone-a', '保存到 zone-a'],
   history: [`${INVENTORY}&tab=history`, '3 of 9 healthy', '最近 24 小时的健康变化'],
   settings: [`${INVENTORY}&tab=settings`, 'Protection threshold', '保护阈值'],
+  address: ['services/address?ip=127.2.1.12', '1 instance of 1 service', '1 个服务的 1 个实例'],
   configs: ['configs', 'gateway-routes.json', 'gateway-routes.json'],
+  proposals: ['proposals', 'Nothing is waiting for approval', '没有等待审批的申请'],
   config: [CHECKOUT, 'acquirer-eu', 'acquirer-eu'],
-  clients: ['clients', 'Nacos-Java-Client', '所有节点共'],
+  clients: ['clients', /Java \d+\.\d+/, '所有节点共'],
   activity: ['activity', 'inventory.yaml', 'inventory.yaml'],
   members: ['members', 'All 3 members are healthy', '全部 3 个节点正常'],
   plugins: ['plugins?kind=health-check&name=HTTP', 'Latency, p99', '延迟 p99'],
@@ -73,8 +75,9 @@ test('the keyboard finds a service, opens an instance and reads its strip', asyn
   await page.keyboard.press('Control+k');
   await page.keyboard.type('127.2.1.12');
   // Clients, or the results for a part of the address, can arrive first.
-  await expect(page.getByRole('option').first()).toHaveAttribute('href', /name=inventory&q=127\.2\.1\.12$/);
-  await expect(page.getByRole('option').first()).toContainText('inventory');
+  await expect(page.getByRole('option').first()).toHaveAttribute('href', /address\?ip=127\.2\.1\.12$/);
+  await expect(page.getByRole('option').nth(1)).toHaveAttribute('href', /name=inventory&q=127\.2\.1\.12$/);
+  await page.keyboard.press('ArrowDown');
   await page.keyboard.press('Enter');
   await expect(page.locator('[data-row]')).toHaveText([/127.2.1.12/]);
   await page.keyboard.press('j');

@@ -87,13 +87,13 @@ export async function publish(page: Page, name: string | RegExp = /^Publish to e
   await expect(page.getByText('Draft, not published')).toBeHidden();
 }
 
-export const CONFIG_WRITES = /\/v3\/admin\/muster\/config(\/promotion|\/release)?(\?|$)/;
+const CONFIG_WRITES = /\/v3\/admin\/muster\/config\/change$/;
 
 /** Runs `change` after the console's last look at a configuration, just before its next write reaches the node. */
 export async function beforeNextWrite(page: Page, change: () => Promise<unknown>): Promise<void> {
   let isDone = false;
   await page.route(CONFIG_WRITES, async (route) => {
-    if (!isDone && route.request().method() !== 'GET') {
+    if (!isDone) {
       isDone = true;
       await change();
     }

@@ -9,7 +9,7 @@ export const disconnectedSince: Store<number | undefined> = createStore<number |
 
 const EVERYTHING = /./;
 const NAMING =
-  /\/(services|service-state|history\/(instances|services)|clients|explain(\/subscriber)?$|overview|events\/recent|audit)/;
+  /\/(services|service-state|address|history\/(instances|services)|clients|explain(\/subscriber)?$|overview|events\/recent|audit)/;
 const CONFIGS = /\/(cs\/|config|explain\/(config|listener)|namespace|overview|events\/recent|audit)/;
 const PLUGINS = /\/(plugins|overview|events\/recent|audit)/;
 const ROUTES_BY_TOPIC: Record<string, RegExp> = {
@@ -48,8 +48,9 @@ async function refreshQuery(query: Query): Promise<void> {
 /** Refreshes the queries of some routes, except those of other namespaces. */
 function invalidate(routes: RegExp, namespace?: string): void {
   for (const query of queryClient.getQueryCache().getAll()) {
-    const [route, input] = query.queryKey as [string, { namespaceId?: string } | undefined];
-    const isElsewhere = namespace && input?.namespaceId && input.namespaceId !== namespace;
+    const [route, input] = query.queryKey as [string, { namespaceId?: string; targetNamespaceId?: string } | undefined];
+    const isElsewhere =
+      namespace && input?.namespaceId && ![input.namespaceId, input.targetNamespaceId].includes(namespace);
     if (routes.test(route) && !isElsewhere) void refreshQuery(query);
   }
 }

@@ -1,4 +1,4 @@
-import { Boxes, Cable, FileCode } from 'lucide-preact';
+import { Boxes, Cable, FileCode, Server } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { useNamespaceName } from '../api/namespaces';
@@ -6,7 +6,7 @@ import { useApi } from '../api/query';
 import { usePermission } from '../api/session';
 import { dotted } from '../lib/format';
 import { useDebounced } from '../lib/hooks';
-import { configHref, configOf, serviceHref, serviceOf } from '../lib/links';
+import { addressHref, configHref, configOf, serviceHref, serviceOf } from '../lib/links';
 import { href } from '../lib/router';
 import { matcher } from '../lib/search';
 import { Picker, type PickerItem } from '../ui/Picker';
@@ -23,6 +23,12 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
   const isAddress = /^[\d[][\d.:a-f[\]]*$/i.test(text) || text.includes('::');
   const services = useApi('/v3/admin/muster/services', {}, { enabled: readsServices });
   const atAddress = useApi('/v3/admin/muster/services', { address: text }, { enabled: readsServices && isAddress });
+  const ip = text.replace(/^\[(.*)\].*|^([^:]*):\d*$/, '$1$2');
+  const host = useApi(
+    '/v3/admin/muster/address',
+    { ip },
+    { enabled: readsServices && /^[\w-]*[.:][\w.:-]+$/.test(ip) },
+  );
   const configs = useApi('/v3/admin/muster/configs', { q: text, limit: PER_KIND }, { enabled: readsConfigs && !!text });
   const clients = useApi('/v3/admin/muster/clients', { search: text }, { enabled: readsServices && isAddress });
 
@@ -39,6 +45,9 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
       label: title,
       icon,
     })),
+    ...(host.data?.instances.length
+      ? [{ href: addressHref(ip), label: ip, detail: t.allAtAddress, icon: Server }]
+      : []),
     ...[...named.slice(0, PER_KIND), ...(atAddress.data?.services ?? []).slice(0, PER_KIND)].map((service) => ({
       href: serviceHref(serviceOf(service), { q: named.includes(service) ? null : text }),
       label: service.serviceName,
@@ -58,7 +67,8 @@ export function GlobalSearch({ onClose }: { onClose: () => void }): JSX.Element 
       icon: Cable,
     })),
   ];
-  const isLoading = text !== filter.trim() || [services, atAddress, configs, clients].some((query) => query.isLoading);
+  const isLoading =
+    text !== filter.trim() || [services, atAddress, host, configs, clients].some((query) => query.isLoading);
   return (
     <Picker
       label={t.searchAll}

@@ -2,6 +2,7 @@ import { Languages, Monitor, Moon, Search, Sun } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../api/client';
 import { useOverview } from '../api/overview';
+import { isForMe, useAllProposals } from '../api/proposals';
 import { language, setLanguage } from '../lib/i18n';
 import { href, useNamespace, useRoute } from '../lib/router';
 import { useStore } from '../lib/store';
@@ -17,7 +18,8 @@ import { cycleTheme, theme } from './theme';
 const THEME_ICONS = { system: Monitor, light: Sun, dark: Moon };
 
 /** Returns the number of things on a page that need a look. */
-function attention(path: string, overview: Schemas['Overview'] | undefined): [number, Tone] {
+function attention(path: string, overview: Schemas['Overview'] | undefined, proposals: number): [number, Tone] {
+  if (path === 'proposals') return [proposals, 'warning'];
   const problems = overview?.problems ?? [];
   if (path === 'services') return [(overview?.services?.degraded ?? 0) + (overview?.services?.down ?? 0), 'bad'];
   if (path === 'members') return [new Set(problems.filter((p) => 'member' in p).map((p) => p.member)).size, 'warning'];
@@ -29,10 +31,11 @@ function Links({ section }: { section: PageEntry['section'] }): JSX.Element {
   const current = findPage(useRoute().path);
   const ns = useNamespace();
   const overview = useOverview().data;
+  const proposals = useAllProposals().data?.filter(isForMe).length ?? 0;
   return (
     <>
       {PAGES.filter((page) => page.section === section).map((page) => {
-        const [count, tone] = attention(page.path, overview);
+        const [count, tone] = attention(page.path, overview, proposals);
         return (
           <a
             key={page.path}

@@ -4,6 +4,7 @@ import {
   Cable,
   FileCode,
   History,
+  Inbox,
   KeyRound,
   Layers,
   LayoutDashboard,
@@ -50,6 +51,14 @@ export const PAGES: PageEntry[] = [
     section: 'main',
     reads: 'configs',
     load: () => import('../pages/configs'),
+  },
+  {
+    path: 'proposals',
+    title: pageTitles.proposals,
+    icon: Inbox,
+    section: 'main',
+    reads: 'configs',
+    load: () => import('../pages/proposals'),
   },
   {
     path: 'clients',

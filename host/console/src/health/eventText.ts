@@ -98,16 +98,16 @@ export const eventTitles: Record<Schemas['EventKind'], Title> = {
     (s) => `删除 ${s}`,
   ),
   'release.proposed': tr(
-    (s: string) => `Change of ${s} waits for approval`,
-    (s) => `${s} 的变更等待审批`,
+    (s: string) => `Proposal for ${s} waits for approval`,
+    (s) => `${s} 的申请等待审批`,
   ),
   'release.completed': tr(
-    (s: string) => `Change of ${s} approved`,
-    (s) => `${s} 的变更已批准`,
+    (s: string) => `Proposal for ${s} approved`,
+    (s) => `${s} 的申请已批准`,
   ),
   'release.aborted': tr(
-    (s: string) => `Change of ${s} aborted`,
-    (s) => `${s} 的变更已终止`,
+    (s: string) => `Proposal for ${s} ended`,
+    (s) => `${s} 的申请已结束`,
   ),
   'namespace.changed': tr(
     (s: string) => `Namespace ${s} changed`,
@@ -127,6 +127,25 @@ export const betaTitles: Partial<Record<Schemas['EventKind'], Title>> = {
   'config.deleted': tr(
     (s: string) => `Beta of ${s} stopped`,
     (s) => `停止 ${s} 的灰度`,
+  ),
+};
+
+export const outcomeTitles: Partial<Record<string, Title>> = {
+  rejected: tr(
+    (s: string) => `Proposal for ${s} rejected`,
+    (s) => `${s} 的申请已驳回`,
+  ),
+  withdrawn: tr(
+    (s: string) => `Proposal for ${s} withdrawn`,
+    (s) => `${s} 的申请已撤回`,
+  ),
+  replaced: tr(
+    (s: string) => `Proposal for ${s} replaced`,
+    (s) => `${s} 的申请已替换`,
+  ),
+  superseded: tr(
+    (s: string) => `Proposal for ${s} superseded`,
+    (s) => `${s} 的申请已失效`,
   ),
 };
 

@@ -1,9 +1,9 @@
 import type { Schemas } from '../api/client';
 import { useApi } from '../api/query';
 import { address, dotted } from '../lib/format';
-import { configHref, type Named, serviceHref } from '../lib/links';
+import { configHref, type Named, proposalHref, serviceHref } from '../lib/links';
 import { href } from '../lib/router';
-import { betaTitles, eventTitles, several } from './eventText';
+import { betaTitles, eventTitles, outcomeTitles, several } from './eventText';
 import { causes } from './text';
 
 export type NodeEvent = Schemas['Event'];
@@ -12,7 +12,10 @@ export function eventTitle(event: NodeEvent, namespaceName = event.namespaceId):
   const plugin = event.plugin && `${event.plugin} ${event.version ?? ''}`.trim();
   const namespace = event.kind === 'namespace.changed' ? namespaceName : undefined;
   const subject = event.serviceName ?? event.dataId ?? event.member ?? plugin ?? event.name ?? namespace;
-  const title = (event.beta && betaTitles[event.kind]) || eventTitles[event.kind];
+  const title =
+    (event.kind === 'release.aborted' && outcomeTitles[event.outcome ?? '']) ||
+    (event.beta && betaTitles[event.kind]) ||
+    eventTitles[event.kind];
   return title(subject ?? (event.kind === 'access.changed' ? '' : several), event.count);
 }
 
@@ -30,11 +33,9 @@ export function eventDetail(event: NodeEvent, namespaceName: string | null | und
 
 export function eventHref({ kind, namespaceId: namespace, groupName: group, ...event }: NodeEvent): string {
   if (namespace && group && event.serviceName) return serviceHref({ namespace, group, name: event.serviceName });
+  if (kind.startsWith('release.') && event.release) return proposalHref(event.release);
   if (namespace && group && event.dataId)
-    return configHref(
-      { namespace, group, name: event.dataId },
-      { tab: kind === 'release.proposed' ? null : 'history' },
-    );
+    return configHref({ namespace, group, name: event.dataId }, { tab: 'history' });
   if (event.plugin) return href('plugins', { kind: event.pluginKind, name: event.plugin });
   if (event.member) return href('members', { member: event.member });
   return href({ namespace: 'namespaces', access: 'access', config: 'configs' }[kind.split('.')[0] ?? ''] ?? 'services');

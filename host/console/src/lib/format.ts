@@ -70,6 +70,11 @@ export function address(ip: string, port: number): string {
   return ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`;
 }
 
+/** Shortens `Nacos-Java-Client:v2.5.1` to `Java 2.5.1`. */
+export function sdkName(agent: string | undefined): string {
+  return agent?.replace(/^Nacos-(.+)-Client:v?/i, '$1 ') || 'HTTP';
+}
+
 /** Joins the parts that are present with a middle dot. */
 export function dotted(...parts: (string | false | null | undefined)[]): string {
   return parts.filter(Boolean).join(' · ');

@@ -10,8 +10,16 @@ export function serviceHref({ namespace, group, name }: Named, params: Params = 
   return href('services/detail', { ns: namespace, group, name, ...params });
 }
 
+export function addressHref(ip: string): string {
+  return href('services/address', { ip });
+}
+
 export function configHref({ namespace, group, name }: Named, params: Params = {}): string {
   return href('configs/detail', { ns: namespace, group, name, ...params });
+}
+
+export function proposalHref(id: string): string {
+  return href('proposals', { id });
 }
 
 export function pluginHref(kind: string, name: string, params: Params = {}): string {

@@ -10,7 +10,7 @@ interface Props {
   /** The text of the button. It names the consequence, and is never "OK". */
   confirm: string;
   danger?: boolean;
-  wide?: boolean;
+  size?: 'wide' | 'large';
   disabled?: boolean;
   /** Makes the change. The dialog closes unless this throws or returns `'keep-open'`. */
   onSubmit: (form: FormData) => Promise<unknown>;
@@ -19,11 +19,11 @@ interface Props {
 }
 
 /** Confirms a change, optionally with fields. A failure is shown in place, and the input is kept. */
-export function Dialog({ title, confirm, danger, wide, disabled, onSubmit, onClose, children }: Props): JSX.Element {
+export function Dialog({ title, confirm, danger, size, disabled, onSubmit, onClose, children }: Props): JSX.Element {
   const action = useAction();
   const submit = action.submits(async (form) => (await onSubmit(form)) === 'keep-open' || onClose());
   return (
-    <Modal label={title} variant={wide ? 'wide' : undefined} onClose={onClose}>
+    <Modal label={title} variant={size} onClose={onClose}>
       <form class="stack" onSubmit={submit}>
         <h2>{title}</h2>
         {children}

@@ -3,7 +3,7 @@ import { useLayoutEffect, useRef } from 'preact/hooks';
 
 interface Props {
   label: string;
-  variant?: 'wide' | 'picker';
+  variant?: 'wide' | 'large' | 'picker';
   onClose: () => void;
   children: ComponentChildren;
 }

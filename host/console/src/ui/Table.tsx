@@ -83,7 +83,8 @@ export function Table<T>({ label, rows, rowKey, href, selected, empty, onVisible
   }
   const minWidth = columns.reduce((sum, { width }) => sum + (width ?? 110), 0);
   return (
-    <div class="table">
+    // A narrow window scrolls it sideways, which the keyboard can do only with the focus inside.
+    <div class="table" tabindex={href ? undefined : 0}>
       <table aria-label={label} aria-rowcount={ordered.length + 1} style={{ '--min-width': `${minWidth}px` }}>
         <thead>
           <tr>

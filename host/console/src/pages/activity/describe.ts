@@ -35,7 +35,10 @@ function isProposal({ what }: Change): boolean {
 }
 
 function outcome({ is, fields = [] }: Change): string {
-  return is ? fields.find(({ name }) => name === 'decision.outcome')?.after || 'waiting' : 'removed';
+  const field = (key: string): string | undefined => fields.find(({ name }) => name === key)?.after ?? undefined;
+  const decided = is ? field('decision.outcome') || 'waiting' : 'removed';
+  if (decided !== 'aborted') return decided;
+  return field('withdrawn') === 'true' ? 'withdrawn' : 'rejected';
 }
 
 /** Returns the change that names an entry's action. An approval also publishes, and a publish can supersede a proposal. */

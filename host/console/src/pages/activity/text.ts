@@ -25,10 +25,12 @@ export const settings = {
 export const proposals = {
   waiting: tr('Requested approval', '申请审批'),
   approved: tr('Approved', '批准'),
-  'emergency-approved': tr('Approved own request', '紧急自行批准'),
-  aborted: tr('Rejected or withdrew', '驳回或撤回'),
-  superseded: tr('Superseded a request', '使申请失效'),
-  removed: tr('Removed a request', '清除申请'),
+  'emergency-approved': tr('Approved own proposal', '紧急自行批准'),
+  rejected: tr('Rejected', '驳回'),
+  withdrawn: tr('Withdrew', '撤回'),
+  replaced: tr('Replaced a proposal', '替换申请'),
+  superseded: tr('Superseded a proposal', '使申请失效'),
+  removed: tr('Removed a proposal', '清除申请'),
 };
 
 /** The names under which the node records its own actions. */

@@ -5,7 +5,7 @@ import type { Schemas } from '../../api/client';
 import { useApi } from '../../api/query';
 import { Page } from '../../app/Page';
 import { pageTitles } from '../../app/text';
-import { ago, number, UNKNOWN } from '../../lib/format';
+import { ago, number, sdkName, UNKNOWN } from '../../lib/format';
 import { hrefWith, useParam } from '../../lib/router';
 import { matcher } from '../../lib/search';
 import { Async } from '../../ui/Async';
@@ -25,7 +25,13 @@ type Client = Schemas['ClientSummary'];
 const COLUMNS: Column<Client>[] = [
   { id: 'address', title: t.address, width: 180, sort: (c) => c.ip, cell: (c) => <code>{clientAddress(c)}</code> },
   { id: 'app', title: t.application, phone: 'right', sort: (c) => c.app, cell: (c) => c.app || UNKNOWN },
-  { id: 'agent', title: 'SDK', phone: 'below', sort: (c) => c.agent, cell: (c) => c.agent || UNKNOWN },
+  {
+    id: 'agent',
+    title: 'SDK',
+    phone: 'below',
+    sort: (c) => c.agent,
+    cell: ({ agent }) => <span title={agent}>{agent ? sdkName(agent) : UNKNOWN}</span>,
+  },
   {
     id: 'instances',
     title: t.instances,
@@ -61,7 +67,7 @@ export default function Clients(): JSX.Element {
   const clients = query.data?.clients;
   const rows = useMemo(() => {
     const matches = matcher(filter);
-    return (clients ?? []).filter((c) => matches(clientAddress(c), c.app, c.agent, c.member));
+    return (clients ?? []).filter((c) => matches(clientAddress(c), c.app, c.agent, sdkName(c.agent), c.member));
   }, [clients, filter]);
   const empty = (
     <Empty icon={Cable} title={t.empty}>

@@ -29,7 +29,7 @@ import { SelectionActions } from './list/SelectionActions';
 import { listText } from './list/text';
 import { useConfigs } from './list/useConfigs';
 import { useExport } from './list/useExport';
-import { resource } from './model';
+import { editedConfigs, resource } from './model';
 import { secretText } from './secretText';
 import { text } from './text';
 
@@ -48,7 +48,7 @@ export function ConfigsPage(): JSX.Element {
   const { all, rows, isSearching, isTruncated, searchError } = useConfigs(namespace, showsDeleted ? '' : term, filters);
   useScrollRestoration('configs', !showsDeleted && !!all.data && !isSearching);
   const proposals = useApi('/v3/admin/muster/config/releases', { namespaceId: namespace });
-  const proposed = useMemo(() => new Set(proposals.data?.map(resource)), [proposals.data]);
+  const proposed = useMemo(() => new Set(proposals.data?.flatMap(editedConfigs).map(resource)), [proposals.data]);
   const [selection, setSelection] = useState<ReadonlySet<string>>(new Set());
   // Actions apply only to rows that the filter shows.
   const selected = useMemo(() => rows.filter(({ id }) => selection.has(id)), [rows, selection]);
@@ -104,7 +104,7 @@ export function ConfigsPage(): JSX.Element {
           actions
         )}
       </Heading>
-      <PendingLinks proposals={proposals.data ?? []} />
+      <PendingLinks proposals={proposals.data?.length ?? 0} />
       <div class="row">
         <FilterInput label={showsDeleted ? listText.filter : listText.search} />
         <FilterSelects rows={all.data?.items ?? []} />

@@ -3,10 +3,10 @@ import { useState } from 'preact/hooks';
 import { useNamespaceName } from '../../api/namespaces';
 import { Dialog } from '../../ui/Dialog';
 import { fieldText } from '../../ui/Field';
-import { Notice } from '../../ui/Notice';
+import { submitChange } from './change/change';
 import { CommentField } from './DetailFields';
 import { type ConfigKey, type ConfigState, type ConfigVersion, published, shortRule } from './model';
-import { removeVersion } from './publish';
+import { stopEdit } from './publish';
 import { text } from './text';
 
 interface Props {
@@ -20,18 +20,22 @@ interface Props {
 export function StopBetaDialog(props: Props): JSX.Element {
   const [{ config, state, beta }] = useState(props);
   const namespace = useNamespaceName()(config.namespaceId);
-  const role = state.approval?.mayDelete === false ? state.approval.approvers : undefined;
+  const submit = (form: FormData): Promise<unknown> =>
+    submitChange({
+      namespaceId: config.namespaceId,
+      edits: [stopEdit(config, beta, published(state))],
+      comment: fieldText(form, 'comment'),
+    });
   return (
     <Dialog
       title={text.betaFor(shortRule(beta.rule))}
       confirm={text.stopBetaIn(namespace)}
       danger
-      disabled={role !== undefined}
-      onSubmit={(form) => removeVersion(config, beta, published(state), fieldText(form, 'comment'))}
+      onSubmit={submit}
       onClose={props.onClose}
     >
       <p>{published(state) ? text.stopBetaEffect : text.stopOnlyBeta}</p>
-      {role === undefined ? <CommentField /> : <Notice tone="warning">{text.needsRole(role)}</Notice>}
+      <CommentField />
     </Dialog>
   );
 }

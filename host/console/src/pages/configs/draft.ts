@@ -10,7 +10,6 @@ import {
   type ConfigType,
   editable,
   isSameRule,
-  isSecret,
   published,
   resource,
   typeOfName,
@@ -23,8 +22,8 @@ export interface Snapshot {
   type: ConfigType;
 }
 
-/** What describes a configuration, as the API's parameters. */
-export type Details = Partial<Record<'appName' | 'configTags' | 'desc' | 'use' | 'effect' | 'schema', string>>;
+/** What describes a configuration, as the fields of a form. */
+export type Details = Partial<Record<'appName' | 'configTags' | 'desc', string>>;
 
 export interface Draft {
   key: ConfigKey;
@@ -44,6 +43,8 @@ export interface Draft {
   lineEnding?: LineEnding;
   details?: Details;
   comment?: string;
+  /** The proposal that the draft continues. A new one replaces it, if it is the user's own. */
+  proposal?: { id: string; own: boolean; isSuperseded: boolean };
   /** Keeps the draft out of the browser's storage. */
   secret?: boolean;
 }
@@ -103,7 +104,7 @@ export function newDraft(key: ConfigKey, state: ConfigState): Draft {
   const version = published(state);
   const [content, type] = [state.content ?? '', editable(version?.type ?? typeOfName(key.dataId))];
   const base = { md5: version?.md5 ?? ABSENT, content, type };
-  return { key, content, type, base, betas: betasOf(state), secret: isSecret(state) };
+  return { key, content, type, base, betas: betasOf(state), secret: state.secret };
 }
 
 export function lineEndingOf({ lineEnding, content, source, base }: Draft): LineEnding {

@@ -54,17 +54,14 @@ export function published(state: ConfigState): ConfigVersion | undefined {
   return state.versions.find(({ rule }) => !rule);
 }
 
-/** Returns whether the node encrypts the configuration, or the content of its proposal. */
-export function isSecret({ secret, release }: ConfigState): boolean {
-  return !!(secret || release?.secret);
-}
-
 export function hasBetas(state: ConfigState, except?: string): boolean {
   return state.versions.some(({ rule, name }) => rule && name !== except);
 }
 
-export function waitingProposal({ release }: ConfigState): Release | undefined {
-  return release?.state === 'waiting' ? release : undefined;
+/** Returns the configurations that a proposal edits, each once. */
+export function editedConfigs({ namespaceId, edits = [] }: Release): ConfigKey[] {
+  const keys = edits.map(({ groupName, dataId }) => ({ namespaceId, groupName, dataId }));
+  return [...new Map(keys.map((key) => [resource(key), key])).values()];
 }
 
 export function isSameRule(a: BetaRule | undefined, b: BetaRule): boolean {
@@ -79,11 +76,6 @@ export function shortRule(rule: BetaRule | null): string {
 
 export function ruleParameters(rule: BetaRule | undefined): { betaIps?: string; tag?: string; grayLabels?: string } {
   return rule ? { [{ addresses: 'betaIps', tag: 'tag', labels: 'grayLabels' }[rule.kind]]: rule.expression } : {};
-}
-
-/** Shortens `Nacos-Java-Client:v2.5.1` to `Java 2.5.1`. */
-export function sdkName(agent: string | undefined): string {
-  return agent?.replace(/^Nacos-(.+)-Client:v?/i, '$1 ') || 'HTTP';
 }
 
 /** Returns whether the node has a parser for a type. */

@@ -16,7 +16,7 @@ function describeFinding({ plugin, path, message, existing }: Schemas['ConfigFin
 }
 
 /** Returns the problems of a check, errors first. */
-export function problemsOf(check: Schemas['ConfigCheck'] | undefined): Problem[] {
+export function problemsOf(check: Schemas['EditReview'] | undefined): Problem[] {
   const findings = (check?.findings ?? []).map(
     (finding): Problem => ({
       tone: finding.severity === 'error' && !finding.existing ? 'bad' : 'warning',
@@ -24,7 +24,7 @@ export function problemsOf(check: Schemas['ConfigCheck'] | undefined): Problem[]
       line: finding.line ?? undefined,
     }),
   );
-  const all: Problem[] = check?.error ? [{ tone: 'bad', ...check.error }, ...findings] : findings;
+  const all: Problem[] = check?.syntaxError ? [{ tone: 'bad', ...check.syntaxError }, ...findings] : findings;
   return all.sort((a, b) => Number(a.tone !== 'bad') - Number(b.tone !== 'bad'));
 }
 

@@ -1,69 +1,160 @@
-import { tr } from '../../lib/i18n';
+import { plural, tr } from '../../lib/i18n';
 
-/** Texts of approvals. */
+const by = (en: (user: string) => string, zh: (user: string) => string): typeof en => tr(en, zh);
+
+/** Texts of changes and their approval. */
 export const proposalText = {
-  proposal: tr('Proposal', '审批'),
-  proposed: tr('Proposed', '待审批内容'),
+  proposal: tr('Proposal', '申请'),
+  proposals: tr('Proposals', '审批'),
   waiting: tr('Waiting for approval', '等待审批'),
-  none: tr('No change was proposed', '没有待审批的修改'),
-  request: tr('Request approval', '申请审批'),
+  waitingCount: tr(
+    (count: number) => `${plural(count, 'proposal is', 'proposals are')} waiting for approval`,
+    (count) => `${count} 个申请正在等待审批`,
+  ),
+  forYou: tr('Waiting for you', '待你审批'),
+  forYouCount: tr(
+    (count: number) => `${count ? plural(count, 'proposal is', 'proposals are') : 'No proposal is'} waiting for you`,
+    (count) => (count ? `${count} 个申请待你审批` : '没有待你审批的申请'),
+  ),
+  ended: tr('Ended', '已结束'),
+  endedHint: tr(
+    'An ended proposal keeps its text until its history expires.',
+    '已结束的申请在历史记录过期前都会保留内容。',
+  ),
+  none: tr('No change was proposed', '没有申请'),
+  noneWaiting: tr('Nothing is waiting for approval', '没有等待审批的申请'),
+  noneEnded: tr('No proposal has ended', '没有已结束的申请'),
+  emptyHint: tr(
+    'Where an approval rule applies, a change of configurations waits here for a second person.',
+    '在适用审批规则的范围内，配置的变更会在这里等待他人审批。',
+  ),
+  filter: tr('Filter by name or author', '按名称或申请人筛选'),
+  several: tr(
+    (first: string, count: number) => `${first} and ${count - 1} more`,
+    (first, count) => `${first} 等 ${count} 个配置`,
+  ),
+  author: tr('Author', '申请人'),
+  removedAuthor: by(
+    (user) => `${user} (removed)`,
+    (user) => `${user}（已删除）`,
+  ),
+  state: tr('State', '状态'),
+  proposedAt: tr('Proposed', '申请时间'),
+  states: {
+    waiting: tr('Waiting', '待审批'),
+    approved: tr('Approved', '已批准'),
+    rejected: tr('Rejected', '已驳回'),
+    withdrawn: tr('Withdrawn', '已撤回'),
+    replaced: tr('Replaced', '已替换'),
+    superseded: tr('Superseded', '已失效'),
+  },
+  outcomes: {
+    approved: by(
+      (user) => `Approved by ${user}`,
+      (user) => `${user} 已批准`,
+    ),
+    rejected: by(
+      (user) => `Rejected by ${user}`,
+      (user) => `${user} 已驳回`,
+    ),
+    withdrawn: by(
+      (user) => `Withdrawn by ${user}`,
+      (user) => `${user} 已撤回`,
+    ),
+    replaced: by(
+      () => 'Its author replaced it with a new proposal',
+      () => '申请人已用新的申请替换',
+    ),
+    superseded: by(
+      () => 'A version that it edits has changed',
+      () => '它要修改的版本已发生变化',
+    ),
+  },
+  selfApproved: by(
+    (user) => `${user} approved their own proposal in an emergency`,
+    (user) => `${user} 已紧急自行批准`,
+  ),
+  approvedBy: by(
+    (user) => `approved by ${user}`,
+    (user) => `${user} 批准`,
+  ),
+  approvedInEmergency: tr('self-approved in an emergency', '紧急自行批准'),
+
+  edits: tr('Changes', '变更'),
+  create: tr('Create', '新建'),
+  actions: {
+    publish: tr('Publish', '发布'),
+    promote: tr('Publish the beta to everyone', '灰度转全量'),
+    stop: tr('Stop the beta', '停止灰度'),
+    delete: tr('Delete', '删除'),
+    details: tr('Edit details', '编辑详情'),
+  },
+  hasErrors: tr('Has errors', '有错误'),
+  hasWarnings: tr('Has warnings', '有警告'),
+  noContent: tr('This content is no longer available', '此内容已不可用'),
+  removed: tr('That version no longer exists', '该版本已不存在'),
+  notLoaded: tr('could not be loaded', '无法加载'),
+  editable: tr('you can edit it', '可以编辑'),
+  inHistory: tr('The configuration’s history shows what this changed.', '具体变更见配置的历史。'),
+  againstCurrent: tr('Compared with what is published now.', '与当前已发布的内容对比。'),
+
   requestIn: tr(
     (namespace: string) => `Request approval for everyone in ${namespace}`,
     (namespace) => `申请在 ${namespace} 全量发布`,
   ),
-  requested: tr(
-    (name: string) => `${name} is waiting for approval`,
-    (name) => `${name} 正在等待审批`,
+  requestRestIn: tr(
+    (namespace: string) => `Request approval for everyone in ${namespace} who is not in a beta`,
+    (namespace) => `申请发布到 ${namespace} 中灰度以外的全部客户端`,
   ),
+  requestBetaIn: tr(
+    (rule: string, namespace: string) => `Request approval of the beta for ${rule} in ${namespace}`,
+    (rule, namespace) => `申请在 ${namespace} 向 ${rule} 发布灰度`,
+  ),
+  requestCount: tr(
+    (count: number, namespace: string) => `Request approval of ${plural(count, 'change')} in ${namespace}`,
+    (count, namespace) => `申请在 ${namespace} 中进行 ${count} 项变更`,
+  ),
+  requestDeletion: tr('Request approval of the deletion', '申请删除'),
+  requested: tr('Your proposal is waiting for approval', '申请已提交，正在等待审批'),
   needed: tr(
     (role: string) => `No client gets it until another user with the role ${role} approves it.`,
     (role) => `需由拥有 ${role} 角色的其他用户批准，此前任何客户端都不会收到。`,
   ),
-  otherWriter: tr(
-    'No client gets it until another user who may write it approves it.',
-    '需由有写权限的其他用户批准，此前任何客户端都不会收到。',
+  deletionNeeds: tr(
+    (role: string) => `Nothing is deleted until another user with the role ${role} approves it.`,
+    (role) => `需由拥有 ${role} 角色的其他用户批准，此前不会删除任何配置。`,
   ),
+  otherUser: tr('No client gets it until another user approves it.', '需由其他用户批准，此前任何客户端都不会收到。'),
   signIn: tr('Sign in to request approval.', '请先登录再申请审批。'),
-  noBeta: tr(
-    'Changes here need approval, and only a change for everyone can be proposed',
-    '此处的修改需要审批，而只有全量发布可以申请审批',
-  ),
-  waitsAlready: tr(
-    (user: string) => `A proposal by ${user} is waiting. It ends if this is published.`,
-    (user) => `${user} 的申请正在等待审批。发布此草稿后，该申请将失效。`,
+  waitsAlready: by(
+    (user) => `A proposal by ${user} is waiting. It ends if this changes the same version first.`,
+    (user) => `${user} 的申请正在等待审批。如果此变更先修改了同一版本，该申请将失效。`,
   ),
   open: tr('Review the proposal', '查看申请'),
-  edit: tr('Edit the proposal', '修改申请'),
-  replaced: tr('The proposal was replaced while you were reading it.', '在你查看期间，申请已被替换。'),
-  showNew: tr('Show the new proposal', '查看新的申请'),
+  again: tr('Edit and propose again', '修改后重新申请'),
+  mayUndo: tr(
+    'The configuration has changed since this text was proposed. Check that the difference undoes no later change.',
+    '此内容提交申请后，配置已发生变化。请确认这些差异不会撤销此后的修改。',
+  ),
   approveIn: tr(
     (namespace: string) => `Approve and publish to everyone in ${namespace}`,
     (namespace) => `批准并在 ${namespace} 全量发布`,
   ),
+  approveCount: tr(
+    (count: number, namespace: string) => `Approve and apply ${plural(count, 'change')} in ${namespace}`,
+    (count, namespace) => `批准并在 ${namespace} 应用 ${count} 项变更`,
+  ),
+  revealFirst: tr('Reveal the encrypted content before you approve it.', '批准前请先显示加密的内容。'),
   reject: tr('Reject', '驳回'),
   withdraw: tr('Withdraw', '撤回'),
+  textIsKept: tr(
+    'The proposal ends. Its text is kept, and can be edited and proposed again.',
+    '申请将结束。其内容会保留，可以修改后重新申请。',
+  ),
   reason: tr('Reason', '理由'),
+  emergencyTitle: tr('Approve your own proposal', '批准自己的申请'),
   emergency: tr(
-    'This is your own proposal. As an administrator you can approve it with a reason, which the audit log records.',
-    '这是你自己的申请。作为管理员，你可以填写理由后自行批准，审计日志会记录此操作。',
+    'As an administrator you can do this in an emergency. The history and the audit log mark it, with your reason.',
+    '作为管理员，你可以在紧急情况下这样做。历史和审计日志会标记此操作，并记录你的理由。',
   ),
-  approvedBy: tr(
-    (user: string) => `approved by ${user}`,
-    (user) => `${user} 批准`,
-  ),
-  outcomes: {
-    approved: tr(
-      (author: string, user: string) => `${user} approved the proposal by ${author}`,
-      (author, user) => `${user} 已批准 ${author} 的申请`,
-    ),
-    aborted: tr(
-      (author: string, user: string) =>
-        user === author ? `${author} withdrew the proposal` : `${user} rejected the proposal by ${author}`,
-      (author, user) => (user === author ? `${author} 已撤回申请` : `${user} 已驳回 ${author} 的申请`),
-    ),
-    superseded: tr(
-      (author: string) => `The proposal by ${author} ended, because the configuration changed`,
-      (author) => `配置已变更，${author} 的申请已失效`,
-    ),
-  },
 };

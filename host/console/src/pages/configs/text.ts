@@ -66,6 +66,10 @@ export const text = {
     (line: number) => `Line ${line}`,
     (line) => `第 ${line} 行`,
   ),
+  problemCount: tr(
+    (count: number) => plural(count, 'problem'),
+    (count) => `${count} 个问题`,
+  ),
   lineEnding: tr('Line ending', '换行符'),
   existingFinding: tr(
     (plugin: string) => `${plugin}; in the published version too`,
@@ -98,6 +102,16 @@ export const text = {
     (added: number, removed: number) => `${plural(added, 'line')} added, ${removed} removed`,
     (added, removed) => `新增 ${added} 行，删除 ${removed} 行`,
   ),
+  sameContent: tr('The content stays the same', '内容不变'),
+  onlyEndings: tr('Only the line endings differ', '仅换行符不同'),
+  stopEffect: tr(
+    'The beta ends, and its clients get the version for everyone.',
+    '灰度将结束，其客户端将使用全量发布的版本。',
+  ),
+  deleteEffect: tr(
+    'Its clients lose the configuration. It can be restored from the history.',
+    '客户端将失去此配置，可以从历史中恢复。',
+  ),
   added: tr('Added', '新增'),
   removed: tr('Removed', '删除'),
   more: tr(
@@ -124,11 +138,7 @@ export const text = {
   rejected: tr('The node’s settings refuse content with these errors.', '节点的设置不允许发布有这些错误的内容。'),
   noQuorum: tr('The cluster has no quorum, so nothing can be published', '多数节点不可达，暂时无法发布'),
   comment: tr('Comment', '变更说明'),
-  commentHint: tr('Optional, shown in the history', '可选，将显示在历史中'),
-  needsRole: tr(
-    (role: string) => `Only a user with the role ${role} can delete this configuration or stop its betas.`,
-    (role) => `只有拥有 ${role} 角色的用户才能删除此配置或停止其灰度。`,
-  ),
+  commentHint: tr('Optional, kept in the history', '可选，将记录在历史中'),
   changedSinceOpened: tr(
     'Another user changed the configuration meanwhile, so it was left as it is. Look at it again first.',
     '配置刚刚被他人修改，因此未做改动。请重新查看后再操作。',
@@ -200,14 +210,6 @@ export const text = {
     '其他客户端保持当前版本。你可以随时停止灰度或全量发布。',
   ),
   betasStay: tr('Clients that match a running beta keep it.', '匹配现有灰度的客户端继续使用灰度版本。'),
-  betaFirst: tr(
-    'Your draft differs from the beta, so it goes to the beta first.',
-    '草稿与灰度内容不同，因此会先发布到灰度。',
-  ),
-  onlyInBeta: tr(
-    (cause: string) => `Your draft was published as the beta, but its promotion failed. ${cause}`,
-    (cause) => `草稿已发布到灰度，但全量发布失败。${cause}`,
-  ),
   betaEnds: tr(
     (rule: string) => `The beta for ${rule} ends with this publish.`,
     (rule) => `发布后，面向 ${rule} 的灰度将结束。`,

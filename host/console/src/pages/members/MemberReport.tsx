@@ -38,9 +38,9 @@ export function MemberReport({ member, now }: { member: Schemas['Member']; now: 
             [t.writesPossible, condition(status?.writesPossible)],
             [t.lastRefresh, lastRefreshTime ? preciseTime(lastRefreshTime) : UNKNOWN],
             [t.ports, ports ? <code key="ports">{ports.join(', ')}</code> : UNKNOWN],
-            [t.raftPort, <code key="raft">{member.raftPort ?? UNKNOWN}</code>],
             [t.uptime, details ? duration(now - details.startedAt) : UNKNOWN],
             [t.memory, bytes(details?.memoryBytes)],
+            [t.dataFile, bytes(status?.fileBytes)],
             [t.freeDisk, bytes(status?.freeBytes)],
             [t.quarantined, number(status?.quarantinedCommands)],
           ]}

@@ -14,7 +14,6 @@ import { ClusterStats } from './ClusterStats';
 import { IfStopped } from './IfStopped';
 import { MemberReport } from './MemberReport';
 import { MemberTable } from './MemberTable';
-import { RaftLog } from './RaftLog';
 import { t } from './text';
 
 function Cluster({ cluster }: { cluster: Schemas['Members'] }): JSX.Element {
@@ -34,7 +33,6 @@ function Cluster({ cluster }: { cluster: Schemas['Members'] }): JSX.Element {
         <div class="columns">
           <IfStopped member={member} quorum={quorum} />
           <MemberReport member={member} now={cluster.time} />
-          <RaftLog cluster={cluster} member={member} />
         </div>
       )}
       <ProblemList problems={problems.slice(1)} total={problems.length - 1} />

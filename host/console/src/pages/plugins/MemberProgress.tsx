@@ -41,16 +41,16 @@ export function MemberProgress({ members }: { members: OnMember[] }): JSX.Elemen
         rowKey={({ member }) => member}
         columns={[
           { id: 'member', title: common.member, width: 156, cell: ({ member }) => <code>{member}</code> },
-          { id: 'stage', title: t.stage, width: 116, phone: 'right', cell: Stage },
+          { id: 'stage', title: t.stage, width: 104, phone: 'right', cell: Stage },
           { id: 'progress', title: t.results, phone: 'below', cell: Progress },
           {
             id: 'version',
             title: words.version,
-            width: 72,
+            width: 64,
             numeric: true,
             cell: (member) => versionName(newest(member)),
           },
-          { id: 'p99', title: 'p99', width: 88, numeric: true, cell: p99 },
+          { id: 'p99', title: 'p99', width: 80, numeric: true, cell: p99 },
         ]}
       />
     </Card>

@@ -1,8 +1,9 @@
 import type { JSX } from 'preact';
+import { sdkName } from '../../../lib/format';
 import { errorText } from '../../../ui/ErrorState';
 import { Segmented } from '../../../ui/Segmented';
 import { Bar } from '../../../ui/Status';
-import { type BetaRule, sdkName } from '../model';
+import type { BetaRule } from '../model';
 import { text } from '../text';
 import { type Listeners, useListeners } from './queries';
 import type { Editing } from './useEditing';

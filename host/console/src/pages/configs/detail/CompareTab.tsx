@@ -48,7 +48,7 @@ export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
   const content = query.data?.content ?? '';
   const isHidden = (editing.isSecret || !!query.data?.secret) && !isRevealed;
   // As a draft, the secret would be stored and published in plain text.
-  const secretId = compared && query.data?.secret && !state.secret ? query.data.id : undefined;
+  const needsClone = !!compared && !!query.data?.secret && !state.secret;
   return (
     <>
       <div class="config-toolbar row between">
@@ -62,7 +62,7 @@ export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
             ))}
           </select>
         </label>
-        {secretId ? (
+        {needsClone ? (
           <div class="row">
             <span class="secondary">{secretText.cloneOnly}</span>
             <Button icon={Copy} missing={missing} onClick={() => setCloning(true)}>
@@ -91,9 +91,7 @@ export function CompareTab({ editing }: { editing: Editing }): JSX.Element {
           )
         }
       </Async>
-      {isCloning && secretId && (
-        <CloneDialog configs={[{ ...config, namespaceId: other, id: secretId }]} onClose={() => setCloning(false)} />
-      )}
+      {isCloning && <CloneDialog configs={[{ ...config, namespaceId: other }]} onClose={() => setCloning(false)} />}
     </>
   );
 }

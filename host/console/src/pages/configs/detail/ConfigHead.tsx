@@ -5,14 +5,14 @@ import { Button } from '../../../ui/Button';
 import { Segmented } from '../../../ui/Segmented';
 import { Badge } from '../../../ui/Status';
 import { Tabs } from '../../../ui/Tabs';
-import { published, shortRule, waitingProposal } from '../model';
+import { published, shortRule } from '../model';
 import { proposalText } from '../proposalText';
 import { SecretBadge } from '../Secret';
 import { secretText } from '../secretText';
 import { text } from '../text';
 import { diffLayout } from './Diff';
 import { DiscardButton } from './DiscardButton';
-import { useListeners } from './queries';
+import { useListeners, useProposals } from './queries';
 import type { Editing } from './useEditing';
 
 const LAYOUTS = (['edit', 'split', 'unified'] as const).map((id) => ({ id, label: text[id] }));
@@ -20,9 +20,10 @@ const LAYOUTS = (['edit', 'split', 'unified'] as const).map((id) => ({ id, label
 export function ConfigHead({ editing, tab }: { editing: Editing; tab: string }): JSX.Element {
   const { config, namespace, state, draft, hasDraft, layout, setLayout, missing, isSecret, isRevealed, setRevealed } =
     editing;
+  const waiting = useProposals(config).data?.length || undefined;
   const tabs = [
     { id: 'content', label: text.content },
-    ...(state.release ? [{ id: 'proposal', label: proposalText.proposal, count: waitingProposal(state) && 1 }] : []),
+    ...(state.release ? [{ id: 'proposal', label: proposalText.proposals, count: waiting }] : []),
     {
       id: 'history',
       label: text.history,

@@ -12,15 +12,13 @@ import { ContentTab } from './ContentTab';
 import { DetailsTab } from './DetailsTab';
 import { HistoryTab } from './HistoryTab';
 import { ListenersTab } from './ListenersTab';
-import { ProposalPanel } from './ProposalPanel';
-import { ProposalTab } from './ProposalTab';
+import { ProposalsTab } from './ProposalsTab';
 import { ReviewPanel } from './ReviewPanel';
 import { useEditing } from './useEditing';
-import { useProposal } from './useProposal';
 
 const TABS = {
   content: ContentTab,
-  proposal: ProposalTab,
+  proposal: ProposalsTab,
   history: HistoryTab,
   listeners: ListenersTab,
   compare: CompareTab,
@@ -40,19 +38,13 @@ function Loaded({ config, state, error }: { config: ConfigKey; state: ConfigStat
   const [name] = useParam('tab');
   const tab = Object.hasOwn(TABS, name) ? (name as keyof typeof TABS) : 'content';
   const Tab = TABS[tab];
-  const proposal = useProposal(editing, tab === 'proposal');
-  const { shown } = proposal;
-  const panel = shown ? (
-    <ProposalPanel key={shown.release.id} editing={editing} proposal={proposal} shown={shown} />
-  ) : (
-    tab === 'content' && editing.layout !== 'edit' && <ReviewPanel editing={editing} />
-  );
+  const panel = tab === 'content' && editing.layout !== 'edit' && <ReviewPanel editing={editing} />;
   return (
     <Page {...frame(config)} panel={!editing.isConcealed && panel}>
       <ConfigHead editing={editing} tab={tab} />
       <div class="editor-area grow">
         <ErrorNotice error={error} />
-        <Tab editing={editing} proposal={proposal} />
+        <Tab editing={editing} />
       </div>
     </Page>
   );

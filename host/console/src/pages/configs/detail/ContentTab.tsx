@@ -9,7 +9,7 @@ import { Notice } from '../../../ui/Notice';
 import { findConflict } from '../conflict';
 import { comparedVersion, lineEndingOf } from '../draft';
 import { type LineEnding, withEnding } from '../editor/lines';
-import { ABSENT, type ConfigVersion, published, waitingProposal } from '../model';
+import { ABSENT, type ConfigVersion, published } from '../model';
 import { Concealed } from '../Secret';
 import { StopBetaDialog } from '../StopBetaDialog';
 import { secretText } from '../secretText';
@@ -17,7 +17,8 @@ import { text } from '../text';
 import { BetaBand } from './BetaBand';
 import { ConflictBand } from './ConflictBand';
 import { Diff, versionNote } from './Diff';
-import { ProposalBand } from './ProposalTab';
+import { ProposalBand } from './ProposalsTab';
+import { useProposals } from './queries';
 import { StatusBar } from './StatusBar';
 import type { Editing } from './useEditing';
 
@@ -28,7 +29,7 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
   const [cursor, setCursor] = useState<[number, number]>([1, 1]);
   const [isNew] = useParam('new');
   const [stopping, setStopping] = useState<ConfigVersion>();
-  const proposal = waitingProposal(state);
+  const proposals = useProposals(config).data ?? [];
   // Leaving the review removes the button that had the focus.
   useEffect(() => {
     if (layout === 'edit' && hasDraft && document.activeElement === document.body) viewRef.current?.focus();
@@ -36,7 +37,7 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
   const dialog = stopping && (
     <StopBetaDialog config={config} state={state} beta={stopping} onClose={() => setStopping(undefined)} />
   );
-  if (state.versions.length === 0 && !hasDraft && !isNew && !proposal && !stopping) {
+  if (state.versions.length === 0 && !hasDraft && !isNew && proposals.length === 0 && !stopping) {
     const actions = (
       <>
         <Button missing={missing} href={hrefWith({ new: '1' })}>
@@ -71,7 +72,7 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
         </Notice>
       )}
       {conflict && <ConflictBand editing={editing} conflict={conflict} />}
-      {layout === 'edit' && proposal && <ProposalBand release={proposal} />}
+      {layout === 'edit' && <ProposalBand proposals={proposals} />}
       {layout === 'edit' &&
         state.versions.map(
           (beta) =>

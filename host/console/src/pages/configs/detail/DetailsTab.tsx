@@ -1,6 +1,7 @@
 import { Copy, FileQuestion, Pencil, Trash2 } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { useNamespaceName } from '../../../api/namespaces';
 import { usePermission } from '../../../api/session';
 import { bytes, dateTime, shellQuote, UNKNOWN } from '../../../lib/format';
 import { Button } from '../../../ui/Button';
@@ -8,25 +9,44 @@ import { Card } from '../../../ui/Card';
 import { CopyField } from '../../../ui/Copy';
 import { Dialog } from '../../../ui/Dialog';
 import { Empty } from '../../../ui/Empty';
+import { fieldText } from '../../../ui/Field';
 import { NamespaceName } from '../../../ui/Namespace';
 import { Properties } from '../../../ui/Properties';
 import { common } from '../../../ui/text';
+import { showProposal, submitChange } from '../change/change';
 import { DeleteDialog } from '../DeleteDialog';
-import { changedDetails, DetailFields } from '../DetailFields';
+import { CommentField, changedDetails, DetailFields } from '../DetailFields';
 import { CloneDialog } from '../list/CloneDialog';
 import { listText } from '../list/text';
 import { published, TYPE_NAMES } from '../model';
-import { saveDetails } from '../publish';
+import { proposalText } from '../proposalText';
+import { detailsEdit } from '../publish';
 import { secretText } from '../secretText';
 import { text } from '../text';
 import type { Editing } from './useEditing';
 
 function EditDialog(props: Pick<Editing, 'config' | 'state'> & { onClose: () => void }): JSX.Element {
   const [{ config, state }] = useState(props);
-  const save = (form: FormData): Promise<void> => saveDetails(config, state, changedDetails(form, published(state)));
+  const namespace = useNamespaceName()(config.namespaceId);
+  const approvers = state.approval?.mayPublish === false ? state.approval.approvers : undefined;
+  async function save(form: FormData): Promise<void> {
+    const details = changedDetails(form, published(state));
+    if (Object.keys(details).length === 0) return;
+    const edits = [detailsEdit(config, state, details)];
+    const id = await submitChange({
+      namespaceId: config.namespaceId,
+      edits,
+      comment: fieldText(form, 'comment'),
+      propose: !!approvers,
+    });
+    if (id) showProposal(id);
+  }
+  const confirm = approvers ? proposalText.requestCount(1, namespace) : common.save;
   return (
-    <Dialog title={text.editDetails} confirm={common.save} onSubmit={save} onClose={props.onClose}>
+    <Dialog title={text.editDetails} confirm={confirm} onSubmit={save} onClose={props.onClose}>
       <DetailFields version={published(state)} />
+      {approvers && <CommentField />}
+      {approvers && <small class="muted">{proposalText.needed(approvers)}</small>}
     </Dialog>
   );
 }
@@ -37,9 +57,8 @@ export function DetailsTab({ editing }: { editing: Editing }): JSX.Element {
   const missingAnywhere = usePermission('write', 'configs');
   const close = (): void => setDialog(undefined);
   const [version] = state.versions;
-  if (!version || !state.id) return <Empty icon={FileQuestion} title={text.missing(config.dataId)} />;
+  if (!version) return <Empty icon={FileQuestion} title={text.missing(config.dataId)} />;
   const { namespaceId, groupName, dataId } = config;
-  const role = state.approval?.mayDelete === false ? state.approval.approvers : undefined;
   const betas = state.versions.filter(({ rule }) => rule).length;
   return (
     <div class="config-body">
@@ -73,16 +92,18 @@ export function DetailsTab({ editing }: { editing: Editing }): JSX.Element {
           <Button icon={Copy} missing={missingAnywhere} disabled={!!version.rule} onClick={() => setDialog('clone')}>
             {listText.clone}
           </Button>
-          <Button icon={Trash2} missing={missing} disabled={role !== undefined} onClick={() => setDialog('delete')}>
+          <Button icon={Trash2} missing={missing} onClick={() => setDialog('delete')}>
             {text.delete}
           </Button>
         </div>
-        {role !== undefined && <small class="muted">{text.needsRole(role)}</small>}
       </div>
       {dialog === 'edit' && <EditDialog config={config} state={state} onClose={close} />}
-      {dialog === 'clone' && <CloneDialog configs={[{ ...config, id: state.id }]} onClose={close} />}
+      {dialog === 'clone' && <CloneDialog configs={[config]} onClose={close} />}
       {dialog === 'delete' && (
-        <DeleteDialog configs={[{ ...config, modified: version.modified, betas }]} onClose={close} />
+        <DeleteDialog
+          configs={[{ ...config, modified: version.modified, betas, betaOnly: !!version.rule }]}
+          onClose={close}
+        />
       )}
     </div>
   );

@@ -61,8 +61,8 @@ export function Diff({ left, right, ...editor }: Props): JSX.Element {
           </div>
           <div>
             <Caption {...right} />
-            {original === value ? (
-              <span class="muted">{text.identical}</span>
+            {counts.added + counts.removed === 0 ? (
+              <span class="muted">{original === value ? text.identical : text.onlyEndings}</span>
             ) : (
               <>
                 <span class="good">+{counts.added}</span>

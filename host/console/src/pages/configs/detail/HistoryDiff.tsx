@@ -23,8 +23,8 @@ interface Revision {
 }
 
 function detailsOf(appName: string, extInfo: string): Details {
-  const { c_desc: desc, config_tags: configTags, c_use: use, effect, c_schema: schema } = JSON.parse(extInfo || '{}');
-  return { appName: appName || undefined, desc, configTags, use, effect, schema };
+  const { c_desc: desc, config_tags: configTags } = JSON.parse(extInfo || '{}');
+  return { appName: appName || undefined, desc, configTags };
 }
 
 async function load(config: ConfigKey, version: string, revision: Change['before']): Promise<Revision | undefined> {

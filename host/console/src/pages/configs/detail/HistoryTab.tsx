@@ -18,7 +18,7 @@ const PAGE = 100;
 const MAX_CHANGES = 5000;
 
 function ChangeLink({ change, isSelected }: { change: Schemas['ConfigChange']; isSelected: boolean }): JSX.Element {
-  const { id, operation, rule, at, user, ip, comment, approver } = change;
+  const { id, operation, rule, at, user, ip, comment, approver, emergency } = change;
   return (
     <a data-row href={hrefWith({ change: id })} aria-current={isSelected || undefined}>
       <span class="row between">
@@ -31,7 +31,7 @@ function ChangeLink({ change, isSelected }: { change: Schemas['ConfigChange']; i
       <small class="secondary">
         {dotted(
           user ?? text.anonymous,
-          approver && proposalText.approvedBy(approver),
+          approver && (emergency ? proposalText.approvedInEmergency : proposalText.approvedBy(approver)),
           ip,
           rule?.expression.slice(0, 60),
         )}

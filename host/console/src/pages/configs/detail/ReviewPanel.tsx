@@ -1,7 +1,6 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { useAction } from '../../../api/action';
-import { refresh } from '../../../api/query';
 import { useSession } from '../../../api/session';
 import { time } from '../../../lib/format';
 import { useDebounced } from '../../../lib/hooks';
@@ -13,29 +12,32 @@ import { Unanswered } from '../../../ui/Notice';
 import { Panel, PanelSection } from '../../../ui/Panel';
 import { Status } from '../../../ui/Status';
 import { toast } from '../../../ui/Toasts';
+import { showProposal } from '../change/change';
+import { EditSummary } from '../change/EditSummary';
 import { CommentField } from '../DetailFields';
-import { comparedVersion, differsFromSource, removePublishedDraft } from '../draft';
-import { hasBetas, shortRule, waitingProposal } from '../model';
+import { removePublishedDraft } from '../draft';
+import { hasBetas, shortRule } from '../model';
 import { proposalText } from '../proposalText';
-import { propose, publish } from '../publish';
 import { text } from '../text';
 import { Audience } from './Audience';
-import { ChangeSummary, DetailSummary } from './ChangeSummary';
 import { Checks, obstacles } from './Checks';
 import { useListeners } from './queries';
 import { ReviewTitle } from './ReviewTitle';
+import { submitDraft } from './submitDraft';
 import type { Editing } from './useEditing';
 
-/** Returns the label of the publish button, which names the audience, and what happens to the other clients. */
-function promise({ draft, state, namespace }: Editing): [label: string, note: string] {
-  if (draft.rule) return [text.publishBetaIn(shortRule(draft.rule), namespace), text.othersKeep];
-  const stays = hasBetas(state, draft.source?.name);
-  const notes = [
-    draft.source && differsFromSource(draft) && text.betaFirst,
-    draft.source && text.betaEnds(shortRule(draft.source.rule)),
-    stays && text.betasStay,
-  ].filter(Boolean);
-  return [(stays ? text.publishRestIn : text.publishAllIn)(namespace), notes.join(' ')];
+/** Returns the label of the button, which names the audience, and what happens to the beta. */
+function promise({ draft, state, namespace }: Editing, propose: boolean): [label: string, note?: string] {
+  if (draft.rule)
+    return [
+      (propose ? proposalText.requestBetaIn : text.publishBetaIn)(shortRule(draft.rule), namespace),
+      propose ? undefined : text.othersKeep,
+    ];
+  const [all, rest] = propose
+    ? [proposalText.requestIn, proposalText.requestRestIn]
+    : [text.publishAllIn, text.publishRestIn];
+  const label = (hasBetas(state, draft.source?.name) ? rest : all)(namespace);
+  return [label, draft.source && text.betaEnds(shortRule(draft.source.rule))];
 }
 
 export function ReviewPanel({ editing }: { editing: Editing }): JSX.Element {
@@ -45,72 +47,56 @@ export function ReviewPanel({ editing }: { editing: Editing }): JSX.Element {
   const preview = useListeners(config, rule);
   const action = useAction();
   const [acceptsErrors, setAcceptsErrors] = useState(false);
-  const hasErrors = check.problems.some(({ tone }) => tone === 'bad') && !check.result?.rejected;
+  const hasErrors = check.problems.some(({ tone }) => tone === 'bad') && !check.result?.refusal;
   const replaced = draft.rule && state.versions.find(({ rule, name }) => rule && name === preview.data?.version);
   const isRuleChecked = !draft.rule || (rule === draft.rule && preview.isSuccess);
   const isReady =
     obstacles(editing).length === 0 &&
     check.isCurrent &&
+    !check.result?.refusal &&
     (!hasErrors || acceptsErrors) &&
     isRuleChecked &&
     !action.isPending;
   const approvers = state.approval?.mayPublish === false ? state.approval.approvers : undefined;
-  const mayPropose = !draft.rule && user !== null && (waitingProposal(state)?.author ?? user) === user;
+  const needsLogin = approvers !== undefined && user === null;
 
-  function submit(write: () => Promise<void>, done: string, tab?: string): void {
+  async function submit(): Promise<void> {
     const address = location.hash;
-    void action.run(async () => {
-      await write();
-      removePublishedDraft(draft);
-      if (location.hash === address) navigate(hrefWith({ view: null, tab }), { replace: true });
-      toast(done);
-    });
+    const id = await submitDraft(draft, state, (draft.rule && preview.data?.version) ?? '', approvers !== undefined);
+    removePublishedDraft(draft);
+    const isStillOpen = location.hash === address;
+    if (isStillOpen) navigate(hrefWith({ view: null }), { replace: true });
+    if (id && isStillOpen) showProposal(id);
+    else toast(id ? proposalText.requested : text.wasPublished(config.dataId, namespace));
   }
-  const requestApproval = (): void =>
-    submit(() => propose(draft, state).then(refresh), proposalText.requested(config.dataId), 'proposal');
-  const publishDraft = (): void =>
-    submit(
-      () => publish(draft, state, (draft.rule && preview.data?.version) ?? ''),
-      text.wasPublished(config.dataId, namespace),
-    );
 
-  const [label, note] = promise(editing);
+  const [label, note] = promise(editing, approvers !== undefined);
+  const notes = [note, approvers && proposalText.needed(approvers), needsLogin && proposalText.signIn].filter(Boolean);
   const footer = (
     <>
       <ErrorNotice error={action.error} />
       <CommentField value={draft.comment ?? ''} onInput={(comment) => change({ comment })} />
-      {approvers === undefined ? (
-        note && <small class="muted">{note}</small>
-      ) : (
-        <small class="muted">
-          {proposalText.needed(approvers)} {user === null && proposalText.signIn} {hasBetas(state) && text.betasStay}
-        </small>
-      )}
+      {notes.length > 0 && <small class="muted">{notes.join(' ')}</small>}
       <div class="review-actions">
-        {approvers === undefined ? (
-          <Button variant="primary" missing={missing} disabled={!isReady} onClick={publishDraft}>
-            {label}
-          </Button>
-        ) : (
-          <Button variant="primary" missing={missing} disabled={!isReady || !mayPropose} onClick={requestApproval}>
-            {proposalText.requestIn(namespace)}
-          </Button>
-        )}
+        <Button
+          variant="primary"
+          missing={missing}
+          disabled={!isReady || needsLogin}
+          onClick={() => void action.run(submit)}
+        >
+          {label}
+        </Button>
         <Button onClick={() => setLayout('edit')}>{text.backToEditing}</Button>
-        {approvers === undefined && mayPropose && !draft.source && (
-          <Button missing={missing} disabled={!isReady} onClick={requestApproval}>
-            {proposalText.request}
-          </Button>
-        )}
       </div>
     </>
   );
   return (
     <Panel label={text.review} head={<ReviewTitle>{text.review}</ReviewTitle>} footer={footer}>
-      <PanelSection>
-        <ChangeSummary before={comparedVersion(draft).content} after={draft.content} type={draft.type} check={check} />
-        <DetailSummary {...draft.details} />
-      </PanelSection>
+      {check.result && (
+        <PanelSection>
+          <EditSummary edit={check.result} />
+        </PanelSection>
+      )}
       <PanelSection>
         <Checks editing={editing} />
         {hasErrors && <Checkbox label={text.publishInvalid} checked={acceptsErrors} onChange={setAcceptsErrors} />}

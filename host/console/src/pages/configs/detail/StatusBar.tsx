@@ -8,7 +8,6 @@ import { lineEndingOf } from '../draft';
 import { type LineEnding, withEnding } from '../editor/lines';
 import { problemOffset } from '../editor/problem';
 import { type ConfigType, isChecked, TYPE_NAMES, TYPES } from '../model';
-import { describeProblem } from '../problems';
 import { text } from '../text';
 import type { Editing } from './useEditing';
 
@@ -19,9 +18,16 @@ interface Props {
   viewRef: RefObject<EditorView | null>;
 }
 
-export function StatusBar({ editing: { draft, change, check }, cursor, isReadOnly, viewRef }: Props): JSX.Element {
+export function StatusBar({
+  editing: { draft, change, check, layout },
+  cursor,
+  isReadOnly,
+  viewRef,
+}: Props): JSX.Element {
   const size = useMemo(() => new Blob([draft.content]).size, [draft.content]);
-  const [problem, ...others] = check.problems;
+  const [problem] = check.problems;
+  // The editor shows a message at its line, and a review shows all of them.
+  const unplaced = layout === 'edit' ? check.problems.find(({ line }) => line === undefined) : undefined;
   function reveal(): void {
     const view = viewRef.current;
     if (!view || !problem) return;
@@ -32,9 +38,7 @@ export function StatusBar({ editing: { draft, change, check }, cursor, isReadOnl
   if (problem) {
     status = (
       <button type="button" onClick={reveal}>
-        <Status tone={problem.tone}>
-          {dotted(describeProblem(problem).join(''), others.length > 0 && text.more(others.length))}
-        </Status>
+        <Status tone={problem.tone}>{dotted(text.problemCount(check.problems.length), unplaced?.message)}</Status>
       </button>
     );
   } else if (check.result && isChecked(draft.type))

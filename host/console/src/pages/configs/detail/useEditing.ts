@@ -5,7 +5,7 @@ import { usePermission } from '../../../api/session';
 import { useParam } from '../../../lib/router';
 import { changeDraft, type Draft, newDraft, useDrafts } from '../draft';
 import type { Layout } from '../editor/mount';
-import { type ConfigKey, type ConfigState, isSecret, named, published, resource } from '../model';
+import { type ConfigKey, type ConfigState, named, published, resource } from '../model';
 import { type Check, useCheck } from '../useCheck';
 
 /** One configuration while it is open. */
@@ -40,7 +40,7 @@ export function useEditing(config: ConfigKey, state: ConfigState): Editing {
   const draft = useMemo(() => stored ?? newDraft(config, state), [stored, config, state]);
   const [view, setLayout] = useParam('view', 'edit');
   const isEncrypted = published(state)?.encrypted ?? false;
-  const secret = isSecret(state);
+  const secret = !!(state.secret || stored?.secret);
   const [isRevealed, setRevealed] = useState(false);
   // A configuration can become a secret after its draft was stored.
   useEffect(() => {
@@ -55,7 +55,7 @@ export function useEditing(config: ConfigKey, state: ConfigState): Editing {
     change: (changes) => changeDraft(draft, changes),
     layout: stored && (view === 'split' || view === 'unified') ? view : 'edit',
     setLayout,
-    check: useCheck(config, isEncrypted ? '' : draft.content, draft.type, published(state)?.md5),
+    check: useCheck(draft, state, isRevealed),
     missing: usePermission('write', 'configs', named(config)),
     isEncrypted,
     isSecret: secret,

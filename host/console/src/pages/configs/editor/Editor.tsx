@@ -1,4 +1,4 @@
-import { type EditorState, Transaction } from '@codemirror/state';
+import { type EditorState, type StateEffect, Transaction } from '@codemirror/state';
 import type { EditorView, ViewUpdate } from '@codemirror/view';
 import type { JSX, RefObject } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
@@ -19,6 +19,11 @@ interface Props {
   onChange?: (value: string, pasted?: LineEnding) => void;
   onCursor?: (position: [line: number, column: number]) => void;
   viewRef?: RefObject<EditorView | null>;
+}
+
+/** A comparison is part of a review, which lists the messages. */
+function showProblems(problems: Problem[] | undefined, layout: Layout): StateEffect<unknown> {
+  return setProblems.of({ problems: problems ?? [], hasMessages: layout === 'edit' });
 }
 
 export function Editor(props: Props): JSX.Element {
@@ -54,7 +59,7 @@ export function Editor(props: Props): JSX.Element {
       previous: previous.current,
       onUpdate,
     });
-    view.dispatch({ effects: setProblems.of(latest.current.problems ?? []) });
+    view.dispatch({ effects: showProblems(latest.current.problems, layout) });
     viewRef.current = view;
     return () => {
       previous.current = view.state;
@@ -70,7 +75,10 @@ export function Editor(props: Props): JSX.Element {
     view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert }, annotations });
   }, [value, viewRef]);
 
-  useLayoutEffect(() => viewRef.current?.dispatch({ effects: setProblems.of(problems ?? []) }), [problems, viewRef]);
+  useLayoutEffect(
+    () => viewRef.current?.dispatch({ effects: showProblems(problems, layout) }),
+    [problems, layout, viewRef],
+  );
 
   function notePaste({ clipboardData }: ClipboardEvent): void {
     pasted.current = endingOf(clipboardData?.getData('text/plain') ?? '');

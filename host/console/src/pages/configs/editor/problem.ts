@@ -37,19 +37,28 @@ export function problemOffset(doc: Text, { line = 1, column }: Problem): number 
   return from + (column ? [...text].slice(0, column - 1).join('').length : Math.max(0, text.search(/\S/)));
 }
 
-function decorate(doc: Text, problems: Problem[]): DecorationSet {
+interface Shown {
+  problems: Problem[];
+  /** Otherwise, only their places are marked. */
+  hasMessages: boolean;
+}
+
+function decorate(doc: Text, { problems, hasMessages }: Shown): DecorationSet {
   const ranges = problems.flatMap((problem) => {
     if (problem.line === undefined) return [];
     const from = problemOffset(doc, problem);
-    const { to: end } = doc.lineAt(from);
+    const { from: start, to: end } = doc.lineAt(from);
     const length = /^([\w.-]+|.)/u.exec(doc.sliceString(from, end))?.[0].length;
-    const mark = length ? [Decoration.mark({ class: `problem-mark ${problem.tone}` }).range(from, from + length)] : [];
-    return [...mark, Decoration.widget({ widget: new Message(problem), block: true, side: 1 }).range(end)];
+    return [
+      Decoration.line({ tone: problem.tone }).range(start),
+      ...(length ? [Decoration.mark({ class: `problem-mark ${problem.tone}` }).range(from, from + length)] : []),
+      ...(hasMessages ? [Decoration.widget({ widget: new Message(problem), block: true, side: 1 }).range(end)] : []),
+    ];
   });
   return Decoration.set(ranges, true);
 }
 
-export const setProblems = StateEffect.define<Problem[]>();
+export const setProblems = StateEffect.define<Shown>();
 
 export const problemDisplay: Extension = StateField.define<DecorationSet>({
   create: () => Decoration.none,
@@ -62,9 +71,8 @@ export const problemDisplay: Extension = StateField.define<DecorationSet>({
     gutterLineClass.compute([field], (state) => {
       const markers = [];
       for (const cursor = state.field(field).iter(); cursor.value; cursor.next()) {
-        const { widget } = cursor.value.spec;
-        if (widget instanceof Message)
-          markers.push(new LineMarker(widget.problem.tone).range(state.doc.lineAt(cursor.from).from));
+        const { tone } = cursor.value.spec;
+        if (tone) markers.push(new LineMarker(tone).range(state.doc.lineAt(cursor.from).from));
       }
       return RangeSet.of(markers);
     }),

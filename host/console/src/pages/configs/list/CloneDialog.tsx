@@ -1,80 +1,76 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { call } from '../../../api/client';
-import { errorText } from '../../../ui/ErrorState';
+import { useDefaultNamespace } from '../../../api/namespaces';
+import { Dialog } from '../../../ui/Dialog';
 import { Field, fieldText } from '../../../ui/Field';
+import { NamespaceField } from '../../../ui/Namespace';
 import { common } from '../../../ui/text';
-import { type ConfigKey, resource } from '../model';
+import { MAX_EDITS, type Planned } from '../change/change';
+import { isIdentical, loadPairs, planCopy } from '../change/copy';
+import { type ConfigKey, published } from '../model';
 import { text } from '../text';
-import { compareAll, overwrite } from './overwrite';
-import { type Target, TransferDialog } from './TransferDialog';
-import type { Plan, Report } from './TransferReport';
+import { useLazy } from '../useLazy';
 import { listText } from './text';
 
-type Source = ConfigKey & { id: string };
+const SHOWN = 8;
+const POLICIES = (['SKIP', 'OVERWRITE'] as const).map((id) => ({ id, label: listText.policies[id] }));
 
-function clone(configs: Source[], target: Target, form: FormData): Promise<Report> {
-  const items = configs.map(({ id }) => ({
-    cfgId: id,
-    dataId: fieldText(form, 'dataId').trim(),
-    group: fieldText(form, 'group').trim(),
-  }));
-  const body = new Blob([JSON.stringify(items)], { type: 'application/json' });
-  return call('post', '/v3/admin/cs/config/clone', target, { body });
+const loadReview = (): Promise<typeof import('../change/ChangeDialog')> => import('../change/ChangeDialog');
+
+interface Clone {
+  plan: Planned[];
+  /** The data IDs that are left as they are. */
+  skipped: string[];
 }
 
-function keyOf({ namespaceId, groupName, dataId }: ConfigKey): ConfigKey {
-  return { namespaceId, groupName, dataId };
-}
-
-async function preview(configs: Source[], target: Target, form: FormData): Promise<Plan> {
-  const { namespaceId } = target;
-  const report = await clone(configs, { ...target, dryRun: true }, form);
-  const existing = new Set(
-    report.overwriteData?.map(({ group, dataId }) => resource({ namespaceId, groupName: group, dataId })),
+async function prepare(configs: ConfigKey[], namespaceId: string, form: FormData): Promise<Clone> {
+  if (configs.length > MAX_EDITS) throw new Error(listText.tooMany(MAX_EDITS));
+  const [groupName, dataId] = ['group', 'dataId'].map((name) => fieldText(form, name).trim());
+  const pairs = await loadPairs(
+    configs.map((source) => [
+      source,
+      { namespaceId, groupName: groupName || source.groupName, dataId: dataId || source.dataId },
+    ]),
   );
-  const pairs = configs.map((source): [ConfigKey, ConfigKey] => [
-    keyOf(source),
-    {
-      namespaceId,
-      groupName: fieldText(form, 'group').trim() || source.groupName,
-      dataId: fieldText(form, 'dataId').trim() || source.dataId,
-    },
-  ]);
-  const overwrites = await compareAll(pairs.filter(([, copy]) => existing.has(resource(copy))));
-  const count = report.succCount - overwrites.filter(({ isIdentical }) => isIdentical).length;
-  return { report, count, overwrites };
+  const overwrites = fieldText(form, 'policy') === 'OVERWRITE';
+  const copied = pairs.filter(
+    (pair) => published(pair.from) && (!published(pair.into) || (overwrites && !isIdentical(pair))),
+  );
+  if (copied.length === 0) throw new Error(listText.nothingToClone);
+  const plan = await Promise.all(copied.map((pair) => planCopy(pair, { withDetails: true })));
+  return { plan, skipped: pairs.filter((pair) => !copied.includes(pair)).map(({ target }) => target.dataId) };
 }
 
-async function apply(configs: Source[], target: Target, form: FormData, { overwrites = [] }: Plan): Promise<Plan> {
-  const changed = overwrites.filter(({ isIdentical }) => !isIdentical);
-  for (const [done, one] of changed.entries()) {
-    await overwrite(one).catch((error: Error) => {
-      throw new Error(`${listText.stoppedAt(one.target.dataId, errorText(error))} ${listText.publishedBefore(done)}`);
-    });
-  }
-  const compared = new Set(overwrites.map(({ source }) => resource(source)));
-  const rest = configs.filter((config) => !compared.has(resource(config)));
-  // What was created since the preview is not overwritten.
-  const policy = target.policy === 'OVERWRITE' ? 'SKIP' : target.policy;
-  const report = rest.length > 0 ? await clone(rest, { ...target, policy }, form) : { succCount: 0 };
-  return { report, count: report.succCount + changed.length };
-}
-
-export function CloneDialog(props: { configs: Source[]; onClose: () => void }): JSX.Element {
-  // The preview applies to this selection, whatever happens to the list behind the dialog.
+export function CloneDialog({ onClose, ...props }: { configs: ConfigKey[]; onClose: () => void }): JSX.Element {
+  // The review applies to this selection, whatever happens to the list behind the dialog.
   const [configs] = useState(props.configs);
+  const fallback = useDefaultNamespace('configs');
+  const [namespaceId = fallback, setNamespaceId] = useState<string>();
+  const [clone, setClone] = useState<Clone>();
+  const review = useLazy(loadReview);
+  const title = listText.cloneTitle(configs.length);
+  async function preview(form: FormData): Promise<'keep-open'> {
+    setNamespaceId(namespaceId);
+    setClone(await prepare(configs, namespaceId, form));
+    return 'keep-open';
+  }
+  if (clone && review) {
+    const { plan, skipped } = clone;
+    const names = [...skipped.slice(0, SHOWN), ...(skipped.length > SHOWN ? [text.more(skipped.length - SHOWN)] : [])];
+    return (
+      <review.ChangeDialog title={title} change={{ namespaceId }} plan={plan} onClose={onClose}>
+        {skipped.length > 0 && <p class="secondary">{listText.skipped(names.join(', '))}</p>}
+      </review.ChangeDialog>
+    );
+  }
   return (
-    <TransferDialog
-      title={listText.cloneTitle(configs.length)}
-      preview={(target, form) => preview(configs, target, form)}
-      apply={(target, form, plan) => apply(configs, target, form, plan)}
-      onClose={props.onClose}
-    >
+    <Dialog title={title} confirm={listText.preview} onSubmit={preview} onClose={onClose}>
+      <NamespaceField label={listText.target} value={namespaceId} onInput={setNamespaceId} />
       <div class="field-row">
         {configs.length === 1 && <Field label={text.dataId} name="dataId" placeholder={listText.keepGroups} />}
         <Field label={common.group} name="group" placeholder={listText.keepGroups} />
       </div>
-    </TransferDialog>
+      <Field label={listText.policy} name="policy" choices={POLICIES} value="SKIP" />
+    </Dialog>
   );
 }

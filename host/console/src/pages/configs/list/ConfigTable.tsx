@@ -76,19 +76,22 @@ export function ConfigTable({ rows, term, showsNamespace, proposed, selection, o
       main: true,
       sort: (row) => row.dataId,
       cell: (row) => (
-        <>
-          <span class="name">{row.dataId}</span>
+        <span class="badged">
+          <span class="name" title={row.dataId}>
+            {row.dataId}
+          </span>
           {row.secret && <SecretBadge />}
           {row.betas && <Badge tone="accent">{row.betaOnly ? listText.betaOnly : text.beta}</Badge>}
           {proposed.has(resource(row)) && <Badge tone="warning">{proposalText.waiting}</Badge>}
           {drafts[resource(row)] && <Badge tone="warning">{listText.draft}</Badge>}
-        </>
+        </span>
       ),
     },
     showsNamespace && NAMESPACE_COLUMN,
     { ...GROUP_COLUMN, phone: term ? undefined : 'below' },
-    {
+    (term !== '' || rows.some(({ description, tags }) => description || tags?.length)) && {
       id: 'notes',
+      width: term ? undefined : showsNamespace ? 150 : 240,
       title: term ? listText.match : text.description,
       phone: term ? 'below' : undefined,
       cell: (row) => (term && row.match ? <MatchingLine match={row.match} term={term} /> : Notes(row)),
@@ -100,11 +103,11 @@ export function ConfigTable({ rows, term, showsNamespace, proposed, selection, o
       sort: (row) => row.type,
       cell: (row) => <span class="secondary">{TYPE_NAMES[row.type]}</span>,
     },
-    !term && APP_COLUMN,
+    !term && rows.some(({ appName }) => appName) && APP_COLUMN,
     {
       id: 'modified',
       title: text.modified,
-      width: 180,
+      width: 160,
       numeric: true,
       sort: (row) => -row.modified,
       cell: (row) => <span class="secondary">{dotted(row.user, time(row.modified))}</span>,

@@ -1,39 +1,36 @@
 import { GitPullRequestArrow, PencilLine } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { configHref } from '../../../lib/links';
+import { href } from '../../../lib/router';
 import { NamespaceName } from '../../../ui/Namespace';
 import { Notice } from '../../../ui/Notice';
 import { useDrafts } from '../draft';
-import { type ConfigKey, named, resource } from '../model';
-import { text } from '../text';
+import { named, resource } from '../model';
+import { proposalText } from '../proposalText';
 import { listText } from './text';
 
-const SHOWN = 10;
-
-function Links({ label, keys, tab }: { label: string; keys: ConfigKey[]; tab?: string }): JSX.Element | null {
-  if (keys.length === 0) return null;
-  return (
-    <Notice tone="warning" icon={tab ? GitPullRequestArrow : PencilLine}>
-      <div class="row">
-        {label}
-        {keys.slice(0, tab ? SHOWN : undefined).map((key) => (
-          <a key={resource(key)} href={configHref(named(key), { tab })} title={resource(key)}>
-            {key.dataId} (<NamespaceName id={key.namespaceId} />)
-          </a>
-        ))}
-        {tab && keys.length > SHOWN && text.more(keys.length - SHOWN)}
-      </div>
-    </Notice>
-  );
-}
-
 /** Links to drafts and waiting proposals, because those of new configurations have no row in the list. */
-export function PendingLinks({ proposals }: { proposals: ConfigKey[] }): JSX.Element {
+export function PendingLinks({ proposals }: { proposals: number }): JSX.Element {
   const drafts = Object.values(useDrafts()).flatMap((draft) => draft?.key ?? []);
   return (
     <>
-      <Links label={listText.proposals} keys={proposals} tab="proposal" />
-      <Links label={listText.drafts} keys={drafts} />
+      {proposals > 0 && (
+        <Notice tone="warning" icon={GitPullRequestArrow}>
+          <a href={href('proposals')}>{proposalText.waitingCount(proposals)}</a>
+        </Notice>
+      )}
+      {drafts.length > 0 && (
+        <Notice tone="warning" icon={PencilLine}>
+          <div class="row">
+            {listText.drafts}
+            {drafts.map((key) => (
+              <a key={resource(key)} href={configHref(named(key))} title={resource(key)}>
+                {key.dataId} (<NamespaceName id={key.namespaceId} />)
+              </a>
+            ))}
+          </div>
+        </Notice>
+      )}
     </>
   );
 }

@@ -19,7 +19,7 @@ export const NAMESPACE_COLUMN: Column<ConfigKey> = {
 export const GROUP_COLUMN: Column<ConfigKey> = {
   id: 'group',
   title: common.group,
-  width: 150,
+  width: 136,
   sort: (row) => row.groupName,
   cell: (row) => <span class="secondary">{row.groupName}</span>,
 };
@@ -27,7 +27,7 @@ export const GROUP_COLUMN: Column<ConfigKey> = {
 export const APP_COLUMN: Column<{ appName?: string }> = {
   id: 'app',
   title: text.application,
-  width: 130,
+  width: 110,
   sort: (row) => row.appName ?? '',
   cell: (row) => <span class="secondary">{row.appName}</span>,
 };

@@ -22,7 +22,6 @@ export const listText = {
     'A deleted configuration can be restored until its history expires.',
     '历史记录过期前，已删除的配置都可以恢复。',
   ),
-  proposals: tr('Waiting for approval:', '等待审批：'),
   searching: tr('Searching the contents', '正在搜索内容'),
   truncated: tr(
     'There are more than are shown. Narrow the search or select a namespace.',
@@ -79,18 +78,9 @@ export const listText = {
     (count, namespaces) =>
       `删除 ${namespaces.length > 1 ? `${namespaces.length} 个命名空间` : `${namespaces[0]} `}中的 ${count} 个配置`,
   ),
-  betaRemains: tr('It was deleted in part: a beta could not be stopped.', '仅删除了一部分：有灰度未能停止。'),
-  publishedBefore: tr(
-    (count: number) => `Published before it: ${count}.`,
-    (count) => `此前已发布 ${count} 个。`,
-  ),
-  nowIn: tr(
-    (namespace: string) => `Now in ${namespace}`,
-    (namespace) => `${namespace} 中的当前内容`,
-  ),
-  copyFrom: tr(
-    (namespace: string) => `From ${namespace}`,
-    (namespace) => `来自 ${namespace}`,
+  failedAfter: tr(
+    (count: number, cause: string) => `Done for ${plural(count, 'configuration')}. The others failed: ${cause}`,
+    (count, cause) => `已处理 ${count} 个配置，其余失败：${cause}`,
   ),
   stoppedAt: tr(
     (name: string, cause: string) => `Stopped at ${name}: ${cause}`,
@@ -104,6 +94,18 @@ export const listText = {
   cloneTitle: tr(
     (count: number) => `Clone ${plural(count, 'configuration')}`,
     (count) => `克隆 ${count} 个配置`,
+  ),
+  tooMany: tr(
+    (max: number) => `One change has at most ${max} configurations. Select fewer, or export and import them.`,
+    (max) => `一次变更最多包含 ${max} 个配置。请减少选择，或使用导出和导入。`,
+  ),
+  nothingToClone: tr(
+    'There is nothing to clone: all of them exist there already.',
+    '没有需要克隆的配置：目标中都已存在。',
+  ),
+  skipped: tr(
+    (names: string) => `Left as they are: ${names}`,
+    (names) => `保持不变：${names}`,
   ),
   target: tr('Into namespace', '目标命名空间'),
   keepGroups: tr('Unchanged', '保持不变'),
@@ -126,7 +128,6 @@ export const listText = {
   outcomes: {
     create: tr('Create', '新建'),
     overwrite: tr('Overwrite', '覆盖'),
-    identical: tr('Identical, left as it is', '内容相同，保持不变'),
     skip: tr('Skip', '跳过'),
     conflict: tr('Stops here', '在此终止'),
     syntax: tr('Syntax error', '语法错误'),
@@ -134,22 +135,7 @@ export const listText = {
     ignored: tr('Not imported', '不导入'),
   },
 
-  compareTitle: tr('Compare namespaces', '对比命名空间'),
-  from: tr('Namespace', '命名空间'),
-  choose: tr('Select a namespace', '选择命名空间'),
-  chooseHint: tr(
-    'See which configurations differ, and which exist on one side only.',
-    '查看哪些配置不同，哪些只存在于一侧。',
-  ),
   filter: tr('Filter by name', '按名称筛选'),
-  differences: tr('Differences', '差异'),
   result: tr('Result', '结果'),
-  same: tr('Same', '相同'),
-  different: tr('Different', '不同'),
-  onlyIn: tr(
-    (namespace: string) => `Only in ${namespace}`,
-    (namespace) => `仅在 ${namespace} 中`,
-  ),
-  forbidden: tr('One side is not readable', '一侧无读取权限'),
-  noDifferences: tr('The namespaces have the same configurations', '两个命名空间的配置相同'),
+  compareTitle: tr('Compare and promote', '对比与同步'),
 };

@@ -113,6 +113,7 @@ export function CheckForm(props: Props): JSX.Element {
           onInput={setType}
           choices={names.map((id) => ({ id, label: id === 'NONE' ? t.noCheck : id }))}
         />
+        {type !== 'NONE' && <TimingFields timing={timing} onInput={setTiming} />}
         <div class="columns">
           {plugin?.settings.filter(isRelevant).map((setting) => (
             <SettingField
@@ -137,7 +138,6 @@ export function CheckForm(props: Props): JSX.Element {
             required
           />
         )}
-        {type !== 'NONE' && <TimingFields timing={timing} onInput={setTiming} />}
         <MetadataField metadata={metadata} />
         {form.notices}
         <div class="row">

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact';
-import { language } from '../../../lib/i18n';
+import { label, language } from '../../../lib/i18n';
 import { Field } from '../../../ui/Field';
 import { Summary } from '../../../ui/Summary';
 import type { Setting } from './checkTypes';
@@ -13,6 +13,14 @@ interface Props {
   onInput: (value: string) => void;
 }
 
+const WORDS = { tls: 'TLS', ca: 'CA', json: 'JSON', ms: '(ms)', cmd: 'statement', pwd: 'password' };
+
+/** Turns `expectedResponseCode` into "Expected response code", and `tls-ca` into "TLS CA". */
+function inWords(key: string): string {
+  const words = key.split(/[-_.]|(?<=[a-z])(?=[A-Z])/).map((word) => label(WORDS, word.toLowerCase()));
+  return words.join(' ').replace(/^./, (first) => first.toUpperCase());
+}
+
 /** The control for one setting of a plugin. An empty value stands for the default. */
 export function SettingField({ setting: { key, kind, required, summary, ...setting }, ...state }: Props): JSX.Element {
   const [name, hint] = (language === 'zh' && Object.hasOwn(SETTINGS, summary) && SETTINGS[summary]) || [
@@ -21,7 +29,7 @@ export function SettingField({ setting: { key, kind, required, summary, ...setti
   ];
   const shared = {
     ...state,
-    label: name ? `${name}（${key}）` : key,
+    label: name ? `${name}（${key}）` : inWords(key),
     name: `setting-${key}`,
     required,
     hint: hint && <Summary text={hint} />,

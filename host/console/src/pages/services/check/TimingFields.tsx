@@ -30,7 +30,7 @@ export function TimingFields({
 }): JSX.Element {
   return (
     <>
-      <div class="columns">
+      <div class="columns timing">
         {TIMING.map(({ key, ...field }) => (
           <Field
             key={key}

@@ -20,13 +20,15 @@ import { useInstanceActions } from './useInstanceActions';
 
 function ClientsSee({ enabled, healthy, effectiveHealthy }: Instance): JSX.Element {
   if (!enabled) return <Status tone="muted">{health.disabled}</Status>;
-  if (effectiveHealthy && !healthy)
-    return (
-      <Status tone="warning" icon={Shield}>
-        {health.healthy}
-      </Status>
-    );
-  return <span class="secondary">{effectiveHealthy ? health.healthy : health.unhealthy}</span>;
+  if (effectiveHealthy === healthy)
+    return <span class="secondary not-on-phone">{healthy ? health.healthy : health.unhealthy}</span>;
+  const state = effectiveHealthy ? health.healthy : health.unhealthy;
+  return (
+    <Status tone="warning" icon={effectiveHealthy ? Shield : undefined}>
+      <span class="not-on-phone">{state}</span>
+      <span class="phone-only">{t.clientsSeeState(state)}</span>
+    </Status>
+  );
 }
 
 function metadataText({ metadata }: Instance, separator: string): string {

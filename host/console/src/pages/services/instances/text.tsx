@@ -7,6 +7,10 @@ export const t = {
   allClusters: tr('All clusters', '全部集群'),
   health: tr('Health', '健康状态'),
   clientsSee: tr('Clients see', '客户端所见'),
+  clientsSeeState: tr(
+    (state: string) => `Clients see: ${state}`,
+    (state) => `客户端所见：${state}`,
+  ),
   weight: tr('Weight', '权重'),
   select: tr(
     (name: string) => `Select ${name}`,

@@ -1,6 +1,8 @@
-import { CircleCheck, CircleMinus, HeartPulse, Pencil, Trash2 } from 'lucide-preact';
+import { CircleCheck, CircleMinus, HeartPulse, Pencil, Server, Trash2 } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
+import { t as shellText } from '../../../app/text';
+import { addressHref } from '../../../lib/links';
 import type { MenuItem } from '../../../ui/Menu';
 import { type Instance, type ServiceProps, useWritePermission } from '../service';
 import { type Change, ChangeInstances } from './ChangeInstances';
@@ -59,6 +61,7 @@ export function useInstanceActions(props: ServiceProps): InstanceActions {
         instance.healthy ? 'markUnhealthy' : 'markHealthy',
         checker === 'NONE' && !instance.ephemeral ? [instance] : [],
       ),
+      { label: shellText.allAtAddress, icon: Server, href: addressHref(instance.ip) },
     ];
   }
   return { forOne, forMany, dialog };

@@ -1,0 +1,93 @@
+import type { JSX } from 'preact';
+import { useMemo } from 'preact/hooks';
+import { Badge } from '../../../ui/Status';
+import { common } from '../../../ui/text';
+import { type KeyChange, keyChanges } from '../editor/keys';
+import { countLines } from '../editor/merge';
+import { type ConfigType, editable } from '../model';
+import { text } from '../text';
+import type { EditReview } from './change';
+import { Values } from './Values';
+
+const SHOWN = 8;
+
+function Change({ before, after }: KeyChange): JSX.Element {
+  if (before === undefined) return <Badge tone="good">{text.added}</Badge>;
+  if (after === undefined) return <Badge tone="bad">{text.removed}</Badge>;
+  return <Values before={before} after={after} />;
+}
+
+interface ContentProps {
+  before: string;
+  after: string;
+  /** Without it, only the lines are counted. */
+  type: ConfigType | undefined;
+}
+
+function ContentSummary({ before, after, type }: ContentProps): JSX.Element {
+  const changes = useMemo(() => (type ? keyChanges(type, before, after) : []), [type, before, after]);
+  const lines = useMemo(() => countLines(before, after), [before, after]);
+  if (lines.added + lines.removed === 0)
+    return <p class="secondary">{before === after ? text.sameContent : text.onlyEndings}</p>;
+  if (changes.length === 0) return <p class="secondary">{text.lineSummary(lines.added, lines.removed)}</p>;
+  const [added = 0, removed = 0] = (['before', 'after'] as const).map(
+    (side) => changes.filter((change) => change[side] === undefined).length,
+  );
+  return (
+    <>
+      <p class="secondary">{text.keySummary(changes.length - added - removed, added, removed)}</p>
+      <ul class="review-list">
+        {changes.slice(0, SHOWN).map((change) => (
+          <li key={change.key}>
+            <code class="key" title={change.key}>
+              <bdi>{change.key}</bdi>
+            </code>
+            <Change {...change} />
+          </li>
+        ))}
+      </ul>
+      {changes.length > SHOWN && <small class="muted">{text.more(changes.length - SHOWN)}</small>}
+    </>
+  );
+}
+
+function details(version: EditReview['before']): [name: string, value: string][] {
+  return [
+    [text.description, version?.description ?? ''],
+    [text.application, version?.appName ?? ''],
+    [text.tags, version?.tags.join(', ') ?? ''],
+  ];
+}
+
+/** What an edit changes: keys or lines, and details. */
+export function EditSummary({
+  edit: { action, before, after, syntaxError },
+}: {
+  edit: EditReview;
+}): JSX.Element | null {
+  if (action === 'stop' || action === 'delete')
+    return <p class="secondary">{action === 'stop' ? text.stopEffect : text.deleteEffect}</p>;
+  if (!after) return null;
+  const old = new Map(details(before));
+  // A beta has no details of its own.
+  const changed =
+    after.rule && action === 'publish' ? [] : details(after).filter(([name, value]) => old.get(name) !== value);
+  const type = syntaxError ? undefined : editable(after.type);
+  return (
+    <>
+      {after.content !== null && before?.content !== null && (
+        <ContentSummary before={before?.content ?? ''} after={after.content} type={type} />
+      )}
+      {changed.length > 0 && (
+        <ul class="review-list">
+          {changed.map(([name, value]) => (
+            <li key={name}>
+              <span>{name}</span>
+              <Values before={old.get(name) || common.none} after={value || common.none} />
+            </li>
+          ))}
+        </ul>
+      )}
+    </>
+  );
+}

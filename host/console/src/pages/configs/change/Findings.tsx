@@ -1,0 +1,67 @@
+import type { JSX } from 'preact';
+import { ApiError } from '../../../api/client';
+import { label } from '../../../lib/i18n';
+import { errorText } from '../../../ui/ErrorState';
+import { Status } from '../../../ui/Status';
+import type { Tone } from '../../../ui/tone';
+import { endingOf, hasMixedEndings } from '../editor/lines';
+import { editable, isChecked, TYPE_NAMES } from '../model';
+import { describeProblem, problemsOf } from '../problems';
+import { text } from '../text';
+import type { EditReview } from './change';
+
+const SHOWN = 10;
+
+export function hasErrors(edit: EditReview): boolean {
+  return problemsOf(edit).some(({ tone }) => tone === 'bad');
+}
+
+/** Returns the effects that a comparison of the lines does not show. */
+function warningsOf({ before, after, remainingBetas }: EditReview): string[] {
+  const [old, content] = [before?.content ?? '', after?.content ?? ''];
+  const hasLines = old.includes('\n') && content.includes('\n');
+  return [
+    before &&
+      after &&
+      editable(before.type) !== editable(after.type) &&
+      text.typeChanges(TYPE_NAMES[before.type], TYPE_NAMES[after.type]),
+    hasLines && hasMixedEndings(old) && !hasMixedEndings(content) && text.mixedEndings,
+    hasLines && endingOf(old) !== endingOf(content) && text.endingChanges(endingOf(content)),
+    remainingBetas.length > 0 && text.betasStay,
+  ].filter((warning) => typeof warning === 'string');
+}
+
+/** Returns the worst finding of an edit, for a list of edits. */
+export function worstTone(edit: EditReview): Tone | undefined {
+  if (edit.refusal || hasErrors(edit)) return 'bad';
+  return problemsOf(edit).length + warningsOf(edit).length > 0 ? 'warning' : undefined;
+}
+
+/** What the checks of an edit found. Its author and its approver see the same list. */
+export function Findings({ edit, isValidated = true }: { edit: EditReview; isValidated?: boolean }): JSX.Element {
+  const { action, after, syntaxError, refusal, skipped } = edit;
+  const problems = problemsOf(edit);
+  const isParsed = isValidated && action === 'publish' && !syntaxError && (!refusal || hasErrors(edit));
+  return (
+    <>
+      {isParsed && after && isChecked(after.type) && <Status tone="good">{text.valid(TYPE_NAMES[after.type])}</Status>}
+      {[...problems.slice(0, SHOWN).entries()].map(([position, problem]) => (
+        <Status key={position} tone={problem.tone}>
+          {describeProblem(problem).join('')}
+        </Status>
+      ))}
+      {problems.length > SHOWN && <small class="muted">{text.more(problems.length - SHOWN)}</small>}
+      {refusal && <Status tone="bad">{hasErrors(edit) ? text.rejected : errorText(new ApiError(refusal, 400))}</Status>}
+      {skipped.map(({ plugin, reason, message }) => (
+        <Status key={plugin + message} tone="muted">
+          {text.skipped(plugin, reason === 'unknown' ? message : label(text.skipReasons, reason))}
+        </Status>
+      ))}
+      {warningsOf(edit).map((warning) => (
+        <Status key={warning} tone="warning">
+          {warning}
+        </Status>
+      ))}
+    </>
+  );
+}

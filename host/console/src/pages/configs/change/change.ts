@@ -1,0 +1,83 @@
+// Every write of the console is a change: a list of edits that the node checks, and then applies or stores as a proposal.
+import { ApiError, call, type Options, type Schemas } from '../../../api/client';
+import type { paths } from '../../../api/schema';
+import { proposalHref } from '../../../lib/links';
+import { navigate } from '../../../lib/router';
+import { toast } from '../../../ui/Toasts';
+import { ABSENT, type ConfigVersion } from '../model';
+import { proposalText } from '../proposalText';
+import { text } from '../text';
+
+export type Change = NonNullable<
+  paths['/v3/admin/muster/config/change']['post']['requestBody']
+>['content']['application/json'];
+export type Edit = Change['edits'][number];
+export type Review = Schemas['ChangeReview'];
+export type EditReview = Schemas['EditReview'];
+
+/** An edit, and the content that the user compares it with. Its conditions ensure that this is what it replaces. */
+export interface Planned {
+  edit: Edit;
+  before: string | null;
+  /** The content of an edit that does not carry its own. */
+  after?: string | null;
+}
+
+/** The node's limit. */
+export const MAX_EDITS = 256;
+const VERSION_CONFLICT = 60001;
+
+function asJson(change: Change): Options {
+  const body = { ...change, comment: change.comment?.trim() || undefined };
+  return { body: new Blob([JSON.stringify(body)], { type: 'application/json' }) };
+}
+
+export function checkChange(change: Change, signal?: AbortSignal): Promise<Review> {
+  return call('post', '/v3/admin/muster/config/change/check', {}, { ...asJson(change), signal });
+}
+
+function explained(error: unknown, conflict: string): unknown {
+  return error instanceof ApiError && error.code === VERSION_CONFLICT ? new Error(conflict) : error;
+}
+
+/** Returns the id of the proposal, if it was proposed. `conflict` replaces the message of a failed condition. */
+export async function submitChange(change: Change, conflict = text.changedSinceOpened): Promise<string | null> {
+  const { proposal } = await call('post', '/v3/admin/muster/config/change', {}, asJson(change)).catch((error) => {
+    throw explained(error, conflict);
+  });
+  return proposal ?? null;
+}
+
+export function refusalOf({ refusal }: Review): Error | undefined {
+  if (!refusal) return undefined;
+  return explained(
+    new ApiError(refusal.message, refusal.status, refusal.code ?? undefined),
+    text.changedSinceOpened,
+  ) as Error;
+}
+
+/** Returns the roles that must approve, if any must. */
+export function approversOf(edits: EditReview[]): string | undefined {
+  return [...new Set(edits.flatMap(({ approvers }) => approvers ?? []))].join(', ') || undefined;
+}
+
+export function showProposal(id: string): void {
+  navigate(proposalHref(id));
+  toast(proposalText.requested);
+}
+
+/** Returns the conditions that a version is still as the user saw it, or still absent. */
+export function expecting(
+  version: Pick<ConfigVersion, 'md5' | 'rule'> | undefined,
+): Pick<Edit, 'expectedMd5' | 'expectedRule'> {
+  return { expectedMd5: version?.md5 ?? ABSENT, expectedRule: version?.rule?.expression };
+}
+
+/** Adds the contents, which the response to a check leaves out. */
+export function withContents(edit: EditReview, before: string | null, after: string | null | undefined): EditReview {
+  return {
+    ...edit,
+    before: edit.before && { ...edit.before, content: before },
+    after: edit.after && { ...edit.after, content: after ?? null },
+  };
+}

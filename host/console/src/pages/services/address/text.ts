@@ -1,0 +1,50 @@
+import { plural, tr } from '../../../lib/i18n';
+
+export const t = {
+  summary: tr(
+    (instances: number, services: number, disabled: number) =>
+      `${plural(instances, 'instance')} of ${plural(services, 'service')}, ${disabled || 'none'} disabled`,
+    (instances, services, disabled) => `${services} 个服务的 ${instances} 个实例，${disabled} 个已下线`,
+  ),
+  service: tr('Service', '服务'),
+  port: tr('Port', '端口'),
+  state: tr('State', '状态'),
+  enabled: tr('Enabled', '已上线'),
+  disabledByClient: tr('Disabled by its client', '由客户端下线'),
+  elsewhere: tr('Healthy elsewhere', '其他地址的健康实例'),
+  empty: tr('No instance has this address', '此地址没有实例'),
+  incomplete: tr(
+    'You cannot read all services. The others may have more instances at this address.',
+    '你无法查看全部服务，其他服务在此地址可能还有实例。',
+  ),
+  all: { disable: tr('Disable all', '全部下线'), enable: tr('Enable all', '全部上线') },
+  title: {
+    disable: tr(
+      (ip: string) => `Disable all instances at ${ip}`,
+      (ip) => `下线 ${ip} 的全部实例`,
+    ),
+    enable: tr(
+      (ip: string) => `Enable all instances at ${ip}`,
+      (ip) => `上线 ${ip} 的全部实例`,
+    ),
+  },
+  effect: {
+    disable: tr(
+      'Clients stop using them. An instance that deregisters and registers again is enabled again.',
+      '客户端将不再使用这些实例。实例注销后重新注册时会恢复上线。',
+    ),
+    enable: tr(
+      'They return to the state that their clients registered, also those that another user disabled.',
+      '这些实例将恢复为客户端注册时的状态，包括由其他用户下线的实例。',
+    ),
+  },
+  lastInstance: tr(
+    (names: string) => `No healthy instance will be left for: ${names}`,
+    (names) => `以下服务将没有健康实例：${names}`,
+  ),
+  left: tr(
+    (count: number, details: string) => `Not changed: ${plural(count, 'instance')}. ${details}`,
+    (count, details) => `${count} 个实例未修改。${details}`,
+  ),
+  changedMeanwhile: tr('It registered or changed just now.', '它刚刚注册或发生了变化。'),
+};
