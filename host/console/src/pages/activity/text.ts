@@ -25,11 +25,11 @@ export const settings = {
 export const proposals = {
   waiting: tr('Requested approval', '申请审批'),
   approved: tr('Approved', '批准'),
-  'emergency-approved': tr('Approved own proposal', '紧急自行批准'),
+  'emergency-approved': tr('Self-approved', '紧急自行批准'),
   rejected: tr('Rejected', '驳回'),
   withdrawn: tr('Withdrew', '撤回'),
   replaced: tr('Replaced a proposal', '替换申请'),
-  superseded: tr('Superseded a proposal', '使申请失效'),
+  superseded: tr('Ended a proposal', '使申请失效'),
   removed: tr('Removed a proposal', '清除申请'),
 };
 

@@ -154,7 +154,7 @@ export const proposalText = {
   reason: tr('Reason', '理由'),
   emergencyTitle: tr('Approve your own proposal', '批准自己的申请'),
   emergency: tr(
-    'As an administrator you can do this in an emergency. The history and the audit log mark it, with your reason.',
-    '作为管理员，你可以在紧急情况下这样做。历史和审计日志会标记此操作，并记录你的理由。',
+    'As an administrator you can do this in an emergency. The history marks it, and the audit log has your reason.',
+    '作为管理员，你可以在紧急情况下这样做。历史会标记此操作，审计日志会记录你的理由。',
   ),
 };
