@@ -59,7 +59,11 @@ impl ClusterHub {
         let timed_out = |_| DialError::other(format!("connection timed out after {CONNECT_TIMEOUT:?}"));
         let session = timeout(CONNECT_TIMEOUT, self.connect(address)).await.map_err(timed_out)??;
         let hello = session.0.clone();
-        self.ensure_same_group(&hello).inspect_err(|_| self.yield_to_recovered_member(&hello))?;
+        if self.has_replaced_this_group(&hello) {
+            self.store().on_rejected(hello.id, IdentityRejection::Outdated);
+            return Err(ConnectFailure::RefusesThisMember.into());
+        }
+        self.ensure_same_group(&hello)?;
         let is_own_id = hello.id == self.options().id.0;
         if is_own_id && hello.incarnation != self.incarnation() {
             return Err(DialError::other(
@@ -89,14 +93,13 @@ impl ClusterHub {
         if is_foreign { Err(ConnectFailure::ForeignGroup(hello.standing)) } else { Ok(()) }
     }
 
-    /// Keeps this node from reviving its group if the listed node that sent `hello`, of another group, used to be a
-    /// member of it. Only `muster raft recover` leads there, and the operator has then given this group up.
-    fn yield_to_recovered_member(&self, hello: &PeerHello) {
+    /// Returns whether this node is starting, and the listed node that sent `hello` has left its group for another.
+    /// Only `muster raft recover` leads there. The operator has then given this group up, and it must not revive.
+    fn has_replaced_this_group(&self, hello: &PeerHello) -> bool {
         let (members, address) = (self.store().status().members, to_raft_address(&hello.address));
-        let was_member = members.iter().any(|member| member.id == hello.id && member.address == address);
-        if was_member && *self.store().join_state().borrow() != JoinState::CaughtUp {
-            self.store().on_rejected(hello.id, IdentityRejection::Outdated);
-        }
+        self.ensure_same_group(hello).is_err()
+            && members.iter().any(|member| member.id == hello.id && member.address == address)
+            && *self.store().join_state().borrow() != JoinState::CaughtUp
     }
 
     /// Returns whether this node would join the group of a peer that its member list does not lead to, such as

@@ -18,7 +18,11 @@ const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Runs `muster raft` and returns the exit code and combined output.
 fn raft(arguments: &[&str]) -> (Option<i32>, String) {
-    let output = Command::new(binary()).arg("raft").args(arguments).output().expect("muster starts");
+    muster(&[&["raft"], arguments].concat())
+}
+
+fn muster(arguments: &[&str]) -> (Option<i32>, String) {
+    let output = Command::new(binary()).args(arguments).output().expect("muster starts");
     let both = [output.stdout, output.stderr].concat();
     (output.status.code(), String::from_utf8(both).expect("text"))
 }
@@ -107,6 +111,9 @@ fn cluster_recovers_from_permanent_quorum_loss() {
         ensure(leaders == [false; 2], || format!("{leaders:?}"))
     });
     [0, 1].into_iter().for_each(|former| assert_withdrawn(cluster.node(former)));
+    let (_, advice) =
+        muster(&["status", "--server", &format!("http://127.0.0.1:{}", cluster.node(0).port())]);
+    assert!(advice.contains("it refuses this member"), "{advice}");
     register(cluster.node(3), &service, 5);
     assert_eq!(status(cluster.node(0))["group"], before["group"]);
     assert_eq!(status(cluster.node(2))["members"].as_array().map(Vec::len), Some(2));

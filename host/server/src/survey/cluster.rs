@@ -128,8 +128,8 @@ const fn connection_advice(failure: ConnectFailure) -> &'static str {
             "give both the same secret; while you change it, keep the old one as cluster.previous-secret"
         }
         ConnectFailure::ForeignGroup(_) => {
-            "if it is of another cluster, take it out of the member list. To make it a member of this one, save its data \
-             with `muster raft export`, and start it with an empty data directory"
+            "if it is of another cluster, take it out of the member list. Otherwise decide which of the two groups to keep; \
+             save the other's data with `muster raft export`, and start its members with empty data directories"
         }
         ConnectFailure::Outdated => {
             "start it with its newest data directory; if that is lost and the others have a leader, with an empty one"
