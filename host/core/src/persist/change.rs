@@ -96,7 +96,10 @@ fn propose<R: Rows>(
         return Ok(Reply::Exists);
     }
     for (position, ConfigEdit { key, op, terms, .. }) in edits.iter().enumerate() {
-        let watched = op.versions().chain(terms.expected.iter().map(|seen| seen.name.to_string())).collect();
+        // A beta release is derived from the version for all clients, so it would undo a fix of that.
+        let base = matches!(op, ConfigOp::Publish { .. } | ConfigOp::CommitUpload { .. }).then(String::new);
+        let seen = terms.expected.iter().map(|seen| seen.name.to_string());
+        let watched = op.versions().chain(base).chain(seen).collect();
         let (text, size) = match op {
             ConfigOp::Publish { content, .. } => (Some(Row::Text(content.clone())), content.len() as u64),
             ConfigOp::CommitUpload { upload: id, .. } => {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::config::{ConfigKey, ExpectedVersion, Md5};
+use crate::config::{ConfigKey, ExpectedVersion, GrayRule, Md5};
 use crate::persist::{Command, MAX_INLINE, MemoryRows, UploadOp};
 use crate::time::Millis;
 
@@ -77,6 +77,18 @@ fn only_a_real_change_supersedes_and_it_ends_the_whole_proposal() {
     assert_eq!((approve(&mut rows, "2"), approve(&mut rows, "1")), (Reply::Done, Reply::Missing));
     assert_eq!((content(&rows, "a"), content(&rows, "b")), (Some(Row::Text("second".into())), None));
     assert!(!rows.0.keys().any(|key| matches!(key, RowKey::WaitingChanges(_))));
+}
+
+#[test]
+fn a_proposed_beta_is_superseded_by_a_publish_for_all_clients() {
+    let (mut rows, mut beta) = (MemoryRows::default(), publish("a", "beta"));
+    if let ConfigOp::Publish { gray, .. } = &mut beta.op {
+        *gray = GrayRule::beta("127.0.0.1");
+    }
+    rows.run(&publish("a", "old").command());
+    propose(&mut rows, "1", vec![beta], &[]);
+    rows.run(&publish("a", "fixed").command());
+    assert_eq!(approve(&mut rows, "1"), Reply::Missing);
 }
 
 #[test]
