@@ -119,6 +119,14 @@ test('configurations are promoted, exported, deleted and imported, each after a 
   await expectAccessible(page);
   await confirm(page, `Publish 2 configurations in ${target}`);
   expect([await existing.content(), await cloned.content()]).toEqual(['url: staging\npool: 2\nnew: 1\n', 'b: 1\n']);
+
+  await new Config(page, source, 'c.yaml').publish('poolSize: 2\n');
+  await new Config(page, target, 'c.yaml').publish('pool-size: 1\n');
+  await page.goto(`#/configs/compare?ns=${source}`);
+  await page.getByLabel('Into').selectOption(target);
+  await page.getByRole('checkbox', { name: 'Select c.yaml' }).check();
+  await button(page, 'Review 1 configuration').click();
+  await expect(page.getByText('pool-size, which Spring takes for the same key as poolSize')).toBeVisible();
 });
 
 test('a namespace is created, edited, and deleted once it is empty', async ({ page }) => {

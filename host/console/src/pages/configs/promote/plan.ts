@@ -28,6 +28,18 @@ export function chosenKeys(offered: KeyChange[], choice: Choice | undefined): Re
   return new Set(offered.flatMap(({ key, after }) => (after === undefined ? [] : key)));
 }
 
+/** Returns a key that would be added, and another spelling of it that would stay. Spring would bind only one of them. */
+function findRespelling(offered: KeyChange[], keys: ReadonlySet<string>): [string, string] | undefined {
+  const relaxed = (key: string): string => key.toLowerCase().replace(/[-_]/g, '');
+  const staying = offered.filter(({ key, after }) => after === undefined && !keys.has(key));
+  const spellings = new Map(staying.map(({ key }) => [relaxed(key), key]));
+  for (const { key, before } of offered) {
+    const other = spellings.get(relaxed(key));
+    if (other !== undefined && before === undefined && keys.has(key)) return [key, other];
+  }
+  return undefined;
+}
+
 /** Returns the publish that takes a choice, unless it changes nothing. */
 export async function planChoice(pair: Pair, choice: Choice): Promise<Planned | undefined> {
   const { from, into, target } = pair;
@@ -35,6 +47,8 @@ export async function planChoice(pair: Pair, choice: Choice): Promise<Planned | 
   if (!offered && choice === 'all')
     return from.content === into.content ? undefined : planCopy(pair, { withDetails: !version });
   const keys = chosenKeys(offered ?? [], choice);
+  const respelling = syntaxOf(pair) === 'json' ? undefined : findRespelling(offered ?? [], keys);
+  if (respelling) throw new Error(t.respelt(target.dataId, ...respelling));
   const content = offered && takeKeys(syntaxOf(pair), from.content ?? '', into.content ?? '', keys);
   if (content === undefined) throw new Error(t.cannotTake(target.dataId));
   return keys.size === 0 || content === into.content ? undefined : planPublish(pair, { content, type: version?.type });

@@ -61,5 +61,11 @@ export const t = {
     (name) =>
       `所选的键无法按 ${name} 现有的写法同步。如果某个键在一侧是值、在另一侧还有下级键，请同时选中两者；否则请手动编辑。`,
   ),
+  respelt: tr(
+    (name: string, key: string, other: string) =>
+      `${name} has ${other}, which Spring takes for the same key as ${key}. Open it and choose both, which replaces one with the other.`,
+    (name, key, other) =>
+      `${name} 中已有 ${other}，Spring 会将它与 ${key} 视为同一个键。请打开该配置并同时选中两者以完成替换。`,
+  ),
   nothing: tr('The selection changes nothing.', '所选内容没有带来任何变更。'),
 };
