@@ -1,7 +1,8 @@
 //! Carries operators' values over from another registry, when a provider replaces its [seed](super::seeds).
 //!
 //! Nacos shows an instance only with its overrides applied. What differs between the seed and the registration is
-//! therefore an operator's, provided that both come from the same deployment.
+//! therefore an operator's, provided that both come from the same deployment, and that the provider has not chosen the
+//! value itself.
 
 use super::overrides::operator_part;
 use super::{Effect, Naming};
@@ -22,7 +23,8 @@ fn pairs(metadata: &Metadata) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// Returns the values of `seed` that `registered` lacks.
+/// Returns the values of `seed` that `registered` lacks. A provider that registers disabled, or with a weight other than
+/// the default, manages that value itself.
 ///
 /// # Errors
 /// Returns a registered key that the seed lacks or has another value for. The provider may have been redeployed, so
@@ -34,8 +36,8 @@ fn difference<'a>(seed: &Instance, registered: &'a Instance) -> Result<Overlay, 
         return Err(key);
     }
     Ok(Overlay {
-        enabled: (seed.enabled != registered.enabled).then_some(seed.enabled),
-        weight: (seed.weight != registered.weight).then_some(seed.weight),
+        enabled: (registered.enabled && !seed.enabled).then_some(false),
+        weight: (registered.weight == 1.0 && seed.weight != 1.0).then_some(seed.weight),
         metadata: pairs(&seed.metadata).filter(|(key, _)| registered.metadata.get(key).is_none()).collect(),
         facts: Metadata::new(),
     })
@@ -58,6 +60,12 @@ impl Naming {
             let id = instance.metadata_id();
             let stored = self.registry.overlays.get(service).and_then(|all| all.get(&id));
             let stored = stored.cloned().unwrap_or_default();
+            if is_direct && instance.weight != 1.0 && instance.weight != seed.weight {
+                tracing::info!(
+                    %service, instance = id, seed_weight = seed.weight,
+                    "a provider registered a weight of its own; not keeping the seed's"
+                );
+            }
             let inherited = match difference(seed, instance) {
                 Ok(inherited) if inherited != Overlay::default() && operator_part(&stored).is_none() => {
                     inherited

@@ -207,7 +207,10 @@ fn values_that_only_the_seed_has_become_overrides_even_if_the_first_proposal_fai
 #[test]
 fn own_values_of_a_client_do_not_become_overrides() {
     let (same, redeployed) = (with(80, &[("version", "1")]), with(80, &[("version", "2")]));
-    let cases: [(&[&[Instance]], Instance); 3] = [
+    let cases: [(&[&[Instance]], Instance); 5] = [
+        // It warms up, or has a new weight.
+        (&[std::slice::from_ref(&same)], Instance { enabled: false, weight: 0.1, ..same.clone() }),
+        (&[&[Instance { weight: 3.0, ..same.clone() }]], Instance { weight: 8.0, ..same.clone() }),
         (&[&[drained()]], drained()),
         (&[&[drained()]], redeployed),
         // It drains itself, shuts down, and starts here.
