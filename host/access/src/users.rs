@@ -439,6 +439,10 @@ impl AccessControl {
             };
         }
         permission.check_grantable()?;
+        // An import can create administrators. Only those create keys, while `users/*` suffices to get any role.
+        if permission.global_kind() == Some(muster_core::access::ResourceKind::Migration) {
+            return Err(AccessError::Rejected("only an API key can have the permission migration/*".into()));
+        }
         match self.propose(AccessCommand::Grant { role: role.clone(), permission }).await? {
             UpdateOutcome::Missing => Err(AccessError::Rejected(format!("role {role} not found!"))),
             UpdateOutcome::Done => Ok(()),

@@ -1,6 +1,7 @@
 //! The routes behind `muster import`.
 
 use crate::Input;
+use crate::naming::{InstanceParams, RegistrationParams};
 use muster_core::Metadata;
 use muster_core::import::ImportResult;
 use serde::de::{Deserializer, MapAccess, Visitor};
@@ -9,21 +10,23 @@ use std::collections::BTreeMap;
 
 /// Maximum number of namespaces and groups with a quota that a dry run counts.
 pub const MAX_PLANNED_SCOPES: usize = 100_000;
+/// The start of the error of [`PutSeeds`] if the other members have applied it.
+pub const MEMBERS_NOT_SEEDED: &str = "not every member was seeded";
 
 routes! {
-    ImportBatch: Post "/v3/admin/muster/import", Write Users => BatchResults, input = Input::Json;
+    ImportBatch: Post "/v3/admin/muster/import", Write Migration => BatchResults, input = Input::Json;
+    ImportInstance: Post "/v3/admin/muster/import/instance", Write Migration => ImportedInstanceResult;
+    RemoveImportedInstance: Delete "/v3/admin/muster/import/instance", Write Migration => ImportedInstanceResult;
     // Public, because the importer asks its source too, and must not send it the target's credentials.
     GetClusterId: Get "/v3/admin/muster/import/cluster", Public => ClusterIdentity;
     // Seeds reach every namespace and are exempt from quotas.
-    PutSeeds: Put "/v3/admin/muster/seeds", Write Backups => SeedReport, input = Input::Json;
-    ListRegistrations: Get "/v3/admin/muster/registrations", Read Backups => RegistrationList;
+    PutSeeds: Put "/v3/admin/muster/seeds", Write Migration => SeedReport, input = Input::Json;
+    ListRegistrations: Get "/v3/admin/muster/registrations", Read Migration => RegistrationList;
 }
 
 // The request bodies reject unknown keys, so that a misspelled `dryRun` cannot cause a write.
 types! {
     /// Compare a batch of items from another server with the stored data, and write them.
-    ///
-    /// Only for administrators.
     // The items are `ConfigItem` of `muster-config` and `AccessItem` of `muster-access`, which depend on this crate.
     #[serde(deny_unknown_fields)]
     pub struct ImportBatch<C = Value, A = Value> {
@@ -53,6 +56,20 @@ types! {
         pub planned: BTreeMap<String, u64>,
     }
 
+    /// Register a persistent instance of another server, unless a client has registered its address here.
+    pub struct ImportInstance {
+        #[serde(flatten)]
+        pub registration: RegistrationParams,
+        /// Also replace a client's registration. Default: `false`.
+        pub overwrite: Option<bool>,
+    }
+
+    /// Deregister a persistent instance, unless a client has registered it since its import.
+    pub struct RemoveImportedInstance {
+        #[serde(flatten)]
+        pub instance: InstanceParams,
+    }
+
     /// Get the id of the cluster, to tell a source from the target.
     pub struct GetClusterId {}
 
@@ -63,7 +80,7 @@ types! {
 
     /// List another registry's ephemeral instances on every member, until their providers register here.
     ///
-    /// Only for administrators. A request has at most 8 MiB and 20,000 services or instances. `skipped` in
+    /// A request has at most 8 MiB and 20,000 services or instances. `skipped` in
     /// the response lists what was left out. Status 500 names the members that did not apply the request.
     #[serde(deny_unknown_fields)]
     pub struct PutSeeds {
@@ -117,7 +134,7 @@ types! {
 
     /// List the instances that are registered here, without seeds and last-known instances.
     ///
-    /// Only for administrators. Status 503 means that the member is starting or cut off from the others.
+    /// Status 503 means that the member is starting or cut off from the others.
     pub struct ListRegistrations {
         /// With `revision`, the values of an earlier response, to get only the services that have changed since.
         pub run: Option<String>,
@@ -167,6 +184,11 @@ types! {
         pub code: String,
         pub message: String,
     }
+}
+
+codes! {
+    /// Only `done` has changed anything. `unsupported` means that a member may run release 0.4.0 or older.
+    pub enum ImportedInstanceResult { Done, RegisteredHere, Unsupported }
 }
 
 /// Keeps at most one entry more than [`MAX_PLANNED_SCOPES`], because an entry takes 20 times its JSON in memory.

@@ -3,12 +3,15 @@
 use crate::Input;
 use muster_core::Millis;
 use muster_core::config::{ConfigKey, Md5};
-use muster_core::migration::{Migration, MigrationChange, MigrationSide};
+use muster_core::migration::{LinkFindings, Migration, MigrationChange, MigrationSide};
+use std::collections::BTreeMap;
 
 routes! {
     GetMigration: Get "/v3/admin/muster/migration", Read Backups => MigrationState;
-    ChangeMigration: Post "/v3/admin/muster/migration", Write Backups => MigrationResult, input = Input::Json;
+    ChangeMigration: Post "/v3/admin/muster/migration", Write Migration => MigrationResult, input = Input::Json;
     ListMigrationDigests: Get "/v3/admin/muster/migration/digests", Read Backups => MigrationDigests;
+    ListItemBases: Get "/v3/admin/muster/migration/items", Read Migration => ItemBases;
+    RecordItems: Put "/v3/admin/muster/migration/items", Write Migration => MigrationResult, input = Input::Json;
 }
 
 types! {
@@ -32,13 +35,13 @@ types! {
         pub lag_millis: u64,
         /// The number of configurations that were changed on the side that follows.
         pub conflicts: usize,
-        /// The number of other items that are not copied.
+        /// The number of other items that are not copied, or differ.
         pub left_out: usize,
     }
 
     /// Begin, switch or end a migration, or act as its link.
     ///
-    /// Only for administrators. A request has at most 1 MiB, and a list in it at most 1,000 items.
+    /// A request has at most 1 MiB, and a list in it at most 1,000 items.
     #[serde(deny_unknown_fields)]
     pub struct ChangeMigration {
         pub change: MigrationChange,
@@ -50,6 +53,29 @@ types! {
         pub revision: Option<String>,
         /// The `next` of the previous page.
         pub after: Option<String>,
+    }
+
+    /// List what the link remembers of the items other than configurations.
+    pub struct ListItemBases {
+        /// The last name of the previous page.
+        pub after: Option<String>,
+    }
+
+    pub struct ItemBases {
+        /// Empty after the last page. Only the link interprets names and values.
+        pub bases: BTreeMap<String, String>,
+    }
+
+    /// Store what the link remembers of the items other than configurations, and what it has found.
+    ///
+    /// A request has at most 1 MiB, 1,000 bases and 100 named differences.
+    #[serde(deny_unknown_fields)]
+    pub struct RecordItems {
+        /// The link that has the lease.
+        pub holder: String,
+        /// Null removes a base.
+        pub bases: BTreeMap<String, Option<String>>,
+        pub findings: Option<LinkFindings>,
     }
 
     pub struct MigrationDigests {

@@ -136,6 +136,10 @@ impl RowObserver for ConfigIndex {
                     self.migration.set_base(key, Some(md5))
                 }
                 (RowKey::MigrationBase(key), _) => self.migration.set_base(key, None),
+                (RowKey::ItemBase(name), Some(Row::ItemBase(base))) => {
+                    self.migration.set_item(name, Some(base))
+                }
+                (RowKey::ItemBase(name), _) => self.migration.set_item(name, None),
                 (RowKey::Proposal(key), Some(Row::Proposal(slot))) => {
                     self.proposals
                         .set(RowKey::Proposal(key.clone()), Some(ProposedChange::from_slot(key, *slot)));

@@ -8,11 +8,12 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The state of a migration and the bases of its configurations.
+/// The state of a migration and the bases of its items.
 #[derive(Debug, Default)]
 pub struct MigrationIndex {
     current: RwLock<Option<Migration>>,
     bases: RwLock<BTreeMap<ConfigKey, Md5>>,
+    items: RwLock<BTreeMap<String, String>>,
     /// Counts the changes of configurations and bases.
     changes: AtomicU64,
     /// Keeps the revisions of different members and runs apart.
@@ -36,6 +37,22 @@ impl MigrationIndex {
         self.bases.read().range::<ConfigKey, _>(range).take(max).map(|(key, _)| key.clone()).collect()
     }
 
+    /// Returns the bases of other items than configurations that follow `after`, until they have `max_bytes`.
+    pub fn items(&self, after: Option<&str>, max_bytes: usize) -> BTreeMap<String, String> {
+        let (range, mut bytes) = ((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded), 0);
+        let fits = |(name, base): &(&String, &String)| {
+            let has_room = bytes < max_bytes;
+            bytes += name.len() + base.len();
+            has_room
+        };
+        let items = self.items.read();
+        items
+            .range::<str, _>(range)
+            .take_while(fits)
+            .map(|(name, base)| (name.clone(), base.clone()))
+            .collect()
+    }
+
     /// Returns a value that changes with every configuration and base.
     pub fn revision(&self) -> String {
         format!("{:x}", self.salt.hash_one(self.changes.load(Ordering::Acquire)))
@@ -56,6 +73,13 @@ impl MigrationIndex {
             None => self.bases.write().remove(&key),
         };
         self.count_change();
+    }
+
+    pub(crate) fn set_item(&self, name: String, base: Option<String>) {
+        match base {
+            Some(base) => self.items.write().insert(name, base),
+            None => self.items.write().remove(&name),
+        };
     }
 
     pub(crate) fn count_change(&self) {

@@ -2,19 +2,23 @@
 //!
 //! The link is a process outside of the cluster. What must survive its restart is stored here: its lease, the side on
 //! which configurations may be written, and for each configuration the *base*, the MD5 that both sides last had.
+//! The bases of all other items are texts that only the link interprets.
 
 use crate::config::{ConfigKey, ConfigType, Md5};
 use crate::time::Millis;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Lease duration of a link. Its copies in Nacos last 120 s, so a successor finds them.
 pub const LEASE: Millis = Millis::from_secs(15);
-/// Maximum number of conflicts that a report names.
+/// Maximum number of conflicts, and of other differences, that a report names.
 pub const MAX_LISTED_CONFLICTS: usize = 100;
 /// Maximum number of configurations or namespaces in one change.
 pub const MAX_CHANGE_ITEMS: usize = 1_000;
+/// The lag from which a link is behind: twice its longest pause between rounds.
+pub const MAX_LAG: Millis = Millis::from_secs(60);
 
 /// One of the two registries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -66,6 +70,30 @@ pub struct Migration {
     pub reported: Millis,
     /// The last report.
     pub report: LinkReport,
+    /// Absent until the link that has the lease has compared both sides, and while a member runs release 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub findings: Option<LinkFindings>,
+}
+
+/// What a link has found in its last comparison of both sides.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LinkFindings {
+    /// The number of ephemeral instances whose providers are registered in Nacos.
+    pub seeds: usize,
+    /// The first 100 items that are not copied or differ, other than conflicts.
+    pub differences: Vec<String>,
+}
+
+/// A change of the bases of items other than configurations.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ItemRecord {
+    /// The link that must have the lease. `None` requires that no migration is in progress.
+    pub holder: Option<String>,
+    /// The bases by name; `None` removes one.
+    pub bases: BTreeMap<String, Option<String>>,
+    /// Replaces the stored findings.
+    pub findings: Option<LinkFindings>,
 }
 
 /// What a link says about itself.
@@ -76,7 +104,7 @@ pub struct LinkReport {
     pub lag_millis: u64,
     /// Why its last round failed.
     pub error: Option<String>,
-    /// The number of items that are not copied, other than conflicts.
+    /// The number of items that are not copied or differ, other than conflicts.
     pub left_out: usize,
     /// The number of conflicts.
     pub conflict_count: usize,

@@ -63,7 +63,7 @@ fn level_of(kind: Option<&str>) -> u32 {
         Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
         Some("PluginReview" | "ImportConfig") => 7,
         Some("Migration" | "ForgetBases") => 8,
-        Some("Reseal") => 10,
+        Some("Reseal" | "RecordItems" | "ImportInstance") => 10,
         Some("ReviewedConfig" | "ImportSecret") => 9,
         Some("ConfigChange") => 10,
         _ => 0,

@@ -43,11 +43,13 @@ pub enum ResourceKind {
     Backups,
     /// The audit log.
     Audit,
+    /// Imports from another registry, and the link to it.
+    Migration,
 }
 
 impl ResourceKind {
     /// All kinds.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Services,
         Self::Configs,
         Self::Namespaces,
@@ -57,6 +59,7 @@ impl ResourceKind {
         Self::Node,
         Self::Backups,
         Self::Audit,
+        Self::Migration,
     ];
 
     /// Returns the name used in settings and commands.
@@ -71,6 +74,7 @@ impl ResourceKind {
             Self::Node => "node",
             Self::Backups => "backups",
             Self::Audit => "audit",
+            Self::Migration => "migration",
         }
     }
 

@@ -47,7 +47,7 @@ pub enum InvalidPermission {
     #[error(
         "invalid resource '{0}': use NAMESPACE:GROUP:config/NAME or NAMESPACE:GROUP:naming/NAME with \
          * as a wildcard, such as dev:*:*; or one of plugins/*, members/*, users/*, namespaces/*, \
-         node/*, backups/*, audit/*"
+         node/*, backups/*, audit/*, migration/*"
     )]
     Resource(String),
     /// The resource pattern is too long.
@@ -116,7 +116,7 @@ impl Permission {
     }
 
     /// Returns the resource kind if this permission is for a global resource.
-    fn global_kind(&self) -> Option<ResourceKind> {
+    pub fn global_kind(&self) -> Option<ResourceKind> {
         let (kind_name, _) =
             self.resource.split_once('/').filter(|(kind_name, _)| !kind_name.contains([':', '*']))?;
         ResourceKind::ALL.into_iter().find(|kind| !kind.is_namespaced() && kind.as_str() == kind_name)

@@ -25,9 +25,11 @@ impl AnonymousAccess {
             ResourceKind::Members | ResourceKind::Node => {
                 self.administration || (self.clients && matches!(action, Action::Read))
             }
-            ResourceKind::Plugins | ResourceKind::Users | ResourceKind::Backups | ResourceKind::Audit => {
-                self.administration
-            }
+            ResourceKind::Plugins
+            | ResourceKind::Users
+            | ResourceKind::Backups
+            | ResourceKind::Audit
+            | ResourceKind::Migration => self.administration,
         }
     }
 

@@ -52,7 +52,11 @@ impl ResourcePattern {
             // These are only ever accessed as a whole, so a narrower pattern grants nothing.
             let is_whole = matches!(
                 resource_kind,
-                ResourceKind::Members | ResourceKind::Node | ResourceKind::Backups | ResourceKind::Audit
+                ResourceKind::Members
+                    | ResourceKind::Node
+                    | ResourceKind::Backups
+                    | ResourceKind::Audit
+                    | ResourceKind::Migration
             );
             let is_usable = !is_whole || WildcardPattern::wildcard(name).matches("*");
             return Self::new(vec![resource_kind], "*", "*", if is_whole { "*" } else { name })

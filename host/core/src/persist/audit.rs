@@ -138,6 +138,8 @@ fn name(RowChange { key, row }: &RowChange) -> Option<String> {
         RowKey::Access(AccessKey::Key(name)) => format!("key {name}"),
         RowKey::ConfigContent(..)
         | RowKey::WaitingChanges(_)
+        | RowKey::ItemBase(_)
+        | RowKey::ImportMark(..)
         | RowKey::History(..)
         | RowKey::HistoryContent(_)
         | RowKey::HistoryLocator(_)

@@ -2,7 +2,7 @@
 
 use super::{Reply, Row, RowChange, RowKey, Rows, put, remove};
 use crate::config::ConfigKey;
-use crate::migration::{KeyedMd5, LinkReport, Migration, MigrationChange as Change};
+use crate::migration::{ItemRecord, KeyedMd5, LinkReport, Migration, MigrationChange as Change};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,6 +23,7 @@ pub(super) fn run<R: Rows>(rows: &R, change: &Change, at: Millis) -> Result<Appl
                 renewals: 0,
                 reported: at,
                 report: LinkReport::default(),
+                findings: None,
             };
             return Ok((Reply::Done, vec![put(RowKey::Migration, Row::Migration(Box::new(migration)))]));
         }
@@ -42,6 +43,7 @@ pub(super) fn run<R: Rows>(rows: &R, change: &Change, at: Millis) -> Result<Appl
         }
         Change::Acquire { holder, namespaces, .. } => {
             migration.report.lag_millis = migration.lag(at).0;
+            migration.findings = None;
             (migration.holder, migration.namespaces) = (Some(holder.clone()), namespaces.clone());
             (migration.renewals, migration.reported) = (migration.renewals + 1, at);
         }
@@ -80,6 +82,29 @@ pub(super) fn forget<R: Rows>(rows: &R, keys: &[ConfigKey]) -> Result<ApplyOutpu
     let keys: BTreeSet<_> = keys.iter().collect();
     let bases: Vec<_> = keys.into_iter().map(|key| KeyedMd5 { key: key.clone(), md5: None }).collect();
     Ok((Reply::Done, set_bases(rows, &bases)?))
+}
+
+/// Replies as [`run`] does.
+pub(super) fn record_items<R: Rows>(rows: &R, record: &ItemRecord) -> Result<ApplyOutput, R::Error> {
+    let mut changes = Vec::new();
+    match (rows.get(&RowKey::Migration)?, &record.holder) {
+        (Some(Row::Migration(mut migration)), Some(_)) if migration.holder == record.holder => {
+            if record.findings.is_some() {
+                migration.findings.clone_from(&record.findings);
+                changes.push(put(RowKey::Migration, Row::Migration(migration)));
+            }
+        }
+        (Some(_), _) => return Ok((Reply::Conflict, changes)),
+        (None, Some(_)) => return Ok((Reply::Missing, changes)),
+        (None, None) => {}
+    }
+    for (name, base) in &record.bases {
+        let (key, row) = (RowKey::ItemBase(name.clone()), base.clone().map(Row::ItemBase));
+        if rows.get(&key)? != row {
+            changes.push(RowChange { key, row });
+        }
+    }
+    Ok((Reply::Done, changes))
 }
 
 fn set_bases<R: Rows>(rows: &R, bases: &[KeyedMd5]) -> Result<Vec<RowChange>, R::Error> {

@@ -11,6 +11,7 @@ mod audit_trim;
 mod change;
 mod config;
 mod history;
+mod instance;
 mod memory;
 mod migration;
 mod naming;
@@ -37,7 +38,7 @@ use crate::config::{
 };
 use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
-use crate::migration::{Migration, MigrationChange};
+use crate::migration::{ItemRecord, Migration, MigrationChange};
 use crate::plugin::PluginKind;
 use crate::rollout::{DesiredPlugin, FilterBinding, PluginOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
@@ -109,6 +110,10 @@ pub enum RowKey {
     ProposedChange(String),
     /// The ids of the waiting proposals that edit a configuration.
     WaitingChanges(ConfigKey),
+    /// What the link of a migration remembers of an item other than a configuration.
+    ItemBase(String),
+    /// Marks the [`RowKey::Instance`] that an import has written, until a client registers it.
+    ImportMark(ServiceKey, String),
 }
 
 /// Subscriber labels by network, passed to push filters.
@@ -154,7 +159,9 @@ impl RowKey {
             | Self::MigrationBase(_)
             | Self::Proposal(_)
             | Self::ProposedChange(_)
-            | Self::WaitingChanges(_) => RowFamily::Config,
+            | Self::WaitingChanges(_)
+            | Self::ItemBase(_)
+            | Self::ImportMark(..) => RowFamily::Config,
             Self::Access(_) => RowFamily::Access,
             Self::Audit(_) | Self::AuditRange | Self::HealthTransition(_) | Self::HealthTransitionRange => {
                 RowFamily::Audit
@@ -217,6 +224,10 @@ pub enum Row {
     ProposedChange(Box<ProposedChange>),
     /// In [`RowKey::WaitingChanges`].
     WaitingChanges(Vec<String>),
+    /// In [`RowKey::ItemBase`].
+    ItemBase(String),
+    /// In [`RowKey::ImportMark`].
+    ImportMark,
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -448,6 +459,19 @@ pub enum Command {
     ConfigChange(Box<ChangeCommand>),
     /// Encrypts or hides what older rows reveal of secrets.
     Reseal(Reseal),
+    /// Stores bases and findings of a migration.
+    RecordItems(Box<ItemRecord>),
+    /// Stores or removes a persistent instance for an import; rejected if a client has registered it.
+    ImportInstance {
+        /// The service.
+        service: ServiceKey,
+        /// `ip:port`
+        address: String,
+        /// `None` removes it.
+        instance: Option<Box<Instance>>,
+        /// Whether to replace a client's registration too.
+        overwrite: bool,
+    },
 }
 
 impl Command {
@@ -458,7 +482,7 @@ impl Command {
             Self::ConfigChange(_) => 10,
             Self::ReviewedConfig(_) | Self::ImportSecret(_) => 9,
             Self::Plugin { op: PluginOp::Bind(FilterBinding { has_patterns: true, .. }), .. } => 10,
-            Self::Reseal(_) => 10,
+            Self::Reseal(_) | Self::RecordItems(_) | Self::ImportInstance { .. } => 10,
             Self::Migration { .. } | Self::ForgetBases(_) => 8,
             Self::Plugin { kind: PluginKind::ConfigValidator, .. }
             | Self::PluginReview { kind: PluginKind::ConfigValidator, .. } => 9,
@@ -566,12 +590,13 @@ pub trait Rows {
 pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChange>), R::Error> {
     let changes = match command {
         Command::RegisterInstance { service, instance } => {
-            let key = RowKey::Instance(service.clone(), instance.address());
-            vec![put(key, Row::Instance(instance.clone()))]
+            instance::set(rows, service, instance.address(), Some(instance), false)?
         }
         Command::DeregisterInstance { service, address } => {
-            let key = RowKey::Instance(service.clone(), address.clone());
-            rows.get(&key)?.map(|_| remove(key)).into_iter().collect()
+            instance::set(rows, service, address.clone(), None, false)?
+        }
+        Command::ImportInstance { service, address, instance, overwrite } => {
+            return instance::import(rows, service, address, instance.as_deref(), *overwrite);
         }
         Command::SetHealth { transitions } => naming::set_health(rows, transitions)?,
         Command::CreateService { service, metadata } => {
@@ -612,6 +637,7 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::ConfigChange(command) => return change::run(rows, command),
         Command::Migration { change, at } => return migration::run(rows, change, *at),
         Command::ForgetBases(keys) => return migration::forget(rows, keys),
+        Command::RecordItems(record) => return migration::record_items(rows, record),
         Command::Upload(op) => return upload::run(rows, op),
         Command::Piece { slot, number, text } => {
             vec![put(pieces::row(slot, *number), Row::Text(text.clone()))]

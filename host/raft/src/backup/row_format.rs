@@ -77,6 +77,10 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::Proposal(config) => (PROPOSAL, RowOwner::Config(config), None),
         RowKey::ProposedChange(id) => (PROPOSED_CHANGE, RowOwner::Nothing, Some(id.into())),
         RowKey::WaitingChanges(config) => (WAITING_CHANGES, RowOwner::Config(config), None),
+        RowKey::ItemBase(name) => (ITEM_BASE, RowOwner::Nothing, Some(name.into())),
+        RowKey::ImportMark(service, address) => {
+            (IMPORT_MARK, RowOwner::Service(service), Some(address.into()))
+        }
     };
     let value = match row {
         Row::Labels(value) => serde_json::value::to_raw_value(value),
@@ -86,7 +90,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         Row::Overlay(value) => serde_json::value::to_raw_value(value),
         Row::Plugin(value) => serde_json::value::to_raw_value(value),
         Row::Config(value) => serde_json::value::to_raw_value(value),
-        Row::Text(value) => serde_json::value::to_raw_value(value),
+        Row::Text(value) | Row::ItemBase(value) => serde_json::value::to_raw_value(value),
         Row::History(value) => serde_json::value::to_raw_value(value),
         Row::HistoryLocator(value) => serde_json::value::to_raw_value(value),
         Row::Appended(value) => serde_json::value::to_raw_value(value),
@@ -107,6 +111,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         Row::Proposal(value) => serde_json::value::to_raw_value(value),
         Row::ProposedChange(value) => serde_json::value::to_raw_value(value),
         Row::WaitingChanges(value) => serde_json::value::to_raw_value(value),
+        Row::ImportMark => serde_json::value::to_raw_value(&true),
         Row::Chunked(_) | Row::Upload(_) => {
             return Err(io::Error::other("content must be joined before it is written"));
         }
@@ -152,6 +157,8 @@ const MIGRATION_BASE: &str = "migration-base";
 const PROPOSAL: &str = "proposal";
 const PROPOSED_CHANGE: &str = "proposed-change";
 const WAITING_CHANGES: &str = "waiting-changes";
+const ITEM_BASE: &str = "migration-item";
+const IMPORT_MARK: &str = "import-mark";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -228,6 +235,8 @@ impl ParsedLine<'_> {
             PROPOSAL => (RowKey::Proposal(self.config()?), Row::Proposal(self.value()?)),
             PROPOSED_CHANGE => (RowKey::ProposedChange(self.id()?), Row::ProposedChange(self.value()?)),
             WAITING_CHANGES => (RowKey::WaitingChanges(self.config()?), Row::WaitingChanges(self.value()?)),
+            ITEM_BASE => (RowKey::ItemBase(self.id()?), Row::ItemBase(self.value()?)),
+            IMPORT_MARK => (RowKey::ImportMark(self.service()?, self.id()?), Row::ImportMark),
             kind => {
                 let known = PluginKind::from_world(kind);
                 let kind = known.ok_or_else(|| format!("this release knows no rows of kind {kind:?}"))?;

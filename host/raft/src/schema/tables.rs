@@ -27,7 +27,7 @@ use std::ops::{Range, RangeFrom};
 ///
 /// Format 2 added [appended](muster_core::config::Appended) history records. Format 3 added a
 /// [checksum](crate::storage::checksum) to rows and log entries. Format 4 added proposals, and comments in the
-/// history. Format 5 added proposals of several edits.
+/// history. Format 5 added proposals of several edits, more bases of a migration, and marks of imported instances.
 pub(crate) const FORMAT: u32 = 5;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;
@@ -101,6 +101,8 @@ const MIGRATION_BASE: u8 = 22;
 const PROPOSAL: u8 = 23;
 const PROPOSED_CHANGE: u8 = 24;
 const WAITING_CHANGES: u8 = 25;
+const ITEM_BASE: u8 = 26;
+const IMPORT_MARK: u8 = 27;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -153,6 +155,8 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::Proposal(config) => config_key(PROPOSAL, config),
         RowKey::ProposedChange(id) => with_part(vec![PROPOSED_CHANGE], id),
         RowKey::WaitingChanges(config) => config_key(WAITING_CHANGES, config),
+        RowKey::ItemBase(name) => with_part(vec![ITEM_BASE], name),
+        RowKey::ImportMark(service, address) => with_part(service_key(IMPORT_MARK, service), address),
     }
 }
 
@@ -162,12 +166,13 @@ pub(crate) fn sequential_tag(key: &[u8]) -> Option<u8> {
 }
 
 /// Returns the key ranges that the row observer receives.
-pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 4] {
+pub(crate) fn observed_ranges() -> [Range<Vec<u8>>; 5] {
     [
         vec![CONFIG]..vec![CONFIG_CONTENT],
         vec![NAMESPACE]..vec![AUDIT],
         vec![QUOTA]..vec![QUOTA + 1],
         vec![MIGRATION]..vec![WAITING_CHANGES],
+        vec![ITEM_BASE]..vec![IMPORT_MARK],
     ]
 }
 
@@ -275,6 +280,8 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         PROPOSAL => RowKey::Proposal(take_config(&mut rest)?),
         PROPOSED_CHANGE => RowKey::ProposedChange(take_part(&mut rest)?),
         WAITING_CHANGES => RowKey::WaitingChanges(take_config(&mut rest)?),
+        ITEM_BASE => RowKey::ItemBase(take_part(&mut rest)?),
+        IMPORT_MARK => RowKey::ImportMark(take_service(&mut rest)?, take_part(&mut rest)?),
         _ => return None,
     };
     rest.is_empty().then_some(key)
@@ -452,6 +459,8 @@ mod tests {
             config().prop_map(RowKey::Proposal),
             part().prop_map(RowKey::ProposedChange),
             config().prop_map(RowKey::WaitingChanges),
+            part().prop_map(RowKey::ItemBase),
+            (service(), part()).prop_map(|(service, address)| RowKey::ImportMark(service, address)),
         ]
     }
 

@@ -62,6 +62,7 @@ impl ChangeFeed {
                     | RowKey::Access(_)
                     | RowKey::Migration
                     | RowKey::MigrationBase(_)
+                    | RowKey::ItemBase(_)
                     | RowKey::Proposal(_)
                     | RowKey::ProposedChange(_)
             )

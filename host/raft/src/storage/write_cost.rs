@@ -77,6 +77,7 @@ fn removes(command: &Command) -> bool {
             matches!(&**change, ChangeCommand::Decide { decision, .. } if decision.outcome == ProposalOutcome::Aborted)
         }
         Command::Migration { change, .. } => matches!(**change, MigrationChange::End {}),
+        Command::RecordItems(record) => record.holder.is_none(),
         Command::Access(op) => matches!(
             **op,
             AccessCommand::DeleteUser { .. }
@@ -89,6 +90,7 @@ fn removes(command: &Command) -> bool {
             Command::DeregisterInstance { .. }
                 | Command::DeleteService { .. }
                 | Command::ForgetBases(_)
+                | Command::ImportInstance { instance: None, .. }
                 | Command::TrimHistory(_)
                 | Command::SetHealth { .. }
                 | Command::SetFacts { .. }

@@ -95,6 +95,7 @@ impl Store {
                 | Command::Audited(_)
                 | Command::AuditedHealth(_)
                 | Command::ForgetBases(_)
+                | Command::RecordItems(_)
         ) || matches!(command, Command::Migration { change, .. } if change.is_routine())
         {
             return None;

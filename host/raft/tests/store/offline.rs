@@ -91,7 +91,7 @@ async fn export_has_one_line_per_row() {
     assert_eq!(fields(of_kind("service")[0]), "group kind namespace service value");
     assert_eq!(fields(of_kind("instance")[0]), "group id kind namespace service value");
     let ids: Vec<&Value> = of_kind("instance").iter().map(|line| &line["id"]).collect();
-    assert_eq!(ids, ["10.0.0.1:3306", "10.0.0.2:3306", "127.0.0.9:3306"]);
+    assert_eq!(ids, ["10.0.0.1:3306", "10.0.0.2:3306", "127.0.0.9:1", "127.0.0.9:3306"]);
     assert_eq!(of_kind("instance")[1]["value"]["weight"].to_string(), (0.1 + 0.2).to_string());
     let overlays: Vec<&Value> = of_kind("overlay").iter().map(|line| &line["id"]).collect();
     assert_eq!(overlays, ["10.0.0.1:3306:DEFAULT", "10.0.0.2:3306:EAST"]);
@@ -101,6 +101,7 @@ async fn export_has_one_line_per_row() {
     let kinds = ["config", "config-text", "past", "past-text", "past-place", "config-counters", "namespace"];
     assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 4, 5, 10, 5, 1, 1]);
     assert_eq!(["proposed-change", "waiting-changes"].map(|kind| of_kind(kind).len()), [2, 1]);
+    assert_eq!(["migration-item", "import-mark"].map(|kind| of_kind(kind).len()), [1, 1]);
     assert_eq!(of_kind("past-appended").len(), 5);
     let kinds = [
         "access-policy",
@@ -118,7 +119,7 @@ async fn export_has_one_line_per_row() {
         "proposal",
     ];
     assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 3 + 2 + 35 + 14);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 2 + 35 + 16);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
@@ -187,7 +188,7 @@ async fn inconsistent_file_is_reported() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
-    assert_finding(&row, FindingKind::Damage, &["row WaitingChanges", "Sidecar"]);
+    assert_finding(&row, FindingKind::Damage, &["row ImportMark", "Sidecar"]);
     assert_finding(&row, FindingKind::Damage, &["the snapshot and the rows contain the same entries"]);
 }
 

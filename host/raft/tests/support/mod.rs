@@ -7,7 +7,7 @@ use muster_core::config::{
     ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace,
     NamespaceOp, PublishMetadata, Quota, QuotaScope,
 };
-use muster_core::migration::{KeyedMd5, MigrationChange, MigrationSide};
+use muster_core::migration::{ItemRecord, KeyedMd5, LinkFindings, MigrationChange, MigrationSide};
 use muster_core::persist::{
     AuditedCommand, ChangeCommand, Command, HealthTransition, MemoryRows, MetadataEdit, Row, RowChange,
     RowKey,
@@ -224,6 +224,17 @@ pub(crate) fn one_of_each() -> Vec<Command> {
             vec![publish("a: together", None), edit(ConfigOp::Remove { gray: Some("beta".into()) })],
             Some("3"),
         ),
+        Command::RecordItems(Box::new(ItemRecord {
+            holder: Some("link".into()),
+            bases: [("user ann".into(), Some("copied".into()))].into(),
+            findings: Some(LinkFindings { seeds: 1, differences: vec!["user bob differs".into()] }),
+        })),
+        Command::ImportInstance {
+            service: orders(),
+            address: "127.0.0.9:1".into(),
+            instance: Some(Box::new(Instance { ephemeral: false, ..Instance::new("127.0.0.9", 1) })),
+            overwrite: false,
+        },
     ]
 }
 

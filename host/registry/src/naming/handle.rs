@@ -248,6 +248,28 @@ impl NamingHandle {
         self.propose(Command::RegisterInstance { service, instance: prepared }).await
     }
 
+    /// Stores the persistent `instance` for an import, or removes the one at `address`. Replies `Exists`, and changes
+    /// nothing, if a client has registered it.
+    pub(crate) async fn import_instance(
+        &self,
+        service: ServiceKey,
+        address: String,
+        mut instance: Option<Instance>,
+        overwrite: bool,
+    ) -> Result<CreateOutcome, WriteError> {
+        if let Some(new) = instance.take() {
+            let key = service.clone();
+            instance = Some(self.step(move |naming, now| naming.prepare_persistent(now, &key, new)).await??);
+        }
+        self.propose(Command::ImportInstance {
+            service,
+            address,
+            instance: instance.map(Box::new),
+            overwrite,
+        })
+        .await
+    }
+
     /// Registers an ephemeral instance inline, or returns `None` if that would have to wait.
     pub fn try_register(
         &self,

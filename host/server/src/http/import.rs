@@ -5,7 +5,6 @@ use muster_api::import::{BatchResults, ClusterIdentity, GetClusterId, ImportBatc
 use muster_config::migration::ConfigItem;
 use muster_config::{ConfigService, PublishError};
 use muster_core::import::ImportResult;
-use muster_protocols::access::AccessDenied;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::{HttpCall, Unchanged, V3, respond};
@@ -35,9 +34,6 @@ fn cluster(call: &HttpCall<'_, ImportApi>, _: GetClusterId) -> Result<ClusterIde
 }
 
 async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
-    if !call.principal.is_administrator() {
-        return Err(AccessDenied::Forbidden.into());
-    }
     if call.head.uri.query().is_some() {
         return Err(ApiError::illegal("send dryRun and all other options in the JSON body"));
     }

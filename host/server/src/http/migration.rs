@@ -1,20 +1,20 @@
 //! `/v3/admin/muster/migration`: the state that a link to Nacos keeps in the cluster.
 
 use muster_api::migration::{
-    ChangeMigration, GetMigration, ListMigrationDigests, MigrationDigest, MigrationDigests, MigrationResult,
-    MigrationState, MigrationSummary,
+    ChangeMigration, GetMigration, ItemBases, ListItemBases, ListMigrationDigests, MigrationDigest,
+    MigrationDigests, MigrationResult, MigrationState, MigrationSummary, RecordItems,
 };
 use muster_base::clock::Clock;
 use muster_config::{ConfigService, PublishError};
-use muster_core::migration::{MAX_CHANGE_ITEMS, MigrationChange};
+use muster_core::migration::{ItemRecord, MAX_CHANGE_ITEMS, MAX_LISTED_CONFLICTS, MigrationChange};
 use muster_core::persist::Command;
 use muster_core::persist::outcome::MigrationOutcome;
-use muster_protocols::access::AccessDenied;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::{HttpCall, Unchanged, V3, respond};
 use muster_protocols::{async_handler, route};
 use muster_raft::{ProposeError, Store};
+use serde::de::DeserializeOwned;
 
 const MAX_CHANGE_BYTES: usize = 1 << 20;
 const DIGEST_PAGE_SIZE: usize = 10_000;
@@ -32,6 +32,8 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, MigrationApi>) {
     route!(table, V3, GetMigration => async state);
     route!(table, V3, ListMigrationDigests => async digests);
     table.route::<ChangeMigration>(V3, async_handler!(change));
+    route!(table, V3, ListItemBases => async items);
+    table.route::<RecordItems>(V3, async_handler!(record));
 }
 
 async fn state(call: &Call<'_>, _: GetMigration) -> Result<MigrationState, ApiError> {
@@ -67,16 +69,48 @@ async fn digests(call: &Call<'_>, request: ListMigrationDigests) -> Result<Migra
     Ok(MigrationDigests { revision, items, next })
 }
 
-async fn change(call: &Call<'_>) -> HttpResult {
-    if !call.principal.is_administrator() {
-        return Err(AccessDenied::Forbidden.into());
-    }
-    let too_large = || ApiError::illegal("the change is too large: send at most 1 MiB and 1,000 items");
+async fn items(call: &Call<'_>, request: ListItemBases) -> Result<ItemBases, ApiError> {
+    call.app.catch_up().await?;
+    Ok(ItemBases {
+        bases: call.app.configs.index().migration().items(request.after.as_deref(), MAX_CHANGE_BYTES),
+    })
+}
+
+fn too_large() -> ApiError {
+    ApiError::illegal("the change is too large: send at most 1 MiB and 1,000 items")
+}
+
+fn parse<T: DeserializeOwned>(call: &Call<'_>) -> Result<T, ApiError> {
     if call.body.len() > MAX_CHANGE_BYTES {
         return Err(too_large());
     }
-    let ChangeMigration { change } = serde_json::from_slice(call.body)
-        .map_err(|error| ApiError::illegal(format!("the body is not a change of a migration: {error}")))?;
+    serde_json::from_slice(call.body)
+        .map_err(|error| ApiError::illegal(format!("the body is not a change of a migration: {error}")))
+}
+
+fn respond_with(outcome: MigrationOutcome) -> HttpResult {
+    let mut response = respond::<ChangeMigration>(&match outcome {
+        MigrationOutcome::Done => MigrationResult::Done,
+        MigrationOutcome::Missing => MigrationResult::Missing,
+        MigrationOutcome::Conflict => MigrationResult::Held,
+    })?;
+    // The store has made the audit entry, unless the change is routine.
+    response.extensions_mut().insert(Unchanged);
+    Ok(response)
+}
+
+async fn record(call: &Call<'_>) -> HttpResult {
+    let RecordItems { holder, bases, findings } = parse(call)?;
+    let named = findings.as_ref().map_or(0, |findings| findings.differences.len());
+    if bases.len() > MAX_CHANGE_ITEMS || named > MAX_LISTED_CONFLICTS {
+        return Err(too_large());
+    }
+    let record = ItemRecord { holder: Some(holder), bases, findings };
+    respond_with(call.app.execute(Command::RecordItems(Box::new(record))).await?)
+}
+
+async fn change(call: &Call<'_>) -> HttpResult {
+    let ChangeMigration { change } = parse(call)?;
     if !change.is_within_limits() {
         return Err(too_large());
     }
@@ -86,18 +120,11 @@ async fn change(call: &Call<'_>) -> HttpResult {
         call.app.forget_bases().await?;
     }
     let command = Command::Migration { change: Box::new(change), at: call.app.clock.date() };
-    let result = match call.app.execute(command).await? {
-        MigrationOutcome::Done => MigrationResult::Done,
-        MigrationOutcome::Missing => MigrationResult::Missing,
-        MigrationOutcome::Conflict => MigrationResult::Held,
-    };
+    let outcome = call.app.execute(command).await?;
     if is_end {
         call.app.forget_bases().await?;
     }
-    let mut response = respond::<ChangeMigration>(&result)?;
-    // The store has made the audit entry, unless the change is routine.
-    response.extensions_mut().insert(Unchanged);
-    Ok(response)
+    respond_with(outcome)
 }
 
 impl MigrationApi {
@@ -108,7 +135,7 @@ impl MigrationApi {
     async fn execute(&self, command: Command) -> Result<MigrationOutcome, ApiError> {
         self.store.execute(command).await.map_err(|error| match error {
             ProposeError::Unstorable { reason } => {
-                ApiError::illegal(format!("upgrade all members before a migration with --two-way: {reason}"))
+                ApiError::illegal(format!("upgrade all members for a migration with --two-way: {reason}"))
             }
             error => PublishError::from(error).into(),
         })
@@ -119,6 +146,14 @@ impl MigrationApi {
         self.catch_up().await?;
         for keys in self.configs.index().migration().keys(None, usize::MAX).chunks(MAX_CHANGE_ITEMS) {
             if self.execute(Command::ForgetBases(keys.to_vec())).await? != MigrationOutcome::Done {
+                break;
+            }
+        }
+        let names = Vec::from_iter(self.configs.index().migration().items(None, usize::MAX).into_keys());
+        for names in names.chunks(MAX_CHANGE_ITEMS) {
+            let bases = names.iter().map(|name| (name.clone(), None)).collect();
+            let record = ItemRecord { holder: None, bases, findings: None };
+            if self.execute(Command::RecordItems(Box::new(record))).await? != MigrationOutcome::Done {
                 break;
             }
         }

@@ -78,10 +78,10 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     backup::routes(&mut table.scope(&states.backup, ResourceKind::Backups));
     let (configs, access) = (states.configs.configs().clone(), (*states.access).clone());
     let importer = Arc::new(import::ImportApi { configs, access, store: (*states.store).clone() });
-    import::routes(&mut table.scope(&importer, ResourceKind::Users));
+    import::routes(&mut table.scope(&importer, ResourceKind::Migration));
     let (configs, clock) = (importer.configs.clone(), states.metrics.clock.clone());
     let migration = Arc::new(migration::MigrationApi { configs, store: importer.store.clone(), clock });
-    migration::routes(&mut table.scope(&migration, ResourceKind::Backups));
+    migration::routes(&mut table.scope(&migration, ResourceKind::Migration));
     metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node), states.metrics.is_public);
     openapi::routes(&mut table.scope(&states.openapi, ResourceKind::Node));
     table.set_prerequisites(without_data::prerequisite);

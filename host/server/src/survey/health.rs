@@ -6,12 +6,11 @@ use super::rules;
 use muster_api::members::{ClusterHealth, CodedFinding, MemberReport};
 use muster_api::migration::MigrationSummary;
 use muster_api::overview::ProblemCode;
+use muster_core::migration::MAX_LAG;
 use serde_json::json;
 
 /// Maximum number of warnings about services and configurations.
 const MAX_NOTICES: usize = 100;
-/// The lag of a migration from which it is a warning: twice the longest `--interval`.
-const MAX_MIGRATION_LAG_SECS: u64 = 60;
 
 pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) -> ClusterHealth {
     problem::sort(&mut problems);
@@ -64,7 +63,7 @@ pub(crate) fn add_migration(health: &mut ClusterHealth, summary: MigrationSummar
             "start `muster import --follow --two-way` again, or run `muster migration end`",
         ),
         (
-            running && lag > MAX_MIGRATION_LAG_SECS,
+            running && summary.lag_millis > MAX_LAG.0,
             "lagging",
             format!("the link to Nacos is {lag} s behind"),
             "see `muster migration status` for its last error",
@@ -81,8 +80,8 @@ pub(crate) fn add_migration(health: &mut ClusterHealth, summary: MigrationSummar
         (
             left_out > 0,
             "incomplete",
-            format!("items that the link to Nacos does not copy: {left_out}"),
-            "see the output of `muster import`",
+            format!("items that differ between Nacos and Muster: {left_out}"),
+            "see `muster migration status`",
         ),
     ];
     let found = warnings.into_iter().filter(|(applies, ..)| *applies);

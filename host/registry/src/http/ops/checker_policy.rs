@@ -4,6 +4,7 @@ use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use http::StatusCode;
+use muster_core::access::{Action, ResourceKind};
 use muster_core::plugin::{Descriptor, Settings};
 use muster_settings::plugin_secrets::parse_reference;
 use muster_wasm::HealthCheck;
@@ -36,11 +37,13 @@ pub(super) async fn authorize(
     Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text))
 }
 
-/// Returns whether the caller is an administrator, or a local program that may act as one because none exists.
+/// Returns whether the caller is an administrator, a key that imports, or a local program while no administrator exists.
 /// The route itself may be open to anonymous clients.
 async fn is_administrator(call: &Call<'_>) -> bool {
     call.identify().await.is_ok_and(|principal| match principal.account {
-        Some(account) => account.is_admin,
+        Some(account) => {
+            account.is_admin || account.permissions.allows_any(Action::Write, ResourceKind::Migration)
+        }
         None => principal.anonymous.administration && call.is_local(),
     })
 }

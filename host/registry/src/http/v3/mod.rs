@@ -7,6 +7,7 @@ pub(super) mod clients;
 pub(super) mod explain;
 mod filters;
 mod grants;
+mod imported;
 mod labels;
 mod overrides;
 mod plugins;
@@ -29,6 +30,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     address::routes(table);
     admin::routes(table);
     explain::routes(table);
+    imported::routes(table);
     overrides::routes(table);
     registrations::routes(table);
     seeds::routes(table);

@@ -6,7 +6,6 @@ use crate::http::router::Table;
 use muster_api::import::{ListRegistrations, RegisteredInstance, RegisteredService, RegistrationList};
 use muster_api::naming::pairs;
 use muster_core::{Instance, naming};
-use muster_protocols::access::AccessDenied;
 use muster_protocols::http::V3;
 use muster_protocols::route;
 
@@ -15,9 +14,6 @@ pub(super) fn routes(table: &mut Table<'_>) {
 }
 
 async fn list(call: &Call<'_>, request: ListRegistrations) -> Result<RegistrationList, ApiError> {
-    if !call.principal.is_administrator() {
-        return Err(AccessDenied::Forbidden.into());
-    }
     let after = request.run.and_then(|run| run.parse::<u64>().ok()).zip(request.revision);
     let found = call.app.naming.step(move |naming, now| naming.registrations(now, after)).await?;
     let found =

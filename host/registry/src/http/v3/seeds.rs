@@ -5,11 +5,12 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::router::{HttpResult, Table};
 use crate::http::{NamingApi, ParamLimits};
-use muster_api::import::{PutSeeds, SeedReport, SeededInstance, SeededService, SkippedSeed};
+use muster_api::import::{
+    MEMBERS_NOT_SEEDED, PutSeeds, SeedReport, SeededInstance, SeededService, SkippedSeed,
+};
 use muster_cluster::RequestKind;
 use muster_core::naming::{SeedError, SeedLifetime};
 use muster_core::{Instance, Millis, ServiceKey, ids, validate};
-use muster_protocols::access::AccessDenied;
 use muster_protocols::async_handler;
 use muster_protocols::http::{self, Unchanged, V3};
 use serde::{Deserialize, Serialize};
@@ -63,15 +64,12 @@ pub(crate) struct SeedResponse {
 }
 
 async fn put(call: &Call<'_>) -> HttpResult {
-    if !call.principal.is_administrator() {
-        return Err(AccessDenied::Forbidden.into());
-    }
     let (request, mut skipped) = parse(call.body, &call.app.limits)?;
     let all = call.app.peers.gather(SEED, &request, apply(call.app, request.clone())).await;
     if !all.missing.is_empty() {
         let missing: Vec<_> =
             all.missing.iter().map(|one| format!("{}: {}", one.member, one.reason)).collect();
-        return Err(ApiError::server_error(&format!("not every member was seeded; {}", missing.join("; "))));
+        return Err(ApiError::server_error(&format!("{MEMBERS_NOT_SEEDED}; {}", missing.join("; "))));
     }
     let responses = || all.value.iter().map(|response| &response.value);
     let refused: BTreeMap<_, _> = responses().flat_map(|response| response.refused.iter().copied()).collect();
