@@ -2,7 +2,9 @@
 //!
 //! The responses in `tests/transcripts/*-source.jsonl` were recorded at different times. The routes here
 //! combine them into one installation. The test fails if the mock gets a write, or a request without a route.
+//! For a migration, a node can keep the mock's services and configurations instead.
 
+use crate::{Http, Request};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -11,8 +13,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 /// The password of every user, including the administrator `nacos`.
 pub const PASSWORD: &str = "orchard-lantern-41";
-/// Replaces the placeholder in the recordings.
-const PASSWORD_HASH: &str = "$2a$04$MusterMockNacosSalt01udVfMCDVkAJmzqHWIpx84W.DbHzdrkK.";
+/// The hash of [`PASSWORD`]. Replaces the placeholder in the recordings.
+pub const PASSWORD_HASH: &str = "$2a$04$MusterMockNacosSalt01udVfMCDVkAJmzqHWIpx84W.DbHzdrkK.";
 
 /// The ids and bodies of responses that the recordings lack.
 const UNRECORDED: [(&str, &str); 2] = [
@@ -117,6 +119,9 @@ struct State {
     overrides: HashMap<(String, String), (u16, String)>,
     /// The path at which writes succeed, without any effect.
     writable: Option<String>,
+    /// The node that gets the requests without a replaced response.
+    backend: Option<Http>,
+    is_down: bool,
     logins: usize,
     /// The path whose next request finds the token expired.
     expires_at: Option<String>,
@@ -151,6 +156,8 @@ impl MockNacos {
             recording,
             overrides: HashMap::new(),
             writable: None,
+            backend: None,
+            is_down: false,
             logins: 0,
             expires_at: None,
             is_expired: false,
@@ -190,6 +197,16 @@ impl MockNacos {
         self.state().writable = Some(path.to_owned());
     }
 
+    /// Lets `backend` keep the services and configurations. Like Nacos 3.2, the mock then has no v1 API.
+    pub fn forward_to(&self, backend: Http) {
+        self.state().backend = Some(backend);
+    }
+
+    /// Begins or ends an outage.
+    pub fn set_down(&self, is_down: bool) {
+        self.state().is_down = is_down;
+    }
+
     /// Lets the token expire just before the next request for `path`.
     pub fn expire_token_at(&self, path: &str) {
         self.state().expires_at = Some(path.to_owned());
@@ -221,6 +238,9 @@ impl State {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let path = path.strip_prefix("/nacos").unwrap_or_default();
         let recording = &self.recording;
+        if self.is_down {
+            return (503, String::new());
+        }
         if (method, path) == ("POST", "/v1/auth/users/login") {
             if body != format!("username=nacos&password={PASSWORD}") {
                 return self.responses[recording.wrong_password].clone();
@@ -254,6 +274,17 @@ impl State {
             ("GET", None) if path.ends_with("/state") || path.contains("/muster/") => {
                 return (404, String::new());
             }
+            _ if self.backend.is_some() => {
+                if path.starts_with("/v1/") {
+                    return (410, String::new());
+                }
+                let reply = self
+                    .backend
+                    .and_then(|backend| backend.try_send(&Request::new(method, target).form(body)).ok());
+                return reply.map_or((503, String::new()), |reply| (reply.status, reply.body));
+            }
+            // The plan's test of whether Nacos takes copies.
+            ("PUT", _) if path == "/v1/ns/instance/beat" => return (200, r#"{"code":20404}"#.into()),
             ("GET", Some(_)) if !is_valid => recording.denied,
             ("GET", Some((.., id))) => id,
             _ => {

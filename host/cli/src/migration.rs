@@ -7,7 +7,7 @@ use muster_api::migration::{
     ChangeMigration, GetMigration, MigrationResult, MigrationState, MigrationSummary,
 };
 use muster_base::escape;
-use muster_core::migration::{KeyedMd5, Migration, MigrationChange, MigrationSide};
+use muster_core::migration::{KeyedMd5, MAX_LAG, Migration, MigrationChange, MigrationSide};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -32,7 +32,7 @@ impl From<Side> for MigrationSide {
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Show the writable side, the link's lag and the conflicts
+    /// Show the writable side, the link's lag, the conflicts and what else differs
     Status {
         #[command(flatten)]
         server: NodeClient,
@@ -70,7 +70,16 @@ pub(crate) enum Command {
         server: NodeClient,
     },
     /// End the migration: Muster is writable, and the link exits
+    ///
+    /// It is refused while providers are registered in Nacos, there are conflicts, or the link is behind. If Nacos is
+    /// writable, it switches to Muster first.
     End {
+        /// End at once, without these checks
+        #[arg(long)]
+        force: bool,
+        /// Cancel the switch if it takes longer
+        #[arg(long, value_name = "TIME", default_value = "120s", value_parser = crate::arguments::deadline)]
+        timeout: Duration,
         #[command(flatten)]
         server: NodeClient,
     },
@@ -84,7 +93,7 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
                 switch(server, (*side).into(), *force, *timeout).await
             }
             Command::Overwrite { names, server, .. } => overwrite(server, names).await,
-            Command::End { server } => end(server).await,
+            Command::End { force, timeout, server } => end(server, *force, *timeout).await,
         }
     });
     result.map(|()| exit::OK)
@@ -128,15 +137,20 @@ async fn status(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> 
         server.print("No migration is in progress.");
         return Ok(());
     };
-    let Migration { source, namespaces, writable, report, .. } = migration;
+    let Migration { source, namespaces, writable, report, findings, .. } = migration;
     let mut lines = vec![describe(&summary), format!("Nacos: {source}")];
     lines.extend((!namespaces.is_empty()).then(|| format!("Namespaces: {}", namespaces.join(", "))));
     lines.extend(report.error.map(|error| format!("Last error: {error}")));
-    if report.left_out > 0 {
-        lines.push(format!(
-            "Items that are not copied: {}; see the output of `muster import`",
-            report.left_out
-        ));
+    let seeds =
+        findings.as_ref().map_or_else(|| "not known".to_owned(), |findings| findings.seeds.to_string());
+    lines.push(format!("Providers in Nacos: {seeds}"));
+    let named = findings.map(|findings| findings.differences).unwrap_or_default();
+    // The count may be a second older than the names.
+    if report.left_out > 0 || !named.is_empty() {
+        let rest =
+            if report.left_out > named.len() { "; the output of `muster import` names all" } else { "" };
+        lines.push(format!("Items that differ: {}{rest}", report.left_out.max(named.len())));
+        lines.extend(named.iter().map(|item| format!("  {item}")));
     }
     if report.conflict_count > 0 {
         lines.push(format!(
@@ -222,10 +236,37 @@ async fn overwrite(server: &NodeClient, names: &[String]) -> Result<(), Failure>
     Ok(())
 }
 
-async fn end(server: &NodeClient) -> Result<(), Failure> {
-    if read(server).await?.is_none() {
+/// Returns why clients could lose something if the migration ended now.
+fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
+    let lag = summary.lag_millis / 1_000;
+    let link = match &migration.report.error {
+        _ if !summary.running => Some("the link is not running, so changes may not be copied yet".to_owned()),
+        Some(error) => Some(format!("the last round of the link failed: {}", escape::line(error))),
+        None => (summary.lag_millis > MAX_LAG.0).then(|| format!("the link is {lag} s behind")),
+    };
+    let seeds = match migration.findings.as_ref().map(|findings| findings.seeds) {
+        None => Some("the link has not reported whether providers are registered in Nacos".to_owned()),
+        Some(0) => None,
+        Some(seeds) => Some(format!("providers in Nacos: {seeds}; `muster import URL --clients` lists them")),
+    };
+    let conflicts = (summary.conflicts > 0)
+        .then(|| format!("conflicts: {}; see `muster migration status`", summary.conflicts));
+    [link, seeds, conflicts].into_iter().flatten().collect()
+}
+
+async fn end(server: &NodeClient, force: bool, timeout: Duration) -> Result<(), Failure> {
+    let Some((migration, summary)) = read(server).await? else {
         server.print("No migration is in progress.");
         return Ok(());
+    };
+    let obstacles = obstacles(&migration, &summary).join("\n  ");
+    if !force && !obstacles.is_empty() {
+        return Err(Failure::Failed(format!(
+            "the migration goes on. Resolve this, or pass --force:\n  {obstacles}"
+        )));
+    }
+    if !force && migration.writable == MigrationSide::Nacos {
+        switch(server, MigrationSide::Muster, false, timeout).await?;
     }
     change(server, MigrationChange::End {}).await?;
     server

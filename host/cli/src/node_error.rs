@@ -49,6 +49,11 @@ impl NodeError {
         matches!(self, Self::Rejected { status, .. } if [404, 405, 501].contains(&status.as_u16()))
     }
 
+    /// Returns whether the node has refused the credential, or it lacks a permission.
+    pub(crate) fn is_denied(&self) -> bool {
+        matches!(self, Self::Rejected { status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, .. })
+    }
+
     /// Returns whether the node has refused the request with `expected`.
     pub(crate) fn has_code(&self, expected: muster_protocols::http::codes::ResultCode) -> bool {
         matches!(self, Self::Rejected { code, .. } if *code == Some(expected.number.into()))

@@ -12,8 +12,8 @@ mod selection;
 mod source;
 mod sql;
 
+pub use self::http::{Connection, Publication, Publishers, ServiceCache};
 pub use self::http::{Digest, Endpoint, Finding, Server, ServerOptions, Verification};
-pub use self::http::{Publication, Publishers, ServiceCache};
 pub use error::Error;
 pub use notice::{Effect, Notice, NoticeKind};
 pub use record::{

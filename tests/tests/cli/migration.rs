@@ -5,6 +5,7 @@ use super::import::{import, start};
 use muster_tests::grpc::SETUP;
 use muster_tests::nacos::{MockNacos, NACOS_2, PASSWORD};
 use muster_tests::node::binary;
+use muster_tests::ports::free_port;
 use muster_tests::process::{Process, wait_for_line};
 use muster_tests::wait::ensure;
 use muster_tests::{Grpc, Node, eventually};
@@ -123,13 +124,15 @@ fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
     node.start_again();
     wait_for_status(&node, "the link to Nacos is not running");
     muster(&node, 1, "migration switch nacos", "the link is not running");
+    muster(&node, 1, "migration end", "the link is not running");
     assert!(import(&node, 1, &line(&nacos).replace(" --two-way", "")).contains("add --two-way"));
     let other = line(&nacos).replace("127.0.0.1", "localhost");
     assert!(import(&node, 1, &other).contains("name that URL"));
 
     ["both", "there"].iter().for_each(|name| publish(&nacos, name, "nacos"));
     ["both", "here"].iter().for_each(|name| publish(&node, name, "muster"));
-    let second = start(&node, &line(&nacos));
+    // The first address is down, and the migration does not know it.
+    let second = start(&node, &format!("http://127.0.0.1:{},{}", free_port(), line(&nacos)));
     assert!(
         wait_for_line(&second.log, "incomplete", DEADLINE).contains("conflicts: 2"),
         "{}",
@@ -139,6 +142,7 @@ fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
     assert_eq!(contents(&nacos), json!(["nacos", "nacos", "muster"]));
     assert_eq!(contents(&node), json!(["muster", "1", "muster"]));
     wait_for_status(&node, "changed in Nacos although Muster is the writable side: 2");
+    muster(&node, 1, "migration end", "conflicts: 2");
     muster(&node, 1, "migration switch nacos", "Muster stays writable: public/G/both differs");
 
     publish(&node, "there", "nacos");
@@ -208,6 +212,20 @@ fn a_change_goes_to_the_tenant_that_has_the_configuration_and_a_new_one_to_both(
     let expected = [("old", "public"), ("new", ""), ("new", "public")];
     eventually(DEADLINE, || ensure(expected.into_iter().all(is_written), || link.log.text()));
     assert!(!is_written(("old", "")));
+}
+
+#[test]
+fn the_plan_names_what_nacos_would_not_take_and_a_flag_hides_nothing() {
+    let (nacos, node) = (mock(0), Node::start());
+    let metadata = format!("a%3D{}", "x".repeat(950));
+    node.post(format!("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=1&metadata={metadata}")).ok();
+    nacos.respond("/v2/ns/client/service/publisher/list", 500, "out of order");
+    let link = link_mock(&node, &nacos, " --allow-partial");
+    let item = "instance 127.0.0.1:1 of public/DEFAULT_GROUP/web is not copied to Nacos";
+    assert!(wait_for_line(&link.log, "incomplete", DEADLINE).contains(item), "{}", link.log.text());
+    assert!(link.log.text().contains("once they are on Muster: 127.0.0.1:1"), "{}", link.log.text());
+    wait_for_status(&node, "items that differ between Nacos and Muster: 1");
+    muster(&node, 0, "migration status", item);
 }
 
 #[test]

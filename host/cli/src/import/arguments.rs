@@ -28,7 +28,8 @@ pub(super) enum ConflictPolicy {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ImportArgs {
-    /// URL of a running Nacos, such as http://nacos-1:8848, or the path of an SQL dump of its database
+    /// URL of a running Nacos, such as http://nacos-1:8848, or the path of an SQL dump of its database. Separate the
+    /// URLs of several servers of one cluster with commas
     #[arg(value_name = "SOURCE")]
     pub(super) source: String,
     /// Write the plan, and verify every MD5
@@ -50,6 +51,12 @@ pub(crate) struct ImportArgs {
     /// Compare what clients get from the source and from Muster, instead of printing the plan or after --apply
     #[arg(long, conflicts_with = "follow")]
     pub(super) verify: bool,
+    /// List the providers and gRPC connections that Nacos still has, instead of printing the plan
+    #[arg(long, conflicts_with_all = ["apply", "follow", "verify", "two_way"])]
+    pub(super) clients: bool,
+    /// Time that providers get to register again after an outage of Nacos
+    #[arg(long, hide = true, default_value = "60s", value_parser = crate::arguments::deadline)]
+    pub(super) refill_time: Duration,
     /// Pause between two rounds of --follow
     #[arg(long, value_name = "TIME", default_value = "2s", value_parser = interval, requires = "follow")]
     pub(super) interval: Duration,
@@ -115,14 +122,24 @@ fn dialect(text: &str) -> Result<Dialect, &'static str> {
     text.parse().map_err(|_| "expected mysql or standard")
 }
 
+/// Returns the URLs of a source.
+pub(super) fn split_urls(source: &str) -> impl Iterator<Item = &str> {
+    source.split(',').map(str::trim)
+}
+
 impl ImportArgs {
-    /// Returns a client without credentials if the source is a server. Rejects options for the other kind of source.
-    pub(super) fn source_client(&self) -> Result<Option<NodeClient>, Failure> {
+    /// Returns a client without credentials for each URL of the source. Rejects options for the other kind of source.
+    pub(super) fn source_clients(&self) -> Result<Vec<NodeClient>, Failure> {
         if self.two_way && self.apply && !self.follow {
             return Err(Failure::usage("--two-way writes only with --follow"));
         }
         if !self.source.contains("://") {
-            let flags = [(self.follow, "--follow"), (self.verify, "--verify"), (self.two_way, "--two-way")];
+            let flags = [
+                (self.follow, "--follow"),
+                (self.verify, "--verify"),
+                (self.two_way, "--two-way"),
+                (self.clients, "--clients"),
+            ];
             if let Some((_, flag)) = flags.into_iter().find(|(is_set, _)| *is_set) {
                 return Err(Failure::usage(format!(
                     "{flag} needs the URL of a running server, such as http://nacos-1:8848"
@@ -133,7 +150,7 @@ impl ImportArgs {
                     "SOURCE is neither a file nor a URL that begins with http:// or https://",
                 ));
             }
-            return Ok(None);
+            return Ok(Vec::new());
         }
         if self.source.contains(['@', '?']) {
             return Err(Failure::usage(
@@ -146,10 +163,14 @@ impl ImportArgs {
                 "--allow-garbled, --database, --time-zone and --dialect apply only to a dump",
             ));
         }
-        let url =
-            self.source.parse::<Uri>().ok().filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
-        let url = url.ok_or_else(|| Failure::usage("the source's URL must look like http://nacos-1:8848"))?;
-        Ok(Some(self.server.for_foreign(url, self.source_ca.clone(), self.source_cert.clone())))
+        let client = |url: &str| {
+            let url =
+                url.parse::<Uri>().ok().filter(|url| matches!(url.scheme_str(), Some("http" | "https")));
+            let url =
+                url.ok_or_else(|| Failure::usage("the source's URL must look like http://nacos-1:8848"))?;
+            Ok(self.server.for_foreign(url, self.source_ca.clone(), self.source_cert.clone()))
+        };
+        split_urls(&self.source).map(client).collect()
     }
 
     pub(super) const fn will_apply(&self) -> bool {
@@ -181,13 +202,17 @@ impl ImportArgs {
         Dump::open(Path::new(&self.source), &options, &mut report).map_err(Failure::failed)
     }
 
-    pub(super) async fn connect(&self) -> Result<Server, Failure> {
+    pub(super) fn server_options(&self) -> Result<ServerOptions, Failure> {
         let login = match &self.source_user {
             Some(user) => Some((user.clone(), self.source_password(user)?)),
             None => None,
         };
-        let (url, ca, cert) = (self.source.clone(), self.source_ca.clone(), self.source_cert.clone());
-        Server::connect(ServerOptions { url, login, ca, cert }).await.map_err(Failure::failed)
+        let urls = split_urls(&self.source).map(str::to_owned).collect();
+        Ok(ServerOptions { urls, login, ca: self.source_ca.clone(), cert: self.source_cert.clone() })
+    }
+
+    pub(super) async fn connect(&self) -> Result<Server, Failure> {
+        Server::connect(self.server_options()?).await.map_err(Failure::failed)
     }
 
     fn source_password(&self, user: &str) -> Result<Secret, Failure> {

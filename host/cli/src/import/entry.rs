@@ -2,15 +2,16 @@
 
 use muster_access::AccessItem;
 use muster_config::migration::{ConfigItem, SourceVersion};
+use muster_core::Millis;
 use muster_core::access::RedactedString;
-use muster_core::config::{ConfigKey, ConfigType, GrayRule, HistoryOp, PublishMetadata};
+use muster_core::config::{ConfigKey, ConfigType, GrayRule, HistoryOp, Md5, PublishMetadata};
 use muster_import::{Config, Gray, History, Operation, Password, Record, Version};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 /// The kinds that a plan counts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) enum Kind {
     Namespace,
     Config,
@@ -220,6 +221,23 @@ impl Entry {
         let mut hasher = DefaultHasher::new();
         serde_json::to_vec(&self.summary()).unwrap_or_default().hash(&mut hasher);
         hasher.finish()
+    }
+}
+
+/// An entry as the source last had it.
+pub(super) struct Seen {
+    pub fingerprint: u64,
+    pub md5: Option<Md5>,
+    pub modified: Option<Millis>,
+    /// Whether the target has it too.
+    pub is_copied: bool,
+}
+
+impl Seen {
+    pub(super) fn new(entry: &Entry, is_copied: bool) -> Self {
+        let (md5, modified) =
+            entry.version().map_or((None, None), |version| (Some(version.md5), version.modified));
+        Self { fingerprint: entry.fingerprint(), md5, modified, is_copied }
     }
 }
 

@@ -73,6 +73,12 @@ impl LeftOut {
         }
     }
 
+    /// Returns the item for a Nacos that does not take registrations.
+    pub(super) fn copies(reason: String) -> Self {
+        let remedy = "Let --source-user register instances over HTTP, or consumers on Nacos lose the providers that move";
+        Self { cause: Cause::Unavailable, kind: "copies", name: "in Nacos".into(), reason, remedy }
+    }
+
     pub(super) fn to_json(&self) -> Value {
         let remedy = Some(self.remedy).filter(|remedy| !remedy.is_empty());
         json!({ "kind": self.kind, "name": self.name, "reason": self.reason, "remedy": remedy })

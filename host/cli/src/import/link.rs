@@ -1,6 +1,6 @@
 //! Decides how a `--two-way` link starts.
 
-use super::arguments::ImportArgs;
+use super::arguments::{ImportArgs, split_urls};
 use super::lease::{self, Lease};
 use crate::{Failure, migration};
 use muster_base::escape;
@@ -32,11 +32,12 @@ impl LinkStart {
             migration::read(server).await?.map(|(migration, _)| migration)
         };
         // Against another Nacos, every base would look like a deletion.
-        if let Some(other) =
-            resumed.as_ref().filter(|migration| server_of(&migration.source) != server_of(&arguments.source))
+        let is_named = |url| split_urls(&arguments.source).any(|named| server_of(named) == server_of(url));
+        if let Some(other) = resumed.as_ref().filter(|migration| !split_urls(&migration.source).any(is_named))
         {
             return Err(Failure::Failed(format!(
-                "a migration from {} is in progress: name that URL, or run `muster migration end` first",
+                "a migration from {} is in progress: name that URL beside any others, even if it is down, or run \
+                 `muster migration end` first",
                 escape::line(&other.source)
             )));
         }
@@ -44,7 +45,7 @@ impl LinkStart {
         Ok(Some(Self { resumed, writable }))
     }
 
-    /// Returns whether configurations are first imported as without a link, which knows nothing of their bases.
+    /// Returns whether everything is first imported as without a link, which knows nothing of bases.
     pub(super) fn has_first_copy(&self) -> bool {
         self.resumed.is_none() && self.writable == MigrationSide::Nacos
     }

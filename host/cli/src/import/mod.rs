@@ -2,6 +2,8 @@
 
 mod admission;
 mod arguments;
+mod bases;
+mod clients;
 mod copies;
 mod digests;
 mod entry;
@@ -25,6 +27,7 @@ use crate::node_api::NodeClient;
 use crate::signals::Signals;
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use arguments::ConflictPolicy;
+use bases::Baseline;
 use follow::{FollowStatus, Follower};
 use lease::Lease;
 use left_out::{Cause, LeftOut};
@@ -32,7 +35,7 @@ use link::LinkStart;
 use muster_base::escape;
 use muster_core::import::ImportStatus;
 use muster_import::{Selection, Server, Source, Verification};
-use plan::{Baseline, Plan};
+use plan::Plan;
 use report::Report;
 use serde_json::json;
 use target::{LoopGuard, Mode};
@@ -41,20 +44,23 @@ const SAME_CLUSTER: &str = "the source is the cluster that --server names: pass 
                             not a name that was moved to Muster";
 
 pub(super) fn run(arguments: &ImportArgs) -> Result<u8, Failure> {
-    let source = arguments.source_client()?;
-    runtime()?.block_on(import(arguments, source)).map(|()| exit::OK)
+    let sources = arguments.source_clients()?;
+    if arguments.clients {
+        return runtime()?.block_on(clients::list(arguments)).map(|()| exit::OK);
+    }
+    runtime()?.block_on(import(arguments, sources)).map(|()| exit::OK)
 }
 
-async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<(), Failure> {
+async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), Failure> {
     let unwritten = |reason: Failure| Failure::Failed(format!("{reason}\nnothing was written"));
     let target_id = target::cluster_id(&arguments.server).await.map_err(|reason| {
         Failure::Failed(format!(
             "{reason}\n--server must name a running Muster of a release that has `muster import`"
         ))
     })?;
-    let guard = source.map(|source| LoopGuard { source, target_id });
+    let guard = (!sources.is_empty()).then_some(LoopGuard { sources, target_id });
     let ensure_distinct = async || match &guard {
-        Some(guard) if guard.is_target().await => Err(Failure::usage(SAME_CLUSTER)),
+        Some(guard) if guard.has_target().await => Err(Failure::usage(SAME_CLUSTER)),
         _ => Ok(()),
     };
     ensure_distinct().await?;
@@ -83,15 +89,20 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
     let has_first_copy = link.as_ref().is_none_or(LinkStart::has_first_copy);
     let records = source.read(Selection { configs: has_first_copy, ..selection.clone() });
     let mut plan = Plan::new(&arguments.server, records, mode, will_apply).await.map_err(unwritten)?;
+    if !has_first_copy {
+        plan.cancel();
+    }
     if let Source::Server(server) = &source {
         compare_switches(server, &arguments.server, &mut plan.report).await.map_err(unwritten)?;
     }
-    if let (Some(link), Source::Server(server)) = (&link, &source) {
+    if let (Some(link), Source::Server(server), Some(guard)) = (&link, &source, &guard) {
         let sides = (&arguments.server, server);
         digests::plan(sides, &selection, link.writable, has_first_copy, &mut plan.report)
             .await
             .map_err(unwritten)?;
-        copies::plan(&arguments.server, &selection, &mut plan.report).await.map_err(unwritten)?;
+        copies::plan(sides, &guard.target_id, &selection, &plan.services, &mut plan.report)
+            .await
+            .map_err(unwritten)?;
     }
     ensure_distinct().await?;
     if arguments.output.is_table() {
@@ -101,18 +112,20 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
             plan.report.to_text()
         ));
     }
-    // A link must come back after a restart, whatever has changed on Muster since it began.
-    let is_resumed = link.as_ref().is_some_and(|link| link.resumed.is_some());
-    let admitted = if will_apply && !is_resumed { check_conflicts(arguments, &plan) } else { Ok(()) };
+    let admitted = if will_apply { check_conflicts(arguments, &plan) } else { Ok(()) };
     let lease = match link.filter(|_| will_apply && admitted.is_ok()) {
         Some(link) => Some(link.acquire(arguments, &selection.namespaces).await.map_err(unwritten)?),
         None => None,
     };
-    let work = async {
-        let outcome = if will_apply && admitted.is_ok() { apply(&mut plan).await } else { admitted };
+    let work = Box::pin(async {
+        if let Some(lease) = lease.as_ref().filter(|_| has_first_copy) {
+            bases::begin(lease).await?;
+        }
+        let outcome =
+            if will_apply && has_first_copy && admitted.is_ok() { apply(&mut plan).await } else { admitted };
         let (left_out, failed) = (plan.report.left_out.len(), plan.report.left_out_by(Cause::Failed).count());
-        plan.baseline.left_out = if arguments.allow_partial { failed } else { left_out };
-        let partial = (will_apply && plan.baseline.left_out > 0).then(|| {
+        let unaccepted = if arguments.allow_partial { failed } else { left_out };
+        let partial = (will_apply && unaccepted > 0).then(|| {
             let hint = if failed == 0 { "; --allow-partial accepts that" } else { "" };
             Failure::Failed(format!(
                 "the import is incomplete; items that were not imported: {left_out}{hint}"
@@ -123,12 +136,17 @@ async fn import(arguments: &ImportArgs, source: Option<NodeClient>) -> Result<()
         outcome?;
         let partial = partial.or_else(|| verify::outcome(verification.as_ref()?).err());
         if let (Source::Server(server), Some(guard), true) = (&source, &guard, arguments.follow) {
-            follow(arguments, server, guard, selection.clone(), plan.baseline, lease.as_ref()).await?;
+            let status = FollowStatus::new(&plan.report.left_out, unaccepted, arguments.allow_partial);
+            let baseline = match lease.as_ref().filter(|_| !has_first_copy) {
+                Some(lease) => bases::load(lease),
+                None => plan.into_baseline(),
+            };
+            follow(arguments, server, guard, selection.clone(), (baseline, status), lease.as_ref()).await?;
         }
         partial.map_or(Ok(()), Err)
-    };
+    });
     match &lease {
-        Some(lease) => Box::pin(hold(lease, arguments, work)).await,
+        Some(lease) => hold(lease, arguments, work).await,
         None => work.await,
     }
 }
@@ -247,7 +265,7 @@ async fn follow(
     source: &Server,
     guard: &LoopGuard,
     selection: Selection,
-    baseline: Baseline,
+    (baseline, status): (Baseline, FollowStatus),
     lease: Option<&Lease<'_>>,
 ) -> Result<(), Failure> {
     let mut signals =
@@ -258,20 +276,24 @@ async fn follow(
         guard,
         selection,
         interval: arguments.interval,
+        refill_time: arguments.refill_time,
         is_two_way: arguments.two_way,
         copies_secrets: arguments.copy_secrets,
         lease,
         is_text: arguments.output.is_table(),
-        status: FollowStatus::new(baseline.left_out, arguments.allow_partial).into(),
+        status: status.into(),
     };
     tokio::select! {
         () = signals.stop() => {}
-        () = follower.run(baseline) => print_line(&if follower.is_text {
-            let hint = if follower.is_two_way { "; run `muster migration end`" } else { "" };
-            format!("the source is now this cluster, so there is nothing left to follow{hint}")
-        } else {
-            json!({ "event": "repointed" }).to_string()
-        }),
+        stopped = follower.run(baseline) => {
+            stopped?;
+            print_line(&if follower.is_text {
+                let hint = if follower.is_two_way { "; run `muster migration end --force`" } else { "" };
+                format!("the source is now this cluster, so there is nothing left to follow{hint}")
+            } else {
+                json!({ "event": "repointed" }).to_string()
+            });
+        }
     }
     follower.status.into_inner().outcome()
 }

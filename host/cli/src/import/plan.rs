@@ -1,7 +1,8 @@
 //! Reads the whole source, compares it with the target, and writes the differences.
 
 use super::admission;
-use super::entry::{Entry, EntryId, Item, Label};
+use super::bases::Baseline;
+use super::entry::{Entry, EntryId, Item, Label, Seen};
 use super::left_out::LeftOut;
 use super::progress::Progress;
 use super::report::{Report, reason};
@@ -12,40 +13,12 @@ use crate::Failure;
 use crate::node_api::NodeClient;
 use muster_api::access::{AccountPage, ListRoles};
 use muster_config::migration::ConfigItem;
-use muster_core::Millis;
 use muster_core::access::ADMINISTRATOR;
-use muster_core::config::Md5;
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_import::{Record, Records, ServiceName};
 use std::collections::{BTreeMap, BTreeSet};
 
 const WRONG_MD5: &str = "it does not match the source's MD5, so it was edited by hand or damaged";
-
-/// An entry as the source last had it.
-pub(super) struct Seen {
-    pub fingerprint: u64,
-    pub md5: Option<Md5>,
-    pub modified: Option<Millis>,
-    /// Whether the target has it too.
-    pub is_copied: bool,
-}
-
-impl Seen {
-    pub(super) fn new(entry: &Entry, is_copied: bool) -> Self {
-        let (md5, modified) =
-            entry.version().map_or((None, None), |version| (Some(version.md5), version.modified));
-        Self { fingerprint: entry.fingerprint(), md5, modified, is_copied }
-    }
-}
-
-/// Snapshot of the source at the last read.
-#[derive(Default)]
-pub(super) struct Baseline {
-    pub entries: BTreeMap<EntryId, Seen>,
-    pub services: BTreeMap<ServiceName, DurableService>,
-    /// Items of the first copy that were left out, and not accepted by a flag.
-    pub left_out: usize,
-}
 
 /// Returns why a role or a permission is left out, given the users and roles that are copied.
 pub(super) fn lacks_holder(id: &EntryId, entries: &BTreeMap<EntryId, Seen>) -> Option<&'static str> {
@@ -76,7 +49,10 @@ pub(super) struct Plan<'a> {
     server: &'a NodeClient,
     mode: Mode,
     pub report: Report,
-    pub baseline: Baseline,
+    entries: BTreeMap<EntryId, Seen>,
+    /// The services of the source, and their durable parts.
+    pub services: SourceServices,
+    durable: BTreeMap<ServiceName, DurableService>,
     /// The writes of namespaces and configurations, if they are to be applied.
     spool: Option<Spool>,
     access_writes: Vec<Entry>,
@@ -99,7 +75,9 @@ impl<'a> Plan<'a> {
             server,
             mode,
             report: Report::default(),
-            baseline: Baseline::default(),
+            entries: BTreeMap::new(),
+            services: SourceServices::default(),
+            durable: BTreeMap::new(),
             spool: will_apply.then(Spool::new).transpose()?,
             access_writes: Vec::new(),
             unverifiable: BTreeSet::new(),
@@ -138,16 +116,33 @@ impl<'a> Plan<'a> {
         plan.add(batcher.flush().await?)?;
         plan.compare_access(access).await?;
         admission::check(server, &mut services, &mut plan.report).await?;
-        plan.baseline.services = services.durable(&mut plan.report);
-        for (done, (name, service)) in plan.baseline.services.iter().enumerate() {
-            progress.update(|| format!("comparing: {done} of {} services", plan.baseline.services.len()));
+        plan.durable = services.durable(&mut plan.report);
+        for (done, (name, service)) in plan.durable.iter().enumerate() {
+            progress.update(|| format!("comparing: {done} of {} services", plan.durable.len()));
             for (id, result) in
                 services::copy(server, name, service, &DurableService::default(), Mode::Compare).await?
             {
                 plan.report.add(services::label(name, &id), &result);
             }
         }
+        plan.services = services;
         Ok(plan)
+    }
+
+    /// Drops the planned writes, for a link that decides by its bases instead. What is left out stays listed.
+    pub(super) fn cancel(&mut self) {
+        self.report.forget_writes();
+        self.report.notes.push(
+            "there is no first copy: the link copies changes, and `muster migration status` lists what differs".into(),
+        );
+    }
+
+    /// Returns what the source had when the plan was applied.
+    pub(super) fn into_baseline(self) -> Baseline {
+        let (versions, others): (BTreeMap<_, _>, _) =
+            self.entries.into_iter().partition(|(id, _)| matches!(id, EntryId::Version(..)));
+        let accounts = others.into_iter().filter_map(|(id, seen)| seen.is_copied.then_some(id));
+        Baseline { versions, accounts: Some(accounts.collect()), services: Some(self.durable) }
     }
 
     fn add(&mut self, sent: Vec<Sent>) -> Result<(), Failure> {
@@ -156,7 +151,7 @@ impl<'a> Plan<'a> {
             let is_written = result.status.is_written(self.mode.overwrites());
             if !matches!(entry.id, EntryId::History(..)) {
                 let seen = Seen::new(&entry, is_written || result.status == ImportStatus::Unchanged);
-                self.baseline.entries.insert(entry.id.clone(), seen);
+                self.entries.insert(entry.id.clone(), seen);
             }
             match &mut self.spool {
                 Some(_) if is_written && entry.id.is_access() => self.access_writes.push(entry),
@@ -174,7 +169,7 @@ impl<'a> Plan<'a> {
         for stage in entries.chunk_by(|left, right| left.id.label().kind == right.id.label().kind) {
             for entry in stage {
                 progress.update(|| format!("comparing: {}", entry.id.label()));
-                if let Some(code) = lacks_holder(&entry.id, &self.baseline.entries) {
+                if let Some(code) = lacks_holder(&entry.id, &self.entries) {
                     self.report.add(entry.id.label(), &ImportStatus::Skipped.because(code));
                     continue;
                 }
@@ -187,7 +182,7 @@ impl<'a> Plan<'a> {
             let sent = batcher.flush().await?;
             self.add(sent)?;
         }
-        let administrators = self.baseline.entries.iter().filter_map(|(id, seen)| match id {
+        let administrators = self.entries.iter().filter_map(|(id, seen)| match id {
             EntryId::Role(user, role) if role == ADMINISTRATOR && seen.is_copied => Some(user),
             _ => None,
         });
@@ -195,7 +190,12 @@ impl<'a> Plan<'a> {
         if !administrators.is_empty() {
             let page = AccountPage { search: Some("accurate".into()), page_no: Some(1), page_size: Some(1) };
             let request = ListRoles { role: Some(ADMINISTRATOR.into()), username: None, page };
-            if self.server.call(&request).await?.data.total_count == 0 {
+            let is_first = match self.server.call(&request).await {
+                // The caller is an API key, which an administrator has created.
+                Err(failure) if failure.error.is_denied() => false,
+                roles => roles?.data.total_count == 0,
+            };
+            if is_first {
                 administrators
                     .into_iter()
                     .for_each(|user| self.report.note("first-administrator", user.clone()));
@@ -240,7 +240,7 @@ impl<'a> Plan<'a> {
     fn count(&mut self, sent: Vec<Sent>) {
         for (entry, result) in sent {
             if !self.count_one(entry.id.label(), &result)
-                && let Some(seen) = self.baseline.entries.get_mut(&entry.id)
+                && let Some(seen) = self.entries.get_mut(&entry.id)
             {
                 seen.is_copied = false;
             }
@@ -263,12 +263,16 @@ impl<'a> Plan<'a> {
             self.report.conflicts.iter().map(|(label, _)| (label.kind.as_str(), label.name.clone()));
         let left_out = self.report.left_out.iter().map(|item| (item.kind, item.name.clone()));
         let reported: BTreeSet<_> = conflicts.chain(left_out).collect();
-        let services = std::mem::take(&mut self.baseline.services);
-        for (done, (name, service)) in services.iter().enumerate() {
-            progress.update(|| format!("writing: {done} of {} services", services.len()));
+        let mut services = std::mem::take(&mut self.durable);
+        let total = services.len();
+        for (done, (name, service)) in services.iter_mut().enumerate() {
+            progress.update(|| format!("writing: {done} of {total} services"));
             for (id, result) in
                 services::copy(self.server, name, service, &DurableService::default(), self.mode).await?
             {
+                if result.status == ImportStatus::Refused {
+                    service.parts.remove(&id);
+                }
                 let label = services::label(name, &id);
                 if result.status.is_written(self.mode.overwrites())
                     || !reported.contains(&(label.kind.as_str(), label.name.clone()))
@@ -277,13 +281,13 @@ impl<'a> Plan<'a> {
                 }
             }
         }
-        self.baseline.services = services;
+        self.durable = services;
         Ok(())
     }
 
     async fn verify(&mut self, progress: &mut Progress) -> Result<(), Failure> {
         let mut batcher = Batcher::new(self.server, Mode::Compare);
-        let mut expected = self.baseline.entries.iter().filter_map(|(id, seen)| {
+        let mut expected = self.entries.iter().filter_map(|(id, seen)| {
             let (EntryId::Version(key, gray), true) = (id, seen.is_copied) else { return None };
             let item = Item::Config(ConfigItem::Verify(key.clone(), gray.clone(), seen.md5?));
             Some(Entry { id: id.clone(), item })

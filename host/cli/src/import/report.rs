@@ -45,6 +45,7 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "deleted-here" => "it was deleted on Muster",
         "newer-here" => "an earlier import brought a newer version",
         "differs" => "it differs on Muster",
+        "registered-here" => "it was registered on Muster, or imported by release 0.4.0 or older",
         "ambiguous" => {
             "the source has different contents under the namespaces '' and 'public', which are one on Muster. \
              Make them equal or delete one; --on-conflict overwrite takes the later one"
@@ -97,9 +98,13 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "own-history" => "history of configurations that have later changes on Muster is left out",
         "ephemeral-disabled" | "ephemeral-weight" => {
             "weights, flags and metadata that operators set on ephemeral instances are kept only if --follow runs \
-             until the cut-over, and the providers move without a restart. Nacos does not say who set these"
+             while the providers move, and those do not register values of their own. Nacos does not say who set these"
         }
         "copied-to-source" => "these instances of Muster will be registered in Nacos",
+        "long-metadata" => {
+            "with the marks of a copy, these instances have more than the 1,024 characters of metadata that Nacos 2.3 \
+             and later take by default. Shorten it, or consumers on Nacos lose them once they are on Muster"
+        }
         "persistent-here" => {
             "persistent instances are not copied to Nacos: register those there that it lacks"
         }
@@ -124,6 +129,11 @@ impl Report {
             _ if !result.code.is_empty() => self.note(&result.code, label.name),
             _ => {}
         }
+    }
+
+    pub(super) fn forget_writes(&mut self) {
+        self.counts.clear();
+        self.conflicts.clear();
     }
 
     /// Adds `name` to the note with this reason code.

@@ -3,7 +3,7 @@
 use super::services::SourceServices;
 use crate::Failure;
 use crate::node_api::NodeClient;
-use muster_api::import::{PutSeeds, SeededInstance, SeededService, SkippedSeed};
+use muster_api::import::{MEMBERS_NOT_SEEDED, PutSeeds, SeededInstance, SeededService, SkippedSeed};
 use muster_import::{Instance, ServiceName};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,8 +37,8 @@ fn seed(instance: &Instance) -> SeededInstance {
 
 fn warning(skipped: SkippedSeed) -> String {
     let SkippedSeed { namespace_id, group_name, service_name, address, message, .. } = skipped;
-    let name = format!("{namespace_id}/{group_name}/{service_name} {}", address.unwrap_or_default());
-    format!("cannot seed {}: {message}", name.trim_end())
+    let item = address.map_or_else(|| "service".to_owned(), |address| format!("instance {address} of"));
+    format!("{item} {namespace_id}/{group_name}/{service_name} is not listed on Muster: {message}")
 }
 
 impl Seeder {
@@ -47,12 +47,12 @@ impl Seeder {
         Self { seeded: BTreeMap::new(), two_way_grace: grace.filter(|_| is_two_way) }
     }
 
-    /// Sends a complete listing. Returns a warning for each seed that the node skipped.
+    /// Sends a complete listing. Returns a warning for each seed that the node skipped, and one if a member is down.
     pub(super) async fn send(
         &mut self,
         server: &NodeClient,
         source: &SourceServices,
-    ) -> Result<Vec<String>, Failure> {
+    ) -> Result<(Vec<String>, Option<String>), Failure> {
         let mut lists: BTreeMap<&ServiceName, Vec<&Instance>> = BTreeMap::new();
         let mut seeded = BTreeMap::new();
         for (name, (_, instances)) in &source.0 {
@@ -72,6 +72,7 @@ impl Seeder {
             }
         }
         let (mut skipped, mut failure, mut batch, mut size) = (Vec::new(), None, Vec::new(), 0);
+        let mut missed = None;
         for (position, (name, instances)) in lists.iter().enumerate() {
             size += 1 + instances.len();
             batch.push(SeededService {
@@ -88,9 +89,12 @@ impl Seeder {
                     two_way: self.two_way_grace.map(|_| true),
                 };
                 size = 0;
-                // While one member is down every request fails, but the others need all batches.
                 match server.call(&request).await {
                     Ok(report) => skipped.extend(report.data.skipped),
+                    // The others have the seeds, and the member loads them when it starts.
+                    Err(error) if error.error.to_string().contains(MEMBERS_NOT_SEEDED) => {
+                        missed = Some(error.error.to_string())
+                    }
                     Err(error) => failure = Some(error),
                 }
             }
@@ -105,6 +109,6 @@ impl Seeder {
         if let Some(failure) = failure {
             return Err(failure.into());
         }
-        Ok(skipped.into_iter().map(warning).collect())
+        Ok((skipped.into_iter().map(warning).collect(), missed))
     }
 }

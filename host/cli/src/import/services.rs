@@ -1,4 +1,4 @@
-//! Copies the settings, checks and persistent instances of services through the ordinary naming routes.
+//! Copies the settings, checks and persistent instances of services to the target.
 
 use super::entry::{Kind, Label};
 use super::report::Report;
@@ -8,6 +8,7 @@ use crate::naming::client::{Request, ServiceClient};
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
 use http::StatusCode;
+use muster_api::import::{ImportInstance, ImportedInstanceResult, RemoveImportedInstance};
 use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address};
 use muster_core::ids::ServiceKey;
 use muster_core::import::{ImportResult, ImportStatus};
@@ -15,21 +16,22 @@ use muster_core::instance::KEY_WARNING;
 use muster_core::service::{ClusterSettings, Selector};
 use muster_core::{facts, validate};
 use muster_import::{Instance, Record, Service, ServiceName};
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The services of a source with all their instances.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct SourceServices(pub BTreeMap<ServiceName, (Option<Service>, Vec<Instance>)>);
 
 /// A durable part of a service.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(super) enum Part {
     Settings(Settings),
     Check(ClusterSettings),
     Instance(InstanceState),
 }
 
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Settings {
     threshold: f32,
     metadata: Pairs,
@@ -222,7 +224,35 @@ impl TargetService<'_> {
         })
     }
 
-    async fn write(&self, id: &PartId, service: &DurableService) -> Result<(), Failure> {
+    /// Registers `instance` if it is `wanted`, or else deregisters it. Returns false if a client has registered it.
+    async fn write_instance(
+        &self,
+        instance: &InstanceState,
+        wanted: bool,
+        overwrite: bool,
+    ) -> Result<bool, Failure> {
+        let client = &self.client;
+        let sent = if wanted {
+            let registration = client.registration(instance, false);
+            client.server.call(&ImportInstance { registration, overwrite: Some(overwrite) }).await
+        } else {
+            client.server.call(&RemoveImportedInstance { instance: client.instance(instance) }).await
+        };
+        let result = match sent {
+            Err(failure) if failure.error.is_unknown_route() => ImportedInstanceResult::Unsupported,
+            sent => sent?.data,
+        };
+        // An older release cannot tell who has registered an instance.
+        let is_free = overwrite || self.instance(&instance.address()).is_none();
+        if result == ImportedInstanceResult::Unsupported && wanted && is_free {
+            client.send(&Request::register(instance, false)).await?;
+            return Ok(true);
+        }
+        Ok(result == ImportedInstanceResult::Done)
+    }
+
+    /// Returns false if the part is an instance that a client has registered.
+    async fn write(&self, id: &PartId, service: &DurableService, overwrite: bool) -> Result<bool, Failure> {
         let (kind, name) = id;
         let save = |Settings { threshold, metadata, selector }| {
             let state = ServiceState {
@@ -234,28 +264,32 @@ impl TargetService<'_> {
             };
             Request::save_service(&state, self.state.is_some())
         };
-        let requests = match (service.parts.get(id), self.instance(name)) {
-            (Some(Part::Settings(settings)), _) => vec![save(settings.clone())],
-            (Some(Part::Check(check)), _) => vec![Request::replace_check(name, check)],
+        let request = match (service.parts.get(id), self.instance(name)) {
+            (Some(Part::Settings(settings)), _) => save(settings.clone()),
+            (Some(Part::Check(check)), _) => Request::replace_check(name, check),
             (Some(Part::Instance(wanted)), current) => {
                 let healthy = current.map_or(!service.unhealthy.contains(name), |current| current.healthy);
-                let register = Request::register(&InstanceState { healthy, ..wanted.clone() }, false);
+                let is_written = self
+                    .write_instance(&InstanceState { healthy, ..wanted.clone() }, true, overwrite)
+                    .await?;
                 // An operator's update on Muster would hide the new values.
                 let is_overridden = current.is_some_and(|current| {
                     let values =
                         InstanceValues { metadata: own_metadata(&current.values.metadata), ..current.values };
                     current.registered.as_ref() != Some(&values)
                 });
-                [register].into_iter().chain(is_overridden.then(|| Request::update(wanted, false))).collect()
+                if !is_written || !is_overridden {
+                    return Ok(is_written);
+                }
+                Request::update(wanted, false)
             }
-            (None, _) if *kind == Kind::Service => vec![save(Settings::default())],
-            (None, _) if *kind == Kind::Check => vec![Request::remove_check(name)],
-            (None, current) => Vec::from_iter(current.map(|current| Request::deregister(current, false))),
+            (None, _) if *kind == Kind::Service => save(Settings::default()),
+            (None, _) if *kind == Kind::Check => Request::remove_check(name),
+            (None, Some(current)) => return self.write_instance(current, false, false).await,
+            (None, None) => return Ok(true),
         };
-        for request in &requests {
-            self.client.send(request).await?;
-        }
-        Ok(())
+        self.client.send(&request).await?;
+        Ok(true)
     }
 }
 
@@ -296,8 +330,11 @@ pub(super) async fn copy(
     for id in ids {
         let attempt = async {
             let result = target.compare(id, service.parts.get(id), before.parts.get(id)).await?;
-            if mode != Mode::Compare && result.status.is_written(mode.overwrites()) {
-                target.write(id, service).await?;
+            if mode != Mode::Compare
+                && result.status.is_written(mode.overwrites())
+                && !target.write(id, service, mode.overwrites()).await?
+            {
+                return Ok(ImportStatus::Conflicting.because("registered-here"));
             }
             Ok::<_, Failure>(result)
         };

@@ -3,6 +3,7 @@
 use super::entry::{Entry, Item};
 use crate::Failure;
 use crate::node_api::NodeClient;
+use futures_util::future::join_all;
 use muster_api::import::{BatchResults, GetClusterId, ImportBatch};
 use muster_api::naming::GetSwitches;
 use muster_config::migration::PlannedCounts;
@@ -130,16 +131,20 @@ pub(super) async fn has_health_checks(node: &NodeClient) -> Result<bool, Failure
 
 /// Detects that the source's address leads to the target.
 pub(super) struct LoopGuard {
-    /// Sends no credentials.
-    pub source: NodeClient,
+    /// One for each URL. They send no credentials.
+    pub sources: Vec<NodeClient>,
     pub target_id: String,
 }
 
 impl LoopGuard {
-    /// Nacos does not have the route, so a failure means another server.
-    pub(super) async fn is_target(&self) -> bool {
+    /// Returns whether the URL at `position` does. Nacos does not have the route, so a failure means another server.
+    pub(super) async fn is_target(&self, position: usize) -> bool {
+        let Some(source) = self.sources.get(position) else { return false };
         // A pooled connection would still lead to the server that had the name before.
-        let source = self.source.with_url(self.source.url.clone());
-        cluster_id(&source).await.is_ok_and(|id| id == self.target_id)
+        cluster_id(&source.with_url(source.url.clone())).await.is_ok_and(|id| id == self.target_id)
+    }
+
+    pub(super) async fn has_target(&self) -> bool {
+        join_all((0..self.sources.len()).map(|position| self.is_target(position))).await.contains(&true)
     }
 }

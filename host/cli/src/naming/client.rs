@@ -183,12 +183,12 @@ impl ServiceClient<'_> {
         }
     }
 
-    fn instance(&self, instance: &InstanceState) -> InstanceParams {
+    pub(crate) fn instance(&self, instance: &InstanceState) -> InstanceParams {
         let cluster_name = Some(instance.cluster_name.clone());
         InstanceParams { service: self.service(), ip: instance.ip.clone(), port: instance.port, cluster_name }
     }
 
-    fn registration(&self, instance: &InstanceState, ephemeral: bool) -> RegistrationParams {
+    pub(crate) fn registration(&self, instance: &InstanceState, ephemeral: bool) -> RegistrationParams {
         RegistrationParams {
             instance: self.instance(instance),
             ephemeral: Some(ephemeral),

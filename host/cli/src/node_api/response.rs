@@ -71,6 +71,7 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
             data.to_owned()
         }
         (Some(data), _) if code.is_some_and(|code| code >= FIRST_OWN_CODE) => data.to_owned(),
+        (None, Some(message)) if code.is_some() => format!("{message} ({status})"),
         _ => format!("unexpected response {status}: {}", excerpt(body)),
     };
     NodeError::Rejected { status, code, message }

@@ -2,6 +2,7 @@
 
 mod access;
 mod api;
+mod clients;
 mod configs;
 mod namespaces;
 mod naming;
@@ -13,6 +14,7 @@ mod service_cache;
 mod session;
 mod verify;
 
+pub use clients::Connection;
 pub use configs::Digest;
 pub use publications::Publication;
 pub use registrations::Publishers;
@@ -34,12 +36,14 @@ use session::Session;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Connection options for a server.
 #[derive(Clone, Debug, Default)]
 pub struct ServerOptions {
-    /// `http(s)://HOST:PORT`, and the context path if it is neither `/nacos` nor empty.
-    pub url: String,
+    /// `http(s)://HOST:PORT`, and the context path if it is neither `/nacos` nor empty. Several are servers of one
+    /// cluster, of which the next takes over when one fails.
+    pub urls: Vec<String>,
     /// User name and password.
     pub login: Option<(String, Secret)>,
     /// PEM file with a private CA's certificate.
@@ -72,9 +76,14 @@ impl Server {
     /// # Errors
     /// Returns an error if the server cannot be reached, is not a Nacos, or rejects the login.
     pub async fn connect(options: ServerOptions) -> Result<Self, Error> {
-        let ServerOptions { url, login, ca, cert } = options;
-        let session = Session::new(&url, login, ca.as_deref(), cert.as_deref())?;
+        let ServerOptions { urls, login, ca, cert } = options;
+        let session = Session::new(&urls, login, ca.as_deref(), cert.as_deref())?;
         Ok(Self(Arc::new(Api::connect(session).await?)))
+    }
+
+    /// Returns the position of the URL that gets the requests.
+    pub fn current_url(&self) -> usize {
+        self.0.session.current.load(Ordering::Relaxed)
     }
 
     /// Returns the version that the server reports.

@@ -8,10 +8,9 @@ use http::Method;
 use muster_core::ids::GROUP_SEPARATOR;
 use serde_json::json;
 
-const INSTANCE_PATH: &str = "/v1/ns/instance";
-/// Result codes of a heartbeat. Source: Nacos `NamingResponseCode`.
-const BEAT_OK: i64 = 10200;
-const BEAT_NOT_FOUND: i64 = 20404;
+/// Result codes of a heartbeat, in v1 and v3. Source: Nacos `NamingResponseCode`, `ErrorCode`.
+const BEAT_OK: [i64; 2] = [10200, 0];
+const BEAT_NOT_FOUND: [i64; 2] = [20404, 21003];
 
 /// The clients that have registered an address in a service. Unlike the list of instances, this is not cached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -86,7 +85,18 @@ impl Server {
             ("metadata", json!(instance.metadata).to_string()),
         ];
         let form = values.each_ref().map(|(name, value)| (*name, value.as_str()));
-        self.send_instance(Method::POST, INSTANCE_PATH, instance, &form).await?.read(|_| Some(()))
+        self.send_instance(Method::POST, self.instance_path(), instance, &form).await?.read(|_| Some(()))
+    }
+
+    /// Replaces what operators have set for an instance with its weight and flag. Nacos cannot remove those.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails or is refused.
+    pub async fn replace_overrides(&self, instance: &Instance) -> Result<(), Error> {
+        let (weight, enabled) = (instance.weight.to_string(), instance.enabled.to_string());
+        let form = [("weight", weight.as_str()), ("enabled", &enabled), ("metadata", "{}")];
+        let path = self.0.pick("/v1/ns/instance", "/v3/admin/ns/instance");
+        self.send_instance(Method::PUT, path, instance, &form).await?.read(|_| Some(()))
     }
 
     /// Removes what the HTTP client with the instance's address has in the service.
@@ -94,7 +104,7 @@ impl Server {
     /// # Errors
     /// Returns an error if the request fails.
     pub async fn deregister(&self, instance: &Instance) -> Result<(), Error> {
-        self.send_instance(Method::DELETE, INSTANCE_PATH, instance, &[]).await?.read(|_| Some(()))
+        self.send_instance(Method::DELETE, self.instance_path(), instance, &[]).await?.read(|_| Some(()))
     }
 
     /// Sends a heartbeat, which makes the instance healthy but never registers it. Returns whether it exists.
@@ -102,12 +112,20 @@ impl Server {
     /// # Errors
     /// Returns an error if the request fails.
     pub async fn beat(&self, instance: &Instance) -> Result<bool, Error> {
-        let reply = self.send_instance(Method::PUT, "/v1/ns/instance/beat", instance, &[]).await?;
+        let (method, path, form) = self.0.pick(
+            (Method::PUT, "/v1/ns/instance/beat", None),
+            (Method::POST, self.instance_path(), Some(("heartBeat", "true"))),
+        );
+        let reply = self.send_instance(method, path, instance, form.as_slice()).await?;
         match reply.code() {
-            Some(BEAT_OK) => Ok(true),
-            Some(BEAT_NOT_FOUND) => Ok(false),
+            Some(code) if BEAT_OK.contains(&code) => Ok(true),
+            Some(code) if BEAT_NOT_FOUND.contains(&code) => Ok(false),
             _ => reply.read(|_| None),
         }
+    }
+
+    fn instance_path(&self) -> &'static str {
+        self.0.pick("/v1/ns/instance", "/v3/client/ns/instance")
     }
 
     async fn send_instance(
@@ -118,9 +136,11 @@ impl Server {
         form: &[(&str, &str)],
     ) -> Result<Reply, Error> {
         let ServiceName { namespace, group, name } = &instance.service;
+        let grouped = format!("{group}{GROUP_SEPARATOR}{name}");
         let query = [
             ("namespaceId", namespace.as_str()),
-            ("serviceName", &format!("{group}{GROUP_SEPARATOR}{name}")),
+            ("groupName", group),
+            ("serviceName", self.0.pick(&grouped, name)),
             ("clusterName", &instance.cluster),
             ("ip", &instance.ip),
             ("port", &instance.port.to_string()),

@@ -3,12 +3,12 @@
 use crate::error::Error;
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::request::Builder;
 use http::{Method, Request, Response, StatusCode, Uri};
 use muster_base::secret::Secret;
 use muster_client::{Client, Tls};
 use serde_json::Value;
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
@@ -22,8 +22,10 @@ pub(super) type Query<'a> = [(&'a str, &'a str)];
 
 pub(super) struct Session {
     client: Client,
-    /// `SCHEME://HOST[:PORT]`
-    origin: String,
+    /// `SCHEME://HOST[:PORT]` of each server of one cluster.
+    origins: Vec<String>,
+    /// The position of the server that gets the requests, until it fails.
+    pub(super) current: AtomicUsize,
     pub(super) context_path: String,
     login: Option<(String, Secret)>,
     token: Mutex<Option<Secret>>,
@@ -83,7 +85,7 @@ fn encode(query: &Query<'_>) -> String {
 
 impl Session {
     pub(super) fn new(
-        url: &str,
+        urls: &[String],
         login: Option<(String, Secret)>,
         ca: Option<&Path>,
         cert: Option<&Path>,
@@ -94,31 +96,58 @@ impl Session {
                 "the source must be http(s)://HOST:PORT[/PATH], without credentials or a query".into(),
             )
         };
-        let url: Uri = url.parse().map_err(|_| invalid())?;
-        let is_valid = url.query().is_none() && muster_client::address(&url).is_ok();
-        let authority = url.authority().filter(|authority| is_valid && !authority.as_str().contains('@'));
-        let (scheme, authority) = url.scheme_str().zip(authority).ok_or_else(invalid)?;
-        let tls = (scheme == "https").then(|| Tls::load(ca, cert)).transpose();
+        let (mut origins, mut context_path) = (Vec::new(), None);
+        for url in urls {
+            let url: Uri = url.parse().map_err(|_| invalid())?;
+            let is_valid = url.query().is_none() && muster_client::address(&url).is_ok();
+            let authority = url.authority().filter(|authority| is_valid && !authority.as_str().contains('@'));
+            let (scheme, authority) = url.scheme_str().zip(authority).ok_or_else(invalid)?;
+            origins.push(format!("{scheme}://{authority}"));
+            let path = url.path().trim_end_matches('/');
+            if *context_path.get_or_insert_with(|| path.to_owned()) != path {
+                return Err(Error::Options("all URLs of the source must have the same path".into()));
+            }
+        }
+        let tls =
+            origins.iter().any(|origin| origin.starts_with("https")).then(|| Tls::load(ca, cert)).transpose();
         Ok(Self {
             client: Client::new(tls.map_err(|error| Error::Options(error.to_string()))?),
-            origin: format!("{scheme}://{authority}"),
-            context_path: url.path().trim_end_matches('/').to_owned(),
+            origins,
+            current: AtomicUsize::new(0),
+            context_path: context_path.ok_or_else(invalid)?,
             login,
             token: None.into(),
         })
     }
 
-    async fn send(&self, request: Builder, target: &str, body: Bytes) -> Result<Response<Bytes>, String> {
-        let origin = &self.origin;
-        let request =
-            request.uri(format!("{origin}{target}")).body(body).map_err(|error| error.to_string())?;
-        self.client.fetch(request, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES).await.map_err(|error| match error {
-            muster_client::Error::Handshake(_) => {
-                format!("cannot connect to {origin}: {error}; for a private CA, pass --source-ca")
+    /// Tries the servers in turn, but never repeats a write that may have been executed.
+    async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, String> {
+        let (first, count) = (self.current.load(Ordering::Relaxed), self.origins.len());
+        let mut outcome = Err(String::new());
+        for (index, origin) in self.origins.iter().enumerate().cycle().skip(first).take(count) {
+            let mut attempt = request.clone();
+            *attempt.uri_mut() =
+                format!("{origin}{}", request.uri()).parse::<Uri>().map_err(|error| error.to_string())?;
+            let response = self.client.fetch(attempt, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES).await;
+            let may_repeat = match &response {
+                // Nacos refuses all requests so while it starts.
+                Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => true,
+                Ok(_) => return response.map_err(|error| error.to_string()),
+                Err(error) => !error.is_sent() || request.method() == Method::GET,
+            };
+            self.current.store((index + 1) % count, Ordering::Relaxed);
+            outcome = response.map_err(|error| match error {
+                muster_client::Error::Handshake(_) => {
+                    format!("cannot connect to {origin}: {error}; for a private CA, pass --source-ca")
+                }
+                _ if error.is_sent() => error.to_string(),
+                _ => format!("cannot connect to {origin}: {error}"),
+            });
+            if !may_repeat {
+                break;
             }
-            _ if error.is_sent() => error.to_string(),
-            _ => format!("cannot connect to {origin}: {error}"),
-        })
+        }
+        outcome
     }
 
     pub(super) async fn get(&self, path: &str, query: &Query<'_>) -> Result<Reply, Error> {
@@ -176,7 +205,9 @@ impl Session {
         if let Some(token) = token {
             builder = builder.header(AUTHORIZATION, format!("Bearer {}", token.reveal()));
         }
-        let response = self.send(builder, &target, encode(form).into()).await.map_err(failed)?;
+        let built =
+            builder.uri(&target).body(encode(form).into()).map_err(|error| failed(error.to_string()))?;
+        let response = self.send(built).await.map_err(failed)?;
         let (status, body) = (response.status(), response.into_body());
         let json: Value =
             serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into());
@@ -211,7 +242,9 @@ impl Session {
             let failed = |reason| Error::Request { request: format!("POST {target}"), reason };
             let request =
                 Request::builder().method("POST").header(CONTENT_TYPE, "application/x-www-form-urlencoded");
-            let response = self.send(request, &target, form.clone().into()).await.map_err(failed)?;
+            let request =
+                request.uri(&target).body(form.clone().into()).map_err(|error| failed(error.to_string()))?;
+            let response = self.send(request).await.map_err(failed)?;
             let json: Value = serde_json::from_slice(response.body()).unwrap_or_default();
             status = response.status();
             if let Some(token) = json["accessToken"].as_str().filter(|_| status.is_success()) {

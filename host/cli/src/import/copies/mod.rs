@@ -4,16 +4,22 @@ mod slot;
 
 pub(super) use slot::{Inspection, Need, Write};
 
+use super::left_out::LeftOut;
 use super::report::Report;
+use super::services::SourceServices;
 use crate::Failure;
 use crate::node_api::NodeClient;
 use muster_api::import::{ListRegistrations, RegisteredService, RegistrationList};
 use muster_api::naming::format_address;
 use muster_core::Millis;
+use muster_core::ids::PUBLIC;
 use muster_core::instance::KEY_COPY;
-use muster_import::{Instance, Selection, ServiceName};
+use muster_import::{Instance, Selection, Server, ServiceName};
 use slot::{Listed, Presence, Slot};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Nacos's default limit on the keys and values of an instance's metadata. Source: Nacos `ParamCheckRule`.
+const MAX_METADATA_CHARS: usize = 1_024;
 
 /// IP address and port.
 pub(super) type Address = (String, u16);
@@ -65,10 +71,29 @@ fn originals(service: RegisteredService) -> (ServiceName, Vec<(Instance, bool)>)
     (name.clone(), instances.collect())
 }
 
-/// Adds to the plan what a two-way link writes to Nacos.
+/// Tests that Nacos takes copies, with a heartbeat for an instance that does not exist. That changes nothing.
+async fn probe(source: &Server, selection: &Selection) -> Result<bool, muster_import::Error> {
+    let namespace = selection.namespaces.first().map_or(PUBLIC, String::as_str).to_owned();
+    let instance = Instance {
+        service: ServiceName { namespace, group: "DEFAULT_GROUP".into(), name: KEY_COPY.into() },
+        cluster: "DEFAULT".into(),
+        ip: "127.0.0.1".into(),
+        port: 1,
+        weight: 1.0,
+        healthy: true,
+        enabled: true,
+        ephemeral: true,
+        metadata: BTreeMap::new(),
+    };
+    source.beat(&instance).await
+}
+
+/// Adds to the plan what a two-way link writes to Nacos, now or once the providers of `remote` have moved.
 pub(super) async fn plan(
-    server: &NodeClient,
+    (server, source): (&NodeClient, &Server),
+    owner: &str,
     selection: &Selection,
+    remote: &SourceServices,
     report: &mut Report,
 ) -> Result<(), Failure> {
     let list = server.call(&ListRegistrations { run: None, revision: None }).await?.data;
@@ -77,9 +102,26 @@ pub(super) async fn plan(
          and are removed there when they leave"
     ));
     let services = list.services.into_iter().filter(|service| selection.has_namespace(&service.namespace_id));
-    for (instance, _) in services.flat_map(|service| originals(service).1).filter(|(_, departed)| !departed) {
-        let code = if instance.ephemeral { "copied-to-source" } else { "persistent-here" };
-        report.note(code, describe(&instance.service, &(instance.ip, instance.port)));
+    let local: Vec<_> =
+        services.flat_map(|service| originals(service).1).filter(|(_, departed)| !departed).collect();
+    let name = |instance: &Instance| describe(&instance.service, &(instance.ip.clone(), instance.port));
+    for (instance, _) in &local {
+        report.note(if instance.ephemeral { "copied-to-source" } else { "persistent-here" }, name(instance));
+    }
+    let all = local
+        .iter()
+        .map(|(instance, _)| instance)
+        .chain(remote.0.values().flat_map(|(_, instances)| instances));
+    for instance in all.filter(|instance| instance.ephemeral) {
+        let texts = slot::copy_of(instance, owner).metadata.into_iter().flat_map(<[String; 2]>::from);
+        if texts.map(|text| text.encode_utf16().count()).sum::<usize>() > MAX_METADATA_CHARS {
+            report.note("long-metadata", name(instance));
+        }
+    }
+    if source.has_naming()
+        && let Err(error) = probe(source, selection).await
+    {
+        report.left_out.push(LeftOut::copies(error.to_string()));
     }
     Ok(())
 }
@@ -195,6 +237,23 @@ impl Copies {
         all.into_iter().map(|(_, need)| need)
     }
 
+    /// Returns the heartbeats that are due. They keep the copies as they are while Muster cannot be read.
+    pub(super) fn beats(&self, now: Millis) -> impl Iterator<Item = (&ServiceName, &Address, Instance)> {
+        let kept = self
+            .slots()
+            .filter(|(.., slot)| matches!(slot.presence(), Presence::Registered(_) | Presence::Unknown));
+        kept.filter_map(move |(name, address, slot)| Some((name, address, slot.due_beat(now)?)))
+    }
+
+    /// Returns whether Muster has an ephemeral instance at the address of `instance`.
+    pub(super) fn is_registered(&self, instance: &Instance) -> bool {
+        let slot = self
+            .services
+            .get(&instance.service)
+            .and_then(|service| service.slots.get(&(instance.ip.clone(), instance.port)));
+        slot.is_some_and(|slot| matches!(slot.presence(), Presence::Registered(_)))
+    }
+
     pub(super) fn decide(
         &mut self,
         service: &ServiceName,
@@ -229,20 +288,19 @@ impl Copies {
         self.slots().filter(|(.., slot)| slot.is_missing() && slot.failure.is_none()).count()
     }
 
-    /// Describes the instances that could not be written.
+    /// Describes the instances that could not be written, or that Nacos shows with other values.
     pub(super) fn failures(&self) -> Vec<String> {
         let failure = |(name, address, slot): (_, _, &Slot)| {
-            Some(format!("cannot copy {} to Nacos: {}", describe(name, address), slot.failure.as_ref()?))
+            let overridden =
+                slot.is_overridden().then_some("Nacos shows it with values that an operator set there");
+            let reason = slot.failure.as_deref().or(overridden)?;
+            Some(format!("instance {} is not copied to Nacos: {reason}", describe(name, address)))
         };
         self.slots().filter_map(failure).collect()
     }
 
-    /// Describes the instances that Nacos does not show as Muster does.
-    pub(super) fn warnings(&self) -> Vec<String> {
-        let overridden = self.slots().filter(|(.., slot)| slot.is_overridden()).map(|(name, address, _)| {
-            let instance = describe(name, address);
-            format!("Nacos shows {instance} with values that an operator set there; Muster shows others")
-        });
+    /// Describes the instances that are never copied.
+    pub(super) fn differences(&self) -> Vec<String> {
         let persistent =
             self.unmatched.iter().filter(|(_, is_repeated)| **is_repeated).map(|((name, address), _)| {
                 let instance = describe(name, address);
@@ -256,7 +314,7 @@ impl Copies {
                 )
             })
         });
-        overridden.chain(persistent).chain(ambiguous).collect()
+        persistent.chain(ambiguous).collect()
     }
 }
 

@@ -4,6 +4,7 @@
 //! - It lists a gRPC registration and an HTTP one side by side, so a copy must go when its provider arrives.
 //! - All HTTP registrations of an address are one, so a write for the copy would hit a 1.x provider that has replaced it.
 //! - Its console stores all metadata of an edited copy as an operator's, so the provider has the mark when it returns.
+//! - What its operators have set for an address applies to the copy too, and can be replaced but not removed.
 //! - Its lists lag half a second behind; its table of clients does not.
 
 use muster_core::Millis;
@@ -23,6 +24,8 @@ const MAX_PAUSE_WAIT: Millis = Millis::from_secs(3);
 const HANDOVER_TIME: Millis = Millis::from_secs(20);
 /// A heartbeat that is this late will not come.
 const BEAT_TOLERANCE: Millis = Millis::from_secs(3);
+/// Time after a write from which other values in a list are surely an operator's, also in a cluster that lags.
+const READ_BACK_DELAY: Millis = Millis::from_secs(4);
 const RETRY_DELAY: Millis = Millis::from_secs(5);
 
 /// Muster's state for one address.
@@ -53,6 +56,8 @@ pub(in crate::import) enum Write {
     Copy(Instance),
     /// Replaces the copy with an unmarked instance, because its provider sends heartbeats for it.
     Release(Instance),
+    /// Replaces the operators' values that hide those of the copy.
+    Repair(Instance),
     Remove(Instance),
     Beat(Instance),
 }
@@ -96,6 +101,11 @@ pub(in crate::import) struct Slot {
     /// Readings that began before this time may lack the last write.
     settles: Millis,
     renew_at: Millis,
+    /// Readings from this time on show whether operators' values hide the last write.
+    read_back_at: Millis,
+    /// When such values were last replaced since the last write, and whether they ever were.
+    repaired: Option<Millis>,
+    has_overrides: bool,
     /// The earliest time of the next inspection.
     pub(super) inspect_at: Millis,
     /// The HTTP client's time of last activity, and when that value was first seen.
@@ -156,9 +166,14 @@ impl Slot {
     /// Returns whether Nacos shows other values than were written.
     pub(super) fn is_overridden(&self) -> bool {
         self.written.as_ref().zip(self.listed.copy.as_ref()).is_some_and(|(written, listed)| {
-            (written.weight, written.enabled, &written.metadata)
-                != (listed.weight, listed.enabled, &listed.metadata)
+            self.settles >= self.read_back_at
+                && (written.weight, written.enabled, &written.metadata)
+                    != (listed.weight, listed.enabled, &listed.metadata)
         })
+    }
+
+    fn needs_repair(&self, now: Millis) -> bool {
+        self.is_overridden() && self.repaired.is_none_or(|at| now.since(at) >= RENEWAL_INTERVAL)
     }
 
     /// Returns whether the listed `copy` must be registered again.
@@ -179,14 +194,18 @@ impl Slot {
                     now.since(self.arrived) < HANDOVER_TIME || (wanted.healthy && !real.healthy)
                 }
                 (Presence::Registered(wanted), Some(copy), None) => {
-                    self.is_outdated(copy, &copy_of(wanted, owner), now)
+                    self.is_outdated(copy, &copy_of(wanted, owner), now) || self.needs_repair(now)
                 }
                 (Presence::Unknown, Some(_), None) | (_, None, _) => false,
             };
         if needs_inspection {
             return (now >= self.inspect_at.max(self.settles)).then_some(Need::Inspection);
         }
-        self.listed.copy.as_ref().filter(|copy| copy.healthy && now >= self.renew_at).cloned().map(Need::Beat)
+        self.due_beat(now).map(Need::Beat)
+    }
+
+    pub(super) fn due_beat(&self, now: Millis) -> Option<Instance> {
+        self.listed.copy.as_ref().filter(|copy| copy.healthy && now >= self.renew_at).cloned()
     }
 
     /// Returns the write that an inspection calls for.
@@ -233,17 +252,30 @@ impl Slot {
                     return Some(Write::Release(Instance { healthy: true, ..wanted.clone() }));
                 }
                 let wanted = copy_of(wanted, owner);
-                self.is_outdated(copy, &wanted, now).then_some(Write::Copy(wanted))
+                if self.is_outdated(copy, &wanted, now) {
+                    return Some(Write::Copy(wanted));
+                }
+                // Set here, so that a repair that fails does not keep the copy from its heartbeats.
+                self.needs_repair(now).then(|| {
+                    self.repaired = Some(now);
+                    Write::Repair(wanted)
+                })
             }
         }
     }
 
     /// Records a write that Nacos has accepted. `exists` is false if a heartbeat found no instance.
     pub(super) fn record(&mut self, write: Write, exists: bool, now: Millis) {
-        (self.renew_at, self.failure) = (now + RENEWAL_INTERVAL, None);
+        if !matches!(write, Write::Repair(_)) {
+            self.renew_at = now + RENEWAL_INTERVAL;
+        }
+        self.failure = None;
         match write {
+            Write::Repair(_) => self.has_overrides = true,
             Write::Beat(_) if exists => return,
             Write::Copy(copy) => {
+                (self.read_back_at, self.repaired) =
+                    (if self.has_overrides { now } else { now + READ_BACK_DELAY }, None);
                 self.listed = Listed { copy: Some(copy.clone()), real: None };
                 (self.written, self.has_only_connection) = (Some(copy), false);
             }
@@ -322,8 +354,20 @@ mod tests {
         assert_eq!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(copy(true))));
         slot.record(Write::Beat(copy(true)), false, Millis(30_000));
         assert_eq!(inspect(&mut slot, 31, Listed::default(), NOBODY), Some(Write::Copy(copy(true))));
-        slot.set_listed(listing(Instance { weight: 0.0, ..copy(true) }), Millis(33_000));
-        assert!(slot.is_overridden() && slot.need(OWNER, Millis(34_000)).is_none());
+    }
+
+    #[test]
+    fn values_of_an_operator_in_nacos_are_replaced_but_a_lagging_list_is_not_taken_for_them() {
+        let mut slot = slot(Presence::Registered(real(true)), Listed::default());
+        inspect(&mut slot, 0, Listed::default(), NOBODY);
+        let drained = || listing(Instance { enabled: false, ..copy(true) });
+        slot.set_listed(drained(), Millis(2_000));
+        assert!(!slot.is_overridden() && slot.need(OWNER, Millis(5_000)).is_none());
+        slot.set_listed(drained(), Millis(5_000));
+        assert_eq!(inspect(&mut slot, 5, drained(), http(1)), None);
+        assert_eq!(inspect(&mut slot, 6, drained(), http(1)), Some(Write::Repair(copy(true))));
+        assert!(slot.is_overridden(), "until Nacos shows it");
+        assert!(matches!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(_))), "a repair is no heartbeat");
     }
 
     #[test]

@@ -1,19 +1,20 @@
-//! Copies changed configurations, users, roles and permissions from the source.
+//! Copies changed configurations from the source.
 //!
 //! A round lists all configurations, which shows changed contents. Beta releases and metadata take a request or two
 //! per configuration, so only a few are read in each round.
 
+use super::accounts::Accounts;
 use super::two_way::ConfigLink;
-use super::{Follower, Lane, Stop};
+use super::{Follower, Lane, Stop, in_turn};
+use crate::Failure;
 use crate::import::digests::{Listing, TargetDigests, list_source};
-use crate::import::entry::{Entry, EntryId};
-use crate::import::plan::{Seen, lacks_holder};
+use crate::import::entry::{Entry, EntryId, Seen};
 use crate::import::target::{Batcher, Mode};
 use muster_core::Millis;
 use muster_core::config::{BETA, ConfigKey, Md5};
 use muster_core::import::ImportStatus;
 use muster_core::migration::MigrationSide;
-use muster_import::{Error, Notice, NoticeKind, Record, Selection, Source};
+use muster_import::{Error, Notice, NoticeKind, Record};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -33,15 +34,13 @@ const LISTING_PAUSE_FACTOR: u32 = 2;
 #[derive(Default)]
 struct ConfigLane {
     entries: BTreeMap<EntryId, Seen>,
-    /// Users, roles and permissions that the previous reading lacked.
-    missing: BTreeSet<EntryId>,
+    accounts: Accounts,
     /// Listed MD5s and times that differ from `entries`, but turned out to need no write.
     checked: BTreeMap<ConfigKey, (Option<Md5>, Option<Millis>)>,
     /// Changes that the target refused. They are sent again when they change again.
     refused: BTreeMap<EntryId, String>,
     /// Versions that the source has, but that are not copied.
     losses: BTreeMap<EntryId, String>,
-    access_losses: BTreeSet<String>,
     round: usize,
     listing_time: Duration,
 }
@@ -54,13 +53,18 @@ struct Changes {
 }
 
 impl Follower<'_> {
-    pub(super) async fn follow_configs(&self, entries: BTreeMap<EntryId, Seen>) {
-        let mut lane = ConfigLane { entries, ..ConfigLane::default() };
+    pub(super) async fn follow_configs(
+        &self,
+        entries: BTreeMap<EntryId, Seen>,
+        accounts: Accounts,
+    ) -> Result<(), Failure> {
+        let mut lane = ConfigLane { entries, accounts, ..ConfigLane::default() };
         let mut link = self.lease.map(|lease| ConfigLink::new(lease, &lane.entries));
-        while self.finish_round(Lane::Configs, self.copy_configs(&mut lane, link.as_mut()).await).await {
+        while self.finish_round(Lane::Configs, self.copy_configs(&mut lane, link.as_mut()).await).await? {
             sleep((lane.listing_time * LISTING_PAUSE_FACTOR).saturating_sub(self.interval)).await;
             lane.round += 1;
         }
+        Ok(())
     }
 
     async fn copy_configs(
@@ -68,13 +72,13 @@ impl Follower<'_> {
         lane: &mut ConfigLane,
         mut link: Option<&mut ConfigLink<'_>>,
     ) -> Result<(), Stop> {
-        if lane.round % ACCESS_CYCLE == 1 {
-            let changes = self.accept(self.read_access(lane).await).await?;
-            self.write(lane, changes).await?;
-        }
         if let Some(link) = &mut link {
             self.read_target(link).await?;
         }
+        lane.accounts.is_due |=
+            lane.round.is_multiple_of(ACCESS_CYCLE) || link.as_ref().is_some_and(|link| link.is_switching);
+        let is_following = link.as_ref().is_none_or(|link| link.writable == MigrationSide::Nacos);
+        self.copy_accounts(&mut lane.accounts, is_following).await?;
         let (started, none) = (Instant::now(), TargetDigests::default());
         let listing =
             list_source(self.source, &self.selection, link.as_ref().map_or(&none, |link| &link.target)).await;
@@ -98,7 +102,7 @@ impl Follower<'_> {
                 self.write(lane, self.accept(read).await?).await?;
             }
         }
-        for item in lane.refused.values().chain(lane.losses.values()).chain(&lane.access_losses) {
+        for item in lane.refused.values().chain(lane.losses.values()) {
             self.leave_out(Lane::Configs, item.clone());
         }
         if let Some(link) = link {
@@ -114,16 +118,13 @@ impl Follower<'_> {
     ) -> Result<(), Stop> {
         changed.sort_by(|left, right| left.id.cmp(&right.id));
         let mut batcher = Batcher::new(self.server, Mode::Write);
-        for stage in changed.chunk_by(|left, right| left.id.label().kind == right.id.label().kind) {
-            let ready = stage.iter().filter(|entry| lacks_holder(&entry.id, &lane.entries).is_none());
-            for (entry, result) in batcher.send_all(ready.cloned().collect::<Vec<_>>()).await? {
-                match self.report_change(&entry.id.label(), &result, false) {
-                    Some(item) => lane.refused.insert(entry.id.clone(), item),
-                    None => lane.refused.remove(&entry.id),
-                };
-                let is_copied = result.status.is_written(false) || result.status == ImportStatus::Unchanged;
-                lane.entries.insert(entry.id.clone(), Seen::new(&entry, is_copied));
-            }
+        for (entry, result) in batcher.send_all(changed).await? {
+            match self.report_change(&entry.id.label(), &result, false) {
+                Some(item) => lane.refused.insert(entry.id.clone(), item),
+                None => lane.refused.remove(&entry.id),
+            };
+            let is_copied = result.status.is_written(false) || result.status == ImportStatus::Unchanged;
+            lane.entries.insert(entry.id.clone(), Seen::new(&entry, is_copied));
         }
         let copied =
             deleted.iter().rev().filter(|id| lane.entries.get(id).is_some_and(|seen| seen.is_copied));
@@ -137,30 +138,6 @@ impl Follower<'_> {
             lane.refused.extend(refusal.map(|item| (entry.id, item)));
         }
         Ok(())
-    }
-
-    /// Reads namespaces, users, roles and permissions.
-    async fn read_access(&self, lane: &mut ConfigLane) -> Result<Changes, Error> {
-        let selection =
-            Selection { configs: false, naming: false, history_since: None, ..self.selection.clone() };
-        let mut records = Source::Server(self.source.clone()).read(selection);
-        let mut absent: BTreeSet<_> = lane.entries.keys().filter(|id| id.is_access()).cloned().collect();
-        let (mut changed, mut losses) = (Vec::new(), BTreeSet::new());
-        while let Some(record) = records.next().await? {
-            if let Record::Notice(notice) = &record
-                && notice.kind.is_loss()
-            {
-                losses.insert(notice.to_string());
-            }
-            if let Some(entry) = Entry::from_record(record) {
-                absent.remove(&entry.id);
-                changed.extend(lane.has_changed(&entry).then_some(entry));
-            }
-        }
-        // Paging can miss an item, so a deletion needs a second listing.
-        let deleted = absent.intersection(&lane.missing).cloned().collect();
-        (lane.missing, lane.access_losses) = (absent, losses);
-        Ok(Changes { changed, deleted })
     }
 
     /// Reads the formal versions and the beta releases of `keys`. With a `link`, that copies the formal contents.
@@ -243,16 +220,6 @@ fn is_gone<T>(read: Result<Option<T>, Error>) -> Result<bool, Error> {
     }
 }
 
-/// Returns the `count` items whose turn it is in `round`.
-fn in_turn<T>(
-    items: impl ExactSizeIterator<Item = T> + Clone,
-    count: usize,
-    round: usize,
-) -> impl Iterator<Item = T> {
-    let len = items.len();
-    items.cycle().skip((round * count).checked_rem(len).unwrap_or(0)).take(count.min(len))
-}
-
 impl ConfigLane {
     fn has_changed(&self, entry: &Entry) -> bool {
         self.entries.get(&entry.id).is_none_or(|seen| seen.fingerprint != entry.fingerprint())
@@ -305,17 +272,5 @@ impl ConfigLane {
             let unknown = Seen { fingerprint: 0, md5: None, modified: None, is_copied: true };
             self.entries.entry(EntryId::Version(item.key.clone(), BETA.into())).or_insert(unknown);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_item_gets_its_turn() {
-        let turns: Vec<Vec<_>> = (0..3).map(|round| in_turn(0..5, 2, round).collect()).collect();
-        assert_eq!(turns, [[0, 1], [2, 3], [4, 0]]);
-        assert_eq!((in_turn(0..1, 8, 3).count(), in_turn(0..0, 8, 3).count()), (1, 0));
     }
 }

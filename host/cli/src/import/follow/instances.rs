@@ -48,6 +48,10 @@ impl InstanceLink {
         copies.mislabelled()
     }
 
+    pub(super) fn is_registered(&self, instance: &Instance) -> bool {
+        self.copies.borrow().is_registered(instance)
+    }
+
     fn is_behind(&self) -> bool {
         self.reading
             .borrow()
@@ -64,7 +68,7 @@ impl Follower<'_> {
         }
         let copies = link.copies.borrow();
         copies.failures().into_iter().for_each(|failure| self.leave_out(Lane::Services, failure));
-        copies.warnings().into_iter().for_each(|warning| self.warn(warning));
+        copies.differences().into_iter().for_each(|item| self.list_difference(Lane::Services, item));
         match &*link.reading.borrow() {
             Some(Err(reason)) => Err(Failure::failed(reason)),
             _ if is_first && link.is_behind() => {
@@ -74,8 +78,8 @@ impl Follower<'_> {
         }
     }
 
-    /// Runs until the source's address leads to the target. While Muster cannot be read, nothing is written, and the
-    /// copies last until they expire.
+    /// Runs until the source's address leads to the target. While Muster cannot be read, the copies stay as
+    /// they are.
     pub(super) async fn copy_instances(&self, link: &InstanceLink) {
         let mut position = None;
         for step in 0_u64.. {
@@ -89,7 +93,14 @@ impl Follower<'_> {
                         return;
                     }
                 }
-                Err(failure) => drop(link.reading.replace(Some(Err(Failure::from(failure).to_string())))),
+                Err(failure) => {
+                    link.reading.replace(Some(Err(failure.to_string())));
+                    let beat = |(service, address, copy): (&ServiceName, &Address, Instance)| {
+                        (service.clone(), address.clone(), Write::Beat(copy))
+                    };
+                    let beats = link.copies.borrow().beats(link.now()).map(beat).collect();
+                    self.send_beats(link, beats).await;
+                }
             }
             sleep(STEP_PAUSE).await;
         }
@@ -117,9 +128,13 @@ impl Follower<'_> {
             self.inspect(link, &service, &addresses).await;
         };
         stream::iter(inspections).for_each_concurrent(CONCURRENCY, inspect).await;
-        let beat = async |(service, address, write)| self.write_copy(link, &service, &address, write).await;
-        stream::iter(writes).for_each_concurrent(CONCURRENCY, beat).await;
+        self.send_beats(link, writes).await;
         Ok(())
+    }
+
+    async fn send_beats(&self, link: &InstanceLink, beats: Vec<(ServiceName, Address, Write)>) {
+        let beat = async |(service, address, write)| self.write_copy(link, &service, &address, write).await;
+        stream::iter(beats).for_each_concurrent(CONCURRENCY, beat).await;
     }
 
     async fn inspect(&self, link: &InstanceLink, service: &ServiceName, addresses: &[Address]) {
@@ -154,6 +169,7 @@ impl Follower<'_> {
             Write::Copy(instance) | Write::Release(instance) => {
                 self.source.register(instance).await.map(|()| true)
             }
+            Write::Repair(copy) => self.source.replace_overrides(copy).await.map(|()| true),
             Write::Remove(copy) => self.source.deregister(copy).await.map(|()| true),
             Write::Beat(copy) => self.source.beat(copy).await,
         };

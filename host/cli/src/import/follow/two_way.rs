@@ -2,9 +2,8 @@
 
 use super::{Follower, Lane, Stop};
 use crate::import::digests::{Listing, TargetDigests};
-use crate::import::entry::{Entry, EntryId};
+use crate::import::entry::{Entry, EntryId, Seen};
 use crate::import::lease::Lease;
-use crate::import::plan::Seen;
 use crate::import::report::reason;
 use crate::import::target::{Batcher, Mode};
 use crate::{Failure, migration};
@@ -41,7 +40,7 @@ pub(super) struct ConfigLink<'a> {
     pub target: TargetDigests,
     /// The direction when this round began.
     pub writable: MigrationSide,
-    is_switching: bool,
+    pub is_switching: bool,
     /// The listed MD5s that differed in the last round, with the outcome.
     differences: BTreeMap<ConfigKey, (ThreeWay, Outcome)>,
     unsaved: Vec<KeyedMd5>,
@@ -157,9 +156,10 @@ impl Follower<'_> {
         for (key, (_, outcome)) in &link.differences {
             match outcome {
                 Outcome::Equal(_) => {}
-                Outcome::Deferred => {
-                    self.warn(format!("configuration {key} is not copied to Nacos until Muster is writable"))
-                }
+                Outcome::Deferred => self.list_difference(
+                    Lane::Configs,
+                    format!("configuration {key} is not copied to Nacos until Muster is writable"),
+                ),
                 Outcome::NotCopied(reason) => {
                     self.leave_out(Lane::Configs, format!("configuration {key} is not copied: {reason}"))
                 }
