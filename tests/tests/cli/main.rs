@@ -13,6 +13,7 @@ mod import_instances;
 mod import_losses;
 mod import_sources;
 mod migration;
+mod migration_random;
 mod namespaces;
 mod naming;
 mod output;
