@@ -19,6 +19,9 @@ const MAX_BATCH_BYTES: u64 = 2 << 20;
 /// A batch may need hundreds of commits.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(660);
 
+/// A server of the source that hangs must not delay a link's restart until its seeds expire.
+const GUARD_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The write mode of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -141,7 +144,8 @@ impl LoopGuard {
     pub(super) async fn is_target(&self, position: usize) -> bool {
         let Some(source) = self.sources.get(position) else { return false };
         // A pooled connection would still lead to the server that had the name before.
-        cluster_id(&source.with_url(source.url.clone())).await.is_ok_and(|id| id == self.target_id)
+        let id = tokio::time::timeout(GUARD_TIMEOUT, cluster_id(&source.with_url(source.url.clone()))).await;
+        matches!(id, Ok(Ok(id)) if id == self.target_id)
     }
 
     pub(super) async fn has_target(&self) -> bool {

@@ -13,6 +13,8 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+/// While a request waits, the time between probes of its server, and the timeout of each.
+const PROBE_INTERVAL: Duration = Duration::from_secs(3);
 /// A page of Nacos 1 and 2 includes the contents.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 const FORM: &str = "application/x-www-form-urlencoded;charset=UTF-8";
@@ -128,7 +130,14 @@ impl Session {
             let mut attempt = request.clone();
             *attempt.uri_mut() =
                 format!("{origin}{}", request.uri()).parse::<Uri>().map_err(|error| error.to_string())?;
-            let response = self.client.fetch(attempt, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES).await;
+            let response = tokio::select! {
+                response = self.client.fetch(attempt, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES) => response,
+                () = self.wait_for_silence(origin), if count > 1 => {
+                    self.current.store((index + 1) % count, Ordering::Relaxed);
+                    outcome = Err(format!("{origin} does not respond"));
+                    if request.method() == Method::GET { continue } else { break }
+                }
+            };
             let may_repeat = match &response {
                 // Nacos refuses all requests so while it starts.
                 Ok(response) if response.status() == StatusCode::SERVICE_UNAVAILABLE => true,
@@ -148,6 +157,18 @@ impl Session {
             }
         }
         outcome
+    }
+
+    /// Returns once a probe of `origin` gets no response in time. That tells a server that hangs from a slow request.
+    async fn wait_for_silence(&self, origin: &str) {
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL).await;
+            let Ok(probe) = Request::get(format!("{origin}/")).body(Bytes::new()) else { continue };
+            let response = self.client.fetch(probe, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES);
+            if tokio::time::timeout(PROBE_INTERVAL, response).await.is_err() {
+                return;
+            }
+        }
     }
 
     pub(super) async fn get(&self, path: &str, query: &Query<'_>) -> Result<Reply, Error> {
@@ -255,5 +276,28 @@ impl Session {
             }
         }
         Err(Error::Login { user: user.to_owned(), status: status.as_u16() })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    #[tokio::test]
+    async fn next_server_takes_over_from_one_that_hangs() {
+        let hung = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let working = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let urls = [&hung, &working].map(|server| format!("http://{}/nacos", server.local_addr().unwrap()));
+        let session = Session::new(&urls, None, None, None).unwrap();
+        let respond = async {
+            let (mut stream, _) = working.accept().await.unwrap();
+            assert!(stream.read(&mut [0; 1024]).await.unwrap() > 0);
+            stream.write_all(b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok").await.unwrap();
+        };
+        let both = async { tokio::join!(session.get("/state", &[]), respond).0 };
+        let reply = tokio::time::timeout(REQUEST_TIMEOUT / 2, both).await.unwrap().unwrap();
+        assert_eq!((&reply.body[..], session.current.load(Ordering::Relaxed)), (&b"ok"[..], 1));
     }
 }
