@@ -58,6 +58,8 @@ struct World {
     providers: [Provider; COUNT],
     instances: [Item; COUNT],
     users: [Item; COUNT],
+    /// Whether a user has ever lost its permission on Muster. Nothing in Nacos brings that back.
+    is_revoked: [bool; COUNT],
     content: u64,
 }
 
@@ -81,7 +83,20 @@ impl World {
         let key = output.lines().find(|line| !line.contains(' ')).expect("a key").to_owned();
         let (token, providers) = (UserSession::admin(&muster).token, Default::default());
         let [instances, users] = [[Item::Absent; COUNT]; 2];
-        Self { random: seed, nacos, mock, muster, token, key, providers, instances, users, content: 0 }
+        let is_revoked = [false; COUNT];
+        Self {
+            random: seed,
+            nacos,
+            mock,
+            muster,
+            token,
+            key,
+            providers,
+            instances,
+            users,
+            is_revoked,
+            content: 0,
+        }
     }
 
     fn below(&mut self, limit: u64) -> u64 {
@@ -184,6 +199,9 @@ impl World {
     fn change_user(&mut self, index: usize) {
         let before = self.users[index];
         self.users[index] = self.next_state(before);
+        if before == Item::Absent && self.is_revoked[index] {
+            self.users[index] = Item::ChangedOnMuster;
+        }
         let target = match (before, self.users[index]) {
             (Item::Copied, Item::RemovedOnMuster) => format!("/v1/auth/users?username=u{index}"),
             (Item::Copied, Item::ChangedOnMuster) => {
@@ -192,6 +210,7 @@ impl World {
             _ => return,
         };
         self.send(Side::Muster, "DELETE", &target).has(200, "ok");
+        self.is_revoked[index] = true;
     }
 
     /// Gives Nacos its users. Like a real one, it keeps the roles and permissions of removed users.
@@ -299,6 +318,25 @@ impl World {
         });
     }
 
+    /// Gives both sides a user `u0` of their own, and removes Muster's. Nacos's must not take its place.
+    fn remove_namesake(&self) {
+        let wait_for = |text: &str| {
+            eventually(DEADLINE, || {
+                let status = run_cli(&self.muster, &["migration", "status"]);
+                ensure(status.contains(text), || status)
+            });
+        };
+        self.send(Side::Muster, "POST", "/v1/auth/users?username=u0&password=Marked-Secret-other")
+            .has(200, "ok");
+        let mut users = self.users;
+        users[0] = Item::Copied;
+        self.serve_accounts(users);
+        wait_for("user u0 is not copied");
+        self.send(Side::Muster, "DELETE", "/v1/auth/users?username=u0").has(200, "ok");
+        wait_for("user u0 is in Nacos, but was removed on Muster");
+        self.serve_accounts(self.users);
+    }
+
     /// Asserts that a command prints `text` and exits with `code`.
     fn expect(&self, arguments: &[&str], code: i32, text: &str) {
         let mut command = cli(&self.muster, arguments);
@@ -342,6 +380,8 @@ fn run(seed: u64) {
     world.users[0] = Item::Absent;
     world.serve_accounts(world.users);
     world.converge(&link, &format!("seed {seed}, before the switch"));
+    world.remove_namesake();
+    world.converge(&link, &format!("seed {seed}, after the namesake"));
     world.expect(&["import", &world.mock.url(), "--source-user", "nacos", "--clients"], 0, "127.0.0.1:1 ");
     world.expect(&["migration", "end"], 1, "providers in Nacos: ");
     world.expect(&["migration", "switch", "muster"], 0, "writable in Muster");

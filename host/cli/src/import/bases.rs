@@ -8,6 +8,7 @@ use super::entry::{EntryId, Seen};
 use super::lease::Lease;
 use super::services::{DurableService, Part, PartId};
 use crate::Failure;
+use muster_core::import::{ImportResult, ImportStatus};
 use muster_import::ServiceName;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -26,6 +27,12 @@ pub(super) struct Baseline {
     /// Includes the namespaces.
     pub accounts: Option<BTreeSet<EntryId>>,
     pub services: Option<ServiceBases>,
+}
+
+/// Returns whether both sides have the user `id`, with different passwords. It is not copied, but needs a base, or its
+/// removal on Muster would let Nacos's user in.
+pub(super) fn is_existing_user(id: &EntryId, result: &ImportResult) -> bool {
+    matches!(id, EntryId::User(_)) && result.status == ImportStatus::Conflicting
 }
 
 /// Records that nothing is copied yet, so that a successor completes a first copy that was interrupted.

@@ -56,6 +56,7 @@ pub(super) struct Plan<'a> {
     /// The writes of namespaces and configurations, if they are to be applied.
     spool: Option<Spool>,
     access_writes: Vec<Entry>,
+    existing_users: Vec<EntryId>,
     /// Versions that do not match the source's MD5, and therefore never count as verified.
     unverifiable: BTreeSet<EntryId>,
     /// Counts of the writes and verifications so far.
@@ -80,6 +81,7 @@ impl<'a> Plan<'a> {
             durable: BTreeMap::new(),
             spool: will_apply.then(Spool::new).transpose()?,
             access_writes: Vec::new(),
+            existing_users: Vec::new(),
             unverifiable: BTreeSet::new(),
             written: 0,
             verified: 0,
@@ -142,6 +144,7 @@ impl<'a> Plan<'a> {
         let (versions, others): (BTreeMap<_, _>, _) =
             self.entries.into_iter().partition(|(id, _)| matches!(id, EntryId::Version(..)));
         let accounts = others.into_iter().filter_map(|(id, seen)| seen.is_copied.then_some(id));
+        let accounts = accounts.chain(self.existing_users);
         Baseline { versions, accounts: Some(accounts.collect()), services: Some(self.durable) }
     }
 
@@ -149,6 +152,9 @@ impl<'a> Plan<'a> {
         for (entry, result) in sent {
             self.report.add(entry.id.label(), &result);
             let is_written = result.status.is_written(self.mode.overwrites());
+            if super::bases::is_existing_user(&entry.id, &result) {
+                self.existing_users.push(entry.id.clone());
+            }
             if !matches!(entry.id, EntryId::History(..)) {
                 let seen = Seen::new(&entry, is_written || result.status == ImportStatus::Unchanged);
                 self.entries.insert(entry.id.clone(), seen);

@@ -83,8 +83,18 @@ impl Follower<'_> {
         let bases = bases.get_or_insert_with(|| missing.map(|(entry, _)| entry.id.clone()).collect());
         let (mut found, mut equal) = (Found { left_out, differences: Vec::new() }, BTreeMap::new());
         for (entry, result) in compared {
+            // On Muster, a role loses its permissions with its last user. They are copied anew if Nacos assigns it
+            // again, except for those that were revoked on Muster.
+            if matches!(&entry.id, EntryId::Permission(role, ..) if !roles.contains(role))
+                && result.status == ImportStatus::Unchanged
+            {
+                bases.remove(&entry.id);
+            }
             if lacks_holder(&entry.id, &equal).is_some() {
                 continue;
+            }
+            if bases::is_existing_user(&entry.id, &result) {
+                bases.insert(entry.id.clone());
             }
             if result.status == ImportStatus::New && bases.contains(&entry.id) {
                 found.differences.push(format!(
@@ -96,6 +106,10 @@ impl Follower<'_> {
                 equal.insert(entry.id.clone(), Seen::new(&entry, true));
             }
         }
+        if let Some(lease) = self.lease.filter(|_| !absent.is_empty()) {
+            // Afterwards, a successor could not tell the permissions that go with a user from revoked ones.
+            bases::store_accounts(lease, bases).await?;
+        }
         for id in absent.iter().rev() {
             let mut is_gone = true;
             for (entry, result) in Batcher::new(self.server, Mode::Compare).send_all(id.deletion()).await? {
@@ -105,8 +119,6 @@ impl Follower<'_> {
                 bases.remove(id);
             }
         }
-        // On Muster, a role loses its permissions with its last user. They are copied anew if Nacos assigns it again.
-        bases.retain(|id| !matches!(id, EntryId::Permission(role, ..) if is_selected(id) && !roles.contains(role) && !absent.contains(id)));
         Ok(found)
     }
 
