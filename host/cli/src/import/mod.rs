@@ -141,7 +141,8 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
                 Some(lease) => bases::load(lease),
                 None => plan.into_baseline(),
             };
-            follow(arguments, server, guard, selection.clone(), (baseline, status), lease.as_ref()).await?;
+            Box::pin(follow(arguments, server, guard, selection.clone(), (baseline, status), lease.as_ref()))
+                .await?;
         }
         partial.map_or(Ok(()), Err)
     });

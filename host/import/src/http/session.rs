@@ -132,7 +132,7 @@ impl Session {
                 format!("{origin}{}", request.uri()).parse::<Uri>().map_err(|error| error.to_string())?;
             let response = tokio::select! {
                 response = self.client.fetch(attempt, REQUEST_TIMEOUT, MAX_RESPONSE_BYTES) => response,
-                () = self.wait_for_silence(origin), if count > 1 => {
+                () = Box::pin(self.wait_for_silence(origin)), if count > 1 => {
                     self.current.store((index + 1) % count, Ordering::Relaxed);
                     outcome = Err(format!("{origin} does not respond"));
                     if request.method() == Method::GET { continue } else { break }
