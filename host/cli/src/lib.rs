@@ -1,27 +1,17 @@
 //! The `muster` command line: commands and exit codes.
 
 mod access;
-mod arguments;
 mod backup;
 mod check_config;
-mod columns;
 mod config;
 mod documentation;
 mod explain;
-mod failure;
 mod health;
-mod identity;
-mod import;
 mod init;
-mod local_node;
 mod log;
 mod lookup;
-mod migration;
 mod namespace;
 mod naming;
-mod node_api;
-mod node_error;
-mod output;
 mod overrides;
 mod plugin;
 mod probe;
@@ -30,34 +20,18 @@ mod raft;
 mod reference;
 mod restore;
 mod serve;
-mod signals;
 mod status;
 mod systemd;
 
 use clap::{CommandFactory, Parser, Subcommand};
-use failure::Failure;
-use muster_base::escape;
+use muster_command::{
+    Failure, arguments, columns, eprint_line, escaped, exit, identity, local_node, node_api, node_error,
+    output, print_line, runtime, signals,
+};
+use muster_import::migration;
 use rustix::fs::Mode;
-use serde_json::Value;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::process::ExitCode;
-
-/// Exit codes, as `muster --help` lists them.
-pub mod exit {
-    /// Success.
-    pub const OK: u8 = 0;
-    /// Runtime error, or `status` or `raft doctor` found problems.
-    pub const FAILED: u8 = 1;
-    /// Invalid arguments or settings. Same as clap's usage error.
-    pub const USAGE: u8 = 2;
-    /// `probe run`: the verdict is failed or failed-now.
-    pub const PROBE_FAILED: u8 = 3;
-    /// `probe run`: the verdict is inconclusive.
-    pub const PROBE_INCONCLUSIVE: u8 = 4;
-    /// A second stop signal forced an immediate exit.
-    pub const INTERRUPTED: u8 = 130;
-}
 
 const EXIT_CODES: &str = "Exit codes:\n  0    success; probe run: passed or warning\n  1    runtime error; status, health, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    probe run: failed or failed-now\n  4    probe run: inconclusive\n  130  forced exit after a second stop signal\n\
  \n\
@@ -189,7 +163,7 @@ enum Command {
     ///
     /// Without --apply or --follow, it prints the plan and writes nothing. It can be interrupted and
     /// repeated: what is already there is not written again. It needs an administrator of Muster.
-    Import(Box<import::ImportArgs>),
+    Import(Box<muster_import::ImportArgs>),
     /// Show, switch or end a two-way migration from Nacos
     Migration {
         #[command(subcommand)]
@@ -272,7 +246,7 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::Lookup { command } => lookup::run(command),
         Command::Probe { command } => probe::run(command),
         Command::Plugin { command } => plugin::run(command),
-        Command::Import(import) => import::run(&import),
+        Command::Import(import) => muster_import::run(&import),
         Command::Migration { command } => migration::run(&command),
         Command::Backup(backup) => backup::run(&backup),
         Command::Restore(restore) => restore::run(&restore),
@@ -287,46 +261,6 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
             ExitCode::from(failure.code())
         }
     }
-}
-
-/// Writes to standard output, with control characters escaped. Write errors, such as a closed pipe
-/// (`muster … | head`), are ignored.
-pub(crate) fn print_line(text: &str) {
-    use std::io::Write;
-    let _ = writeln!(std::io::stdout(), "{}", escape::lines(text));
-}
-
-pub(crate) fn eprint_line(text: &str) {
-    use std::io::Write;
-    let _ = writeln!(std::io::stderr(), "{}", escape::lines(text));
-}
-
-/// Escapes every string in a node's response for display, so that a line break in users' text cannot forge a line of output.
-pub(crate) fn escaped(value: &Value) -> Value {
-    match value {
-        Value::String(text) => escape::line(text).into(),
-        Value::Array(items) => items.iter().map(escaped).collect(),
-        Value::Object(fields) => {
-            fields.iter().map(|(name, value)| (escape::line(name), escaped(value))).collect()
-        }
-        other => other.clone(),
-    }
-}
-
-/// A single-threaded runtime for short-lived commands.
-pub(crate) struct Runtime(tokio::runtime::Runtime);
-
-impl Runtime {
-    /// Runs `work` to completion. Boxing it avoids monomorphizing the runtime for each command.
-    pub(crate) fn block_on<T>(&self, work: impl Future<Output = T>) -> T {
-        let work: Pin<Box<dyn Future<Output = T> + '_>> = Box::pin(work);
-        self.0.block_on(work)
-    }
-}
-
-pub(crate) fn runtime() -> Result<Runtime, Failure> {
-    let built = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    built.map(Runtime).map_err(|error| Failure::Failed(format!("cannot start: {error}")))
 }
 
 #[cfg(test)]

@@ -1,25 +1,30 @@
-//! Reads the data of a Nacos installation, from an SQL dump or over HTTP.
+//! `muster import` and `muster migration`: copy the data of a Nacos, and link a cluster with it while applications move.
 //!
-//! Open a [`Dump`] or connect to a [`Server`], wrap it in a [`Source`], and [read](Source::read) its
-//! [`Record`]s as often as needed. Contents are streamed. Reading never writes to the source.
+//! [`source`] reads Nacos, `plan` makes the first copy, and `follow` copies what changes afterwards.
 
-mod error;
-mod http;
-mod normalize;
-mod notice;
-mod record;
-mod selection;
-mod source;
-mod sql;
+mod admission;
+mod arguments;
+mod bases;
+mod clients;
+mod command;
+mod copies;
+mod digests;
+mod entry;
+mod follow;
+mod lease;
+mod left_out;
+mod link;
+pub mod migration;
+mod namespaces;
+mod plan;
+mod progress;
+mod report;
+mod seeds;
+mod services;
+pub mod source;
+mod spool;
+mod target;
+mod verify;
 
-pub use self::http::{Connection, Publication, Publishers, ServiceCache};
-pub use self::http::{Digest, Endpoint, Finding, Server, ServerOptions, Verification};
-pub use error::Error;
-pub use notice::{Effect, Notice, NoticeKind};
-pub use record::{
-    Config, Gray, History, Instance, Namespace, Operation, Password, Permission, Record, RoleBinding,
-    Service, ServiceName, User, Version, is_encrypted,
-};
-pub use selection::Selection;
-pub use source::{Records, Source};
-pub use sql::{Dialect, Dump, DumpOptions};
+pub use arguments::ImportArgs;
+pub use command::run;

@@ -91,6 +91,8 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_access::guard", &["muster_access::authenticator"]),
     ("muster_server::overview", &["muster_server::status"]),
     ("muster_raft::store::lag", &["muster_server::node::fitness"]),
+    ("muster_cli::local_node", &["muster_command::local_node"]),
+    ("muster_cli::signals", &["muster_command::signals"]),
 ];
 
 /// Validated and normalised directives for `EnvFilter`.

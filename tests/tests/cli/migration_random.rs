@@ -394,6 +394,11 @@ fn run(seed: u64) {
     assert_ne!(log_in(&world.muster, "u0", PASSWORD).status, 200);
 
     world.expect(&["access", "role", "grant", "ROLE_ADMIN", "migration/*", "rw"], 1, "only an API key");
+    let reader = run_cli(&world.muster, &["access", "key", "add", "reader", "--allow", "migration/*=r"]);
+    let reader = reader.lines().find(|line| !line.contains(' ')).expect("a key");
+    let bases =
+        |key| world.muster.get(&format!("/nacos/v3/admin/muster/migration/items?accessToken={key}")).status;
+    assert_eq!([bases(reader), bases(&world.key)], [403, 200]);
     run_cli(&world.muster, &["access", "key", "remove", "link"]);
     assert_eq!(link.wait(DEADLINE).code(), Some(1), "{}", link.log.text());
 }

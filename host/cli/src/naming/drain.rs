@@ -1,11 +1,11 @@
 //! `muster instance drain`: disables all instances of a host, or enables them again.
 
-use super::client::{Request, ServiceClient};
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
 use crate::{Failure, eprint_line, namespace};
 use muster_api::naming::{AddressInstance, GetAddress, ReadConsistency};
 use muster_base::escape;
+use muster_command::service_client::{Request, ServiceClient};
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
 use muster_settings::declaration::parse_address;

@@ -1,6 +1,5 @@
 //! `muster instance`: manages the instances of a service.
 
-use super::client::{Request, ServiceClient, format_pairs};
 use super::drain::{self, DrainArgs};
 use super::scope::{ServiceArgs, pair};
 use crate::explain::table;
@@ -9,6 +8,7 @@ use crate::overrides::{self, yes_or_no};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use muster_api::naming::{InstanceState, InstanceValues, ServiceState, format_address};
+use muster_command::service_client::{Request, ServiceClient, format_pairs};
 use muster_core::facts;
 use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::naming::OverrideField;

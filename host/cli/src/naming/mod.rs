@@ -1,7 +1,6 @@
 //! `muster service`, `muster instance` and `muster apply`.
 
 pub(super) mod apply;
-pub(super) mod client;
 mod drain;
 pub(super) mod instance;
 mod scope;

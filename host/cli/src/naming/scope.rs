@@ -1,8 +1,8 @@
 //! Arguments that select a service.
 
-use super::client::ServiceClient;
 use crate::node_api::NodeClient;
 use crate::{Failure, namespace};
+use muster_command::service_client::ServiceClient;
 use muster_core::ids::{DEFAULT_GROUP, PUBLIC, ServiceKey};
 
 /// Selects a node, namespace and group.

@@ -1,6 +1,5 @@
 //! `muster service`: manages services and their health checks.
 
-use super::client::{Request, format_pairs, or_dash};
 use super::scope::{NamingScopeArgs, ServiceArgs, pair};
 use super::watch;
 use crate::explain::{check_source, display_value, table};
@@ -11,6 +10,7 @@ use muster_api::naming::{
     ServiceState,
 };
 use muster_api::views::ListServiceSummaries;
+use muster_command::service_client::{Request, format_pairs, or_dash};
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};

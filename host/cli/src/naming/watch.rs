@@ -1,12 +1,12 @@
 //! `muster service watch`: prints the changes of a service's instances.
 
-use super::client::{ServiceClient, format_pairs};
 use crate::output::{WatchFormat, print_raw};
 use crate::{Failure, eprint_line};
 use muster_api::naming::InstanceState;
 use muster_base::clock::Clock;
 use muster_base::date::format_utc;
 use muster_base::escape;
+use muster_command::service_client::{ServiceClient, format_pairs};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -6,6 +6,7 @@ use muster_api::migration::{
 };
 use muster_base::clock::Clock;
 use muster_config::{ConfigService, PublishError};
+use muster_core::access::{Action, ResourceKind, ResourceRef};
 use muster_core::migration::{ItemRecord, MAX_CHANGE_ITEMS, MAX_LISTED_CONFLICTS, MigrationChange};
 use muster_core::persist::Command;
 use muster_core::persist::outcome::MigrationOutcome;
@@ -70,6 +71,8 @@ async fn digests(call: &Call<'_>, request: ListMigrationDigests) -> Result<Migra
 }
 
 async fn items(call: &Call<'_>, request: ListItemBases) -> Result<ItemBases, ApiError> {
+    // The bases of checks include their passwords.
+    call.authorize_action(Action::Write, ResourceRef::global(ResourceKind::Migration, "items"))?;
     call.app.catch_up().await?;
     Ok(ItemBases {
         bases: call.app.configs.index().migration().items(request.after.as_deref(), MAX_CHANGE_BYTES),

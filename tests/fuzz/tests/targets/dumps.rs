@@ -2,7 +2,7 @@
 
 use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
-use muster_import::{Dump, DumpOptions, Error, Record, Selection};
+use muster_import::source::{Dump, DumpOptions, Error, Record, Selection};
 use std::collections::HashSet;
 use std::fmt::Write;
 use std::path::Path;

@@ -2,11 +2,11 @@
 
 mod plan;
 
-use super::client::ServiceClient;
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, announce_server};
 use crate::{Failure, eprint_line, exit, namespace, print_line, runtime};
 use muster_base::escape;
+use muster_command::service_client::ServiceClient;
 use muster_settings::declaration::{self, DeclaredService};
 use plan::{Action, Change};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Compares a declared service with its current state.
 
-use crate::naming::client::Request;
 use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address};
+use muster_command::service_client::Request;
 use muster_core::facts;
 use muster_core::instance::KEY_WARNING;
 use muster_settings::declaration::{DeclaredInstance, DeclaredService};

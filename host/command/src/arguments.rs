@@ -1,0 +1,55 @@
+//! Argument parsers shared by several commands.
+
+use crate::Failure;
+use muster_core::plugin;
+use muster_settings::parse_duration;
+use serde_json::Value;
+use std::time::Duration;
+
+pub fn deadline(text: &str) -> Result<Duration, String> {
+    parse_duration(text)
+        .filter(|time| !time.is_zero())
+        .ok_or_else(|| "expected a duration such as 500ms or 3s".into())
+}
+
+pub fn parse_host_port(text: &str) -> Option<(String, u16)> {
+    let (address, port) = text.rsplit_once(':')?;
+    let address = address.trim_start_matches('[').trim_end_matches(']');
+    let port = port.parse().ok().filter(|port| *port > 0)?;
+    (!address.is_empty()).then(|| (address.to_owned(), port))
+}
+
+/// Flattens a JSON object into plugin settings. Values other than strings become compact JSON.
+pub fn parse_plugin_settings(text: &str) -> Result<plugin::Settings, Failure> {
+    let value: Value = serde_json::from_str(text)
+        .map_err(|error| Failure::usage(format!("--settings is not valid JSON: {error}")))?;
+    let Value::Object(object) = value else { return Err(Failure::usage("--settings must be a JSON object")) };
+    let flat = |value: Value| match value {
+        Value::String(text) => text,
+        other => other.to_string(),
+    };
+    Ok(object.into_iter().filter(|(key, _)| key != "type").map(|(key, value)| (key, flat(value))).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn target_requires_host_and_port() {
+        assert_eq!(parse_host_port("10.0.0.1:3306"), Some(("10.0.0.1".into(), 3306)));
+        assert_eq!(parse_host_port("[::1]:80"), Some(("::1".into(), 80)));
+        assert_eq!(parse_host_port("db.example:80"), Some(("db.example".into(), 80)));
+        for bad in ["10.0.0.1", ":80", "a:0", "a:x", ""] {
+            assert_eq!(parse_host_port(bad), None, "{bad}");
+        }
+    }
+
+    #[test]
+    fn settings_are_flattened_like_the_api() {
+        let flat = parse_plugin_settings(r#"{"type":"X","a":"b","n":1,"t":true,"o":{"k":[1]}}"#).unwrap();
+        let pairs: Vec<_> = flat.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        assert_eq!(pairs, ["a=b", "n=1", r#"o={"k":[1]}"#, "t=true"]);
+        assert!(parse_plugin_settings("[]").is_err() && parse_plugin_settings("{").is_err());
+    }
+}

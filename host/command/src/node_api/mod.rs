@@ -1,0 +1,283 @@
+//! Client for a node's admin API.
+
+mod request;
+mod response;
+
+pub use request::AdminRequest;
+pub use response::Received;
+
+use crate::identity::{self, CliIdentity};
+use crate::node_error::{NodeError, RequestFailure};
+use crate::{Failure, eprint_line, local_node, print_line};
+use http::header::AUTHORIZATION;
+use http::uri::Builder;
+use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
+use hyper::body::Bytes;
+use muster_api::Route;
+use muster_api::access::{CredentialFiles, GetCredentialFiles};
+use muster_client::{Body, Client, Tls};
+use muster_protocols::http::STALE_HEADER;
+use request::{FORM, REQUEST_TIMEOUT};
+use response::{excerpt, read_envelope, read_text, rejection};
+use std::path::PathBuf;
+use std::sync::{Once, OnceLock};
+use std::time::Duration;
+
+/// Timeout for a request that the node may hold, such as a long poll.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(45);
+/// Timeout for a file upload.
+const UPLOAD_TIMEOUT: Duration = Duration::from_secs(660);
+/// Maximum response size.
+const MAX_RESPONSE_BYTES: usize = 64 << 20;
+/// Context path used when the URL has none.
+const DEFAULT_CONTEXT_PATH: &str = "/nacos";
+
+/// Connection options for a node.
+#[derive(Clone, Debug, clap::Args)]
+pub struct NodeClient {
+    /// URL of the node: `http://HOST:PORT` or `https://HOST:PORT`, plus its http.context-path if that is not
+    /// /nacos (`/.` for none). In the container image, the default follows the node's settings
+    #[arg(
+        long = "server",
+        value_name = "URL",
+        env = "MUSTER_SERVER",
+        default_value = local_node::default_url()
+    )]
+    pub url: Uri,
+    /// Whether to send no credentials.
+    #[arg(skip)]
+    is_anonymous: bool,
+    /// PEM file with the CA certificate, if the node's certificate is not from a public CA
+    #[arg(long = "ca", value_name = "FILE", env = "MUSTER_CA")]
+    ca: Option<PathBuf>,
+    /// PEM file with a client certificate and its key, for mutual TLS
+    #[arg(long = "cert", value_name = "FILE", env = "MUSTER_CERT")]
+    cert: Option<PathBuf>,
+    /// The member whose stored login is used, if it is not this one.
+    #[arg(skip)]
+    login_url: Option<Uri>,
+    /// Created for the first request.
+    #[arg(skip)]
+    http: OnceLock<Client>,
+}
+
+impl NodeClient {
+    /// Returns a client for another member with the same TLS options and login.
+    pub fn with_url(&self, url: Uri) -> Self {
+        Self { url, login_url: Some(self.url.clone()), http: OnceLock::new(), ..self.clone() }
+    }
+
+    /// Returns a client for a foreign server, which must not see this node's credentials.
+    pub fn for_foreign(&self, url: Uri, ca: Option<PathBuf>, cert: Option<PathBuf>) -> Self {
+        Self { ca, cert, is_anonymous: true, ..self.with_url(url) }
+    }
+
+    /// Sends a request and returns its response.
+    pub async fn call<R: Route>(&self, request: &R) -> Result<Received<R::Response>, RequestFailure> {
+        self.send(request, |request| request).await
+    }
+
+    /// Sends a request whose body is `file`. This may take minutes.
+    pub async fn upload<R: Route>(
+        &self,
+        request: &R,
+        content_type: &str,
+        file: Bytes,
+    ) -> Result<Received<R::Response>, RequestFailure> {
+        self.send(request, |request| request.with_body(content_type, file).with_timeout(UPLOAD_TIMEOUT)).await
+    }
+
+    /// Sends a request that `adjust` has changed, for example by adding a header.
+    pub async fn send<R: Route>(
+        &self,
+        request: &R,
+        adjust: impl FnOnce(AdminRequest) -> AdminRequest,
+    ) -> Result<Received<R::Response>, RequestFailure> {
+        let request = adjust(self.encode(request)?);
+        let response = self.fetch(&request).await;
+        response
+            .and_then(|response| Received::read(response, R::OUTPUT))
+            .map_err(|error| self.failure(&request, error))
+    }
+
+    /// Sends a request. Returns `None` if the node reports that the resource does not exist.
+    pub async fn find<R: Route>(&self, request: &R) -> Result<Option<Received<R::Response>>, RequestFailure> {
+        match self.call(request).await {
+            Err(failure) if failure.error.is_not_found() && self.has_routes().await => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Sends a request and streams the response body to `on_chunk`.
+    pub async fn download<R: Route>(
+        &self,
+        request: &R,
+        on_chunk: &mut dyn FnMut(&[u8]) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let request = self.encode(request)?.with_timeout(LONG_POLL_TIMEOUT);
+        let fail = |error| self.failure(&request, error);
+        let mut response = self.exchange(&request).await.map_err(fail)?;
+        if !response.status().is_success() {
+            return Err(fail(rejection(&read_body(response).await.map_err(fail)?)).into());
+        }
+        while let Some(chunk) =
+            response.body_mut().chunk(REQUEST_TIMEOUT).await.map_err(|error| fail(error.into()))?
+        {
+            on_chunk(&chunk)?;
+        }
+        Ok(())
+    }
+
+    fn encode<R: Route>(&self, request: &R) -> Result<AdminRequest, RequestFailure> {
+        let encoded = AdminRequest::encode(request);
+        encoded.map_err(|error| RequestFailure {
+            url: self.url.to_string(),
+            error: Box::new(error),
+            hint: "",
+        })
+    }
+
+    /// Returns whether the context path is right. An unknown route has the same code as a missing resource.
+    async fn has_routes(&self) -> bool {
+        let liveness = AdminRequest::new(Method::GET, "/v3/console/health/liveness");
+        let response = self.fetch(&liveness).await;
+        !response.and_then(|response| read_envelope(&response)).is_err_and(|error| error.is_not_found())
+    }
+
+    /// Posts a form to one of Nacos's v1 routes that holds the request until something changes.
+    pub async fn long_poll(
+        &self,
+        path: &str,
+        form: String,
+        header: (&'static str, String),
+    ) -> Result<(), RequestFailure> {
+        let request = AdminRequest::new(Method::POST, path).with_body(FORM, form.into());
+        let request = request.with_header(header.0, header.1).with_timeout(LONG_POLL_TIMEOUT).read_only();
+        let response = self.fetch(&request).await;
+        response
+            .and_then(|response| read_text(&response).map(drop))
+            .map_err(|error| self.failure(&request, error))
+    }
+
+    /// Sends a `GET` for a path and query, and returns the response as it is, whatever its status.
+    pub async fn get_raw(&self, target: &str) -> Result<Response<Bytes>, RequestFailure> {
+        let request = AdminRequest::new(Method::GET, target);
+        self.fetch(&request).await.map_err(|error| self.failure(&request, error))
+    }
+
+    /// Prints the result `text`, and names the node on a terminal.
+    pub fn print(&self, text: &str) {
+        crate::output::announce_server(&self.url);
+        print_line(text);
+    }
+
+    async fn fetch(&self, request: &AdminRequest) -> Result<Response<Bytes>, NodeError> {
+        read_body(Box::pin(self.exchange(request)).await?).await
+    }
+
+    fn failure(&self, request: &AdminRequest, error: NodeError) -> RequestFailure {
+        let hint = match &error {
+            NodeError::Transport(muster_client::Error::Handshake(_)) if self.ca.is_none() => {
+                "; pass the CA certificate with --ca"
+            }
+            _ if request.is_write && error.is_outcome_unknown() => {
+                "; the change may have been made, so check before you repeat it"
+            }
+            _ => "",
+        };
+        RequestFailure { url: self.url.to_string(), error: Box::new(error), hint }
+    }
+
+    /// Sends a request. If a local node requires authentication, sends it again with the node's key file.
+    async fn exchange(&self, request: &AdminRequest) -> Result<Response<Body>, NodeError> {
+        if self.is_anonymous {
+            return self.send_as(request, &CliIdentity::Anonymous).await;
+        }
+        let identity = CliIdentity::for_server(self.login_url.as_ref().unwrap_or(&self.url));
+        let has_credentials = identity.has_credentials() || request.has_authorization();
+        let response = self.send_as(request, &identity).await?;
+        let is_redacted = response.headers().contains_key(muster_protocols::access::REDACTED_HEADER);
+        let needs_key = is_redacted || response.status() == StatusCode::FORBIDDEN;
+        if !needs_key || has_credentials || !identity::is_local(&self.url) {
+            return Ok(response);
+        }
+        match self.key_identity().await {
+            Ok(Some(identity)) => self.send_as(request, &identity).await,
+            Err(reason) if !is_redacted => {
+                let denial = rejection(&read_body(response).await?);
+                Err(NodeError::Local(format!("{denial} ({reason})")))
+            }
+            Ok(None) | Err(_) => Ok(response),
+        }
+    }
+
+    /// Reads the key file of a local node. Returns `None` if the node does not name the file.
+    async fn key_identity(&self) -> Result<Option<CliIdentity>, NodeError> {
+        let request = AdminRequest::encode(&GetCredentialFiles {})?;
+        let response = read_body(self.send_as(&request, &CliIdentity::Anonymous).await?).await?;
+        let Ok(files) = read_envelope(&response) else { return Ok(None) };
+        let CredentialFiles { key, .. } = serde_json::from_value(files)?;
+        CliIdentity::from_key_file(&key).map(Some).map_err(|failure| NodeError::Local(failure.to_string()))
+    }
+
+    async fn send_as(
+        &self,
+        request: &AdminRequest,
+        identity: &CliIdentity,
+    ) -> Result<Response<Body>, NodeError> {
+        let AdminRequest { method, path, headers, body, timeout, .. } = request;
+        let context = match self.url.path().trim_end_matches('/') {
+            "" => DEFAULT_CONTEXT_PATH,
+            local_node::NO_CONTEXT_PATH => "",
+            context_path => context_path,
+        };
+        let target = format!("{context}{path}");
+        muster_client::address(&self.url)?;
+        let url = Builder::from(self.url.clone()).path_and_query(target.as_str()).build()?;
+        let mut builder = Request::builder().method(method).uri(url);
+        for (name, value) in headers {
+            builder = builder.header(*name, value);
+        }
+        // Proxies reject a request that has this header twice.
+        if !request.has_authorization()
+            && let Some(value) = identity.authorization(method, &target, body)
+        {
+            builder = builder.header(AUTHORIZATION, value);
+        }
+        let response = self.http()?.send(builder.body(body.clone())?, *timeout).await?;
+        warn_if_stale(response.headers());
+        Ok(response)
+    }
+
+    fn http(&self) -> Result<&Client, NodeError> {
+        if let Some(client) = self.http.get() {
+            return Ok(client);
+        }
+        let is_secure = self.url.scheme_str() == Some("https");
+        let tls = is_secure.then(|| Tls::load(self.ca.as_deref(), self.cert.as_deref())).transpose()?;
+        Ok(self.http.get_or_init(|| Client::new(tls)))
+    }
+}
+
+/// Warns once per command, however many requests it makes.
+fn warn_if_stale(headers: &HeaderMap) {
+    static WARNED: Once = Once::new();
+    if let Some(reason) = headers.get(STALE_HEADER) {
+        let reason = excerpt(reason.as_bytes());
+        WARNED.call_once(|| {
+            eprint_line(&format!("muster: warning: this node's data may be out of date: {reason}"))
+        });
+    }
+}
+
+/// Sends a `GET` without credentials, and checks that the response reports success.
+pub async fn probe(client: &Client, url: &str, timeout: Duration) -> Result<(), NodeError> {
+    let response = client.fetch(Request::get(url).body(Bytes::new())?, timeout, MAX_RESPONSE_BYTES).await?;
+    warn_if_stale(response.headers());
+    read_envelope(&response).map(drop)
+}
+
+async fn read_body(response: Response<Body>) -> Result<Response<Bytes>, NodeError> {
+    let (head, body) = response.into_parts();
+    Ok(Response::from_parts(head, body.bytes(MAX_RESPONSE_BYTES).await?))
+}

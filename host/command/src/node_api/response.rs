@@ -1,0 +1,94 @@
+//! Decodes a node's response, or the error that it reports.
+
+use crate::Failure;
+use crate::node_error::NodeError;
+use http::{HeaderMap, Response, StatusCode};
+use hyper::body::Bytes;
+use muster_api::Output;
+use muster_protocols::http::codes::RESOURCE_CONFLICT;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// A response, with the JSON that it was read from.
+#[derive(Debug)]
+pub struct Received<T> {
+    pub data: T,
+    /// For `--output`. It has exactly the keys that the node sent, whatever its release.
+    pub json: Value,
+    pub headers: HeaderMap,
+}
+
+impl<T: DeserializeOwned> Received<T> {
+    pub(super) fn read(response: Response<Bytes>, output: Output) -> Result<Self, NodeError> {
+        let json = match output {
+            Output::Envelope => read_envelope(&response)?,
+            Output::Json | Output::Stream(_) => serde_json::from_slice(read_text(&response)?)?,
+        };
+        Ok(Self { data: T::deserialize(&json)?, json, headers: response.into_parts().0.headers })
+    }
+
+    /// Returns the data with every string escaped, so that a line break in users' text cannot forge a line of output.
+    pub fn escaped(&self) -> Result<T, Failure> {
+        T::deserialize(crate::escaped(&self.json)).map_err(Failure::failed)
+    }
+}
+
+/// Returns the `data` of a response's envelope.
+pub(super) fn read_envelope(response: &Response<Bytes>) -> Result<Value, NodeError> {
+    let mut envelope: Value = serde_json::from_slice(response.body()).unwrap_or_default();
+    // Nacos refuses some requests with HTTP status 200.
+    let is_success = response.status().is_success() && envelope["code"].as_u64().is_none_or(|code| code == 0);
+    envelope.get_mut("data").filter(|_| is_success).map(Value::take).ok_or_else(|| rejection(response))
+}
+
+/// Returns the body of a route that has no envelope, and reports errors as plain text.
+pub(super) fn read_text(response: &Response<Bytes>) -> Result<&[u8], NodeError> {
+    let (status, body) = (response.status(), response.body());
+    if status.is_success() {
+        Ok(body)
+    } else {
+        Err(NodeError::Rejected { status, code: None, message: excerpt(body) })
+    }
+}
+
+/// Codes from this one on are Muster's own, and come with a message for users.
+const FIRST_OWN_CODE: u64 = 60_000;
+
+/// Returns the error that a response reports.
+pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
+    let (status, body) = (response.status(), response.body());
+    let json: Value = serde_json::from_slice(body).unwrap_or_default();
+    let code = json["code"].as_u64();
+    let message = match (json["data"].as_str(), json["message"].as_str()) {
+        (data, message) if status.is_success() && code.is_some_and(|code| code != 0) => {
+            data.or(message).unwrap_or("request rejected").to_owned()
+        }
+        (_, Some(message)) if status == StatusCode::FORBIDDEN && json.get("path").is_some() => {
+            format!("{message}{}", authentication_hint(json["reason"].as_str()))
+        }
+        // Nacos reports a failed compare-and-set with status 500.
+        (Some(data), _) if status.is_client_error() || code == Some(RESOURCE_CONFLICT.number.into()) => {
+            data.to_owned()
+        }
+        (Some(data), _) if code.is_some_and(|code| code >= FIRST_OWN_CODE) => data.to_owned(),
+        (None, Some(message)) if code.is_some() => format!("{message} ({status})"),
+        _ => format!("unexpected response {status}: {}", excerpt(body)),
+    };
+    NodeError::Rejected { status, code, message }
+}
+
+/// Returns what to do about the `reason` of a 403 response.
+fn authentication_hint(reason: Option<&str>) -> &'static str {
+    match reason {
+        Some("unauthenticated") => ": run `muster login`, or set MUSTER_TOKEN",
+        Some("expired") => ": run `muster login` again",
+        Some("forbidden") => {
+            " The user lacks a permission; an administrator can find out which with `muster access check`"
+        }
+        _ => "",
+    }
+}
+
+pub(super) fn excerpt(body: &[u8]) -> String {
+    String::from_utf8_lossy(body).chars().take(300).collect()
+}

@@ -1,0 +1,67 @@
+//! Why a request to a node failed.
+
+use http::StatusCode;
+use muster_client::CertificateError;
+use muster_protocols::http::codes::RESOURCE_NOT_FOUND;
+
+/// A failed request, as the user is told about it.
+#[derive(Debug, thiserror::Error)]
+#[error("{url}: {error}{hint}")]
+pub struct RequestFailure {
+    pub url: String,
+    pub error: Box<NodeError>,
+    pub hint: &'static str,
+}
+
+/// Why a request to a node failed.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeError {
+    /// There is no complete response.
+    #[error(transparent)]
+    Transport(#[from] muster_client::Error),
+    /// The node, or a proxy, responded with an error. `code` is that of the envelope.
+    #[error("{message}")]
+    Rejected { status: StatusCode, code: Option<u64>, message: String },
+    #[error(transparent)]
+    InvalidRequest(#[from] http::Error),
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
+    #[error("unexpected data: {0}; the node may run another release")]
+    Json(#[from] serde_json::Error),
+    /// The key file cannot be read.
+    #[error("{0}")]
+    Local(String),
+}
+
+impl NodeError {
+    /// Returns whether the node may have executed the request.
+    pub fn is_outcome_unknown(&self) -> bool {
+        matches!(self, Self::Transport(error) if error.is_sent())
+            || matches!(self, Self::Json(_))
+            || matches!(
+                self,
+                Self::Rejected { status: StatusCode::BAD_GATEWAY | StatusCode::GATEWAY_TIMEOUT, .. }
+            )
+    }
+
+    /// Returns whether the node lacks the route. Only for routes that report no missing resources.
+    pub fn is_unknown_route(&self) -> bool {
+        matches!(self, Self::Rejected { status, .. } if [404, 405, 501].contains(&status.as_u16()))
+    }
+
+    /// Returns whether the node has refused the credential, or it lacks a permission.
+    pub fn is_denied(&self) -> bool {
+        matches!(self, Self::Rejected { status: StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, .. })
+    }
+
+    /// Returns whether the node has refused the request with `expected`.
+    pub fn has_code(&self, expected: muster_protocols::http::codes::ResultCode) -> bool {
+        matches!(self, Self::Rejected { code, .. } if *code == Some(expected.number.into()))
+    }
+
+    pub fn is_not_found(&self) -> bool {
+        // The client API reports it with status 200.
+        matches!(self, Self::Rejected { status: StatusCode::OK | StatusCode::NOT_FOUND, code, .. }
+            if *code == Some(RESOURCE_NOT_FOUND.number.into()))
+    }
+}

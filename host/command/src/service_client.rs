@@ -1,0 +1,248 @@
+//! Requests about one service.
+
+use crate::Failure;
+use crate::node_api::NodeClient;
+use crate::node_error::RequestFailure;
+use muster_api::Route;
+use muster_api::common::ServiceParams;
+use muster_api::naming::{
+    CreateService, DeleteService, DeregisterInstance, GetServiceState, InstanceParams, InstanceState, Pairs,
+    PatchInstance, ReadConsistency, RegisterInstance, RegistrationParams, RemoveCheck, RemoveOverrides,
+    ServiceSettingsParams, ServiceState, UpdateInstance, UpdateService, UpdateServiceCluster, ValidateCheck,
+};
+use muster_core::ids::ServiceKey;
+use muster_core::naming::OverrideField;
+use muster_core::service::{CheckerSettings, ClusterSettings};
+use serde_json::json;
+
+/// Formats pairs as `a=1 b=2`, or `-` if there are none.
+pub fn format_pairs(pairs: &Pairs) -> String {
+    or_dash(pairs.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
+}
+
+pub fn or_dash(text: String) -> String {
+    if text.is_empty() { "-".into() } else { text }
+}
+
+/// A change to a service, which can be planned before it is sent.
+#[derive(Clone, Debug)]
+pub enum Request {
+    SaveService { state: ServiceState, exists: bool },
+    DeleteService,
+    ReplaceCheck { cluster: String, check: ClusterSettings },
+    RemoveCheck { cluster: String },
+    Register { instance: InstanceState, ephemeral: bool },
+    Update { instance: InstanceState, ephemeral: bool },
+    Deregister { instance: InstanceState, ephemeral: bool },
+    Patch { instance: InstanceState, enabled: Option<bool>, weight: Option<f64>, metadata: Option<Pairs> },
+    RemoveOverrides { instance: InstanceState, fields: Vec<OverrideField> },
+}
+
+impl Request {
+    /// Creates a service, or replaces its threshold, metadata and selector.
+    pub fn save_service(state: &ServiceState, exists: bool) -> Self {
+        Self::SaveService { state: state.clone(), exists }
+    }
+
+    /// Sets the check of a service cluster, and keeps the metadata that the cluster has in `state`.
+    pub fn set_check(state: &ServiceState, cluster: &str, check: &ClusterSettings) -> Self {
+        let metadata = state.check(cluster).map(|current| current.metadata.clone()).unwrap_or_default();
+        Self::replace_check(
+            cluster,
+            &ClusterSettings { metadata: metadata.iter().collect(), ..check.clone() },
+        )
+    }
+
+    /// Sets the check and the metadata of a service cluster.
+    pub fn replace_check(cluster: &str, check: &ClusterSettings) -> Self {
+        Self::ReplaceCheck { cluster: cluster.to_owned(), check: check.clone() }
+    }
+
+    pub fn remove_check(cluster: &str) -> Self {
+        Self::RemoveCheck { cluster: cluster.to_owned() }
+    }
+
+    pub fn register(instance: &InstanceState, ephemeral: bool) -> Self {
+        Self::Register { instance: instance.clone(), ephemeral }
+    }
+
+    /// Overrides all values of an instance, which need not be registered.
+    pub fn update(instance: &InstanceState, ephemeral: bool) -> Self {
+        Self::Update { instance: instance.clone(), ephemeral }
+    }
+
+    pub fn deregister(instance: &InstanceState, ephemeral: bool) -> Self {
+        Self::Deregister { instance: instance.clone(), ephemeral }
+    }
+
+    /// Overrides the given values of an instance.
+    pub fn patch(
+        instance: &InstanceState,
+        enabled: Option<bool>,
+        weight: Option<f64>,
+        metadata: Option<&Pairs>,
+    ) -> Self {
+        Self::Patch { instance: instance.clone(), enabled, weight, metadata: metadata.cloned() }
+    }
+
+    pub fn remove_overrides(instance: &InstanceState, fields: &[OverrideField]) -> Self {
+        Self::RemoveOverrides { instance: instance.clone(), fields: fields.to_vec() }
+    }
+}
+
+fn checker_json(checker: &CheckerSettings) -> String {
+    let mut fields = checker.settings.clone();
+    fields.insert("type".into(), checker.kind.clone());
+    json!(fields).to_string()
+}
+
+/// Sends requests about one service.
+#[derive(Debug)]
+pub struct ServiceClient<'a> {
+    pub server: &'a NodeClient,
+    pub key: ServiceKey,
+}
+
+impl ServiceClient<'_> {
+    /// Returns the name, with its group and namespace unless they are the defaults.
+    pub fn label(&self) -> String {
+        let (name, group, namespace) = (self.key.name(), self.key.group(), self.key.namespace());
+        if self.key == ServiceKey::new("", "", name) {
+            return name.to_owned();
+        }
+        format!("{name} (group {group}, namespace {namespace})")
+    }
+
+    pub async fn send(&self, request: &Request) -> Result<(), RequestFailure> {
+        let service = self.service();
+        match request {
+            Request::SaveService { state, exists } => {
+                let settings = ServiceSettingsParams {
+                    service,
+                    protect_threshold: Some(state.protect_threshold),
+                    metadata: Some(json!(state.metadata).to_string()),
+                    selector: Some(json!(state.selector).to_string()),
+                    ephemeral: Some(state.ephemeral),
+                };
+                if *exists {
+                    self.write(UpdateService { settings, expected_version: None }).await
+                } else {
+                    self.write(CreateService { settings }).await
+                }
+            }
+            Request::DeleteService => self.write(DeleteService { service }).await,
+            Request::ReplaceCheck { cluster, check } => {
+                let request = UpdateServiceCluster {
+                    service,
+                    cluster_name: cluster.clone(),
+                    check_port: check.check_port,
+                    use_instance_port4_check: check.use_instance_port,
+                    health_checker: checker_json(&check.checker),
+                    metadata: Some(json!(check.metadata).to_string()),
+                    expected_version: None,
+                };
+                self.write(request).await
+            }
+            Request::RemoveCheck { cluster } => {
+                self.write(RemoveCheck { service, cluster_name: Some(cluster.clone()) }).await
+            }
+            Request::Register { instance, ephemeral } => {
+                self.write(RegisterInstance { registration: self.registration(instance, *ephemeral) }).await
+            }
+            Request::Update { instance, ephemeral } => {
+                self.write(UpdateInstance { registration: self.registration(instance, *ephemeral) }).await
+            }
+            Request::Deregister { instance, ephemeral } => {
+                self.write(DeregisterInstance {
+                    instance: self.instance(instance),
+                    ephemeral: Some(*ephemeral),
+                })
+                .await
+            }
+            &Request::Patch { ref instance, enabled, weight, ref metadata } => {
+                let instance = self.instance(instance);
+                let metadata = metadata.as_ref().map(|metadata| json!(metadata).to_string());
+                self.write(PatchInstance { instance, ephemeral: None, weight, enabled, metadata }).await
+            }
+            Request::RemoveOverrides { instance, fields } => {
+                let fields = fields.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(",");
+                self.write(RemoveOverrides { instance: self.instance(instance), fields: Some(fields) }).await
+            }
+        }
+    }
+
+    async fn write(&self, request: impl Route) -> Result<(), RequestFailure> {
+        self.server.call(&request).await.map(drop)
+    }
+
+    fn service(&self) -> ServiceParams {
+        ServiceParams {
+            namespace_id: Some(self.key.namespace().to_owned()),
+            group_name: Some(self.key.group().to_owned()),
+            service_name: self.key.name().to_owned(),
+        }
+    }
+
+    pub fn instance(&self, instance: &InstanceState) -> InstanceParams {
+        let cluster_name = Some(instance.cluster_name.clone());
+        InstanceParams { service: self.service(), ip: instance.ip.clone(), port: instance.port, cluster_name }
+    }
+
+    pub fn registration(&self, instance: &InstanceState, ephemeral: bool) -> RegistrationParams {
+        RegistrationParams {
+            instance: self.instance(instance),
+            ephemeral: Some(ephemeral),
+            weight: Some(instance.values.weight),
+            healthy: Some(instance.healthy),
+            enabled: Some(instance.values.enabled),
+            metadata: Some(json!(instance.values.metadata).to_string()),
+        }
+    }
+
+    async fn fetch(&self, options: GetServiceState) -> Result<Option<ServiceState>, RequestFailure> {
+        Ok(self.server.call(&GetServiceState { service: self.service(), ..options }).await?.data)
+    }
+
+    /// Returns this node's view of the service, or `None` if it does not exist.
+    pub async fn state(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        self.fetch(GetServiceState::default()).await
+    }
+
+    /// Returns a state to base a write on: it includes every acknowledged write.
+    pub async fn current_state(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        let consistency = Some(ReadConsistency::Strong);
+        self.fetch(GetServiceState { consistency, registered: true, ..GetServiceState::default() }).await
+    }
+
+    /// Like [`Self::state`], with the overrides of each instance.
+    pub async fn state_with_overrides(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        self.fetch(GetServiceState { overrides: true, ..GetServiceState::default() }).await
+    }
+
+    /// Like [`Self::state_with_overrides`], but includes every acknowledged write.
+    pub async fn current_state_with_overrides(&self) -> Result<Option<ServiceState>, RequestFailure> {
+        let consistency = Some(ReadConsistency::Strong);
+        self.fetch(GetServiceState { consistency, overrides: true, ..GetServiceState::default() }).await
+    }
+
+    /// Turns a missing service into an error.
+    pub fn existing(&self, state: Option<ServiceState>) -> Result<ServiceState, Failure> {
+        state.ok_or_else(|| {
+            let (name, group, namespace) = (self.key.name(), self.key.group(), self.key.namespace());
+            Failure::failed(format!(
+                "there is no service {name} in group {group} of namespace {namespace}; see `muster service list`"
+            ))
+        })
+    }
+
+    /// Has the node validate a checker, and returns whether it equals the stored one.
+    pub async fn validate_check(
+        &self,
+        cluster: &str,
+        checker: &CheckerSettings,
+    ) -> Result<bool, RequestFailure> {
+        let (service, cluster_name) = (self.service(), Some(cluster.to_owned()));
+        let request = ValidateCheck { service, cluster_name, health_checker: checker_json(checker) };
+        Ok(self.server.call(&request).await?.data.stored)
+    }
+}

@@ -1,0 +1,439 @@
+//! Decides what to write to Nacos for one address of one service. No I/O.
+//!
+//! The rules follow from Nacos's behaviour:
+//! - It lists a gRPC registration and an HTTP one side by side, so a copy must go when its provider arrives.
+//! - All HTTP registrations of an address are one, so a write for the copy would hit a 1.x provider that has replaced it.
+//! - Its console stores all metadata of an edited copy as an operator's, so the provider has the mark when it returns.
+//! - What its operators have set for an address applies to the copy too, and can be replaced but not removed.
+//! - Its lists lag half a second behind; its table of clients does not.
+
+use crate::source::{Instance, Publishers};
+use muster_core::Millis;
+use muster_core::instance::{
+    BEAT_INTERVAL, KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_COPY, KEY_DELETE_TIMEOUT,
+};
+
+/// Time after its last heartbeat at which Nacos removes a copy, like a seed on Muster. Nacos drops any client after 180 s.
+const COPY_TTL: Millis = Millis::from_secs(120);
+const RENEWAL_INTERVAL: Millis = Millis::from_secs(30);
+/// Time after which Nacos's lists show a write: twice its push delay.
+const LIST_LAG: Millis = Millis::from_secs(1);
+/// Maximum wait for a pause in the requests of an HTTP client, which may serve many services.
+const MAX_PAUSE_WAIT: Millis = Millis::from_secs(3);
+/// Duration of close polling for a provider that both sides list. Nacos detects a departure within 20 s.
+const HANDOVER_TIME: Millis = Millis::from_secs(20);
+/// A heartbeat that is this late will not come.
+const BEAT_TOLERANCE: Millis = Millis::from_secs(3);
+/// Time after a write from which other values in a list are surely an operator's, also in a cluster that lags.
+const READ_BACK_DELAY: Millis = Millis::from_secs(4);
+const RETRY_DELAY: Millis = Millis::from_secs(5);
+
+/// Muster's state for one address.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) enum Presence {
+    Registered(Instance),
+    /// Its connection has just ended.
+    Departed,
+    Gone,
+    /// Muster has just started.
+    #[default]
+    Unknown,
+}
+
+/// Nacos's state for one address.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Listed {
+    /// The copy that this cluster has made.
+    pub copy: Option<Instance>,
+    /// Any other instance.
+    pub real: Option<Instance>,
+}
+
+/// A request to Nacos.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Write {
+    /// Registers or replaces the copy.
+    Copy(Instance),
+    /// Replaces the copy with an unmarked instance, because its provider sends heartbeats for it.
+    Release(Instance),
+    /// Replaces the operators' values that hide those of the copy.
+    Repair(Instance),
+    Remove(Instance),
+    Beat(Instance),
+}
+
+/// The next step for an address.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Need {
+    /// Read Nacos afresh, and call [`Slot::decide`].
+    Inspection,
+    Beat(Instance),
+}
+
+/// A fresh reading of Nacos: first the list, then the clients.
+pub(crate) struct Inspection {
+    pub started: Millis,
+    pub listed: Listed,
+    /// `None` if this version does not show them.
+    pub publishers: Option<Publishers>,
+    pub finished: Millis,
+}
+
+/// Returns the copy of `instance` for the cluster with the id `owner`.
+pub(super) fn copy_of(instance: &Instance, owner: &str) -> Instance {
+    let (mut copy, ttl) = (instance.clone(), COPY_TTL.0.to_string());
+    // Nacos refuses an interval above the timeouts.
+    copy.metadata.remove(KEY_BEAT_INTERVAL);
+    let marks = [(KEY_COPY, owner), (KEY_BEAT_TIMEOUT, &ttl), (KEY_DELETE_TIMEOUT, &ttl)];
+    copy.metadata.extend(marks.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    copy
+}
+
+/// The state of one address of one service.
+#[derive(Debug, Default)]
+pub(crate) struct Slot {
+    presence: Presence,
+    /// When the provider appeared on Muster.
+    arrived: Millis,
+    listed: Listed,
+    /// The copy as it was sent. Nacos lists it with its operators' values on top.
+    written: Option<Instance>,
+    /// Readings that began before this time may lack the last write.
+    settles: Millis,
+    renew_at: Millis,
+    /// Readings from this time on show whether operators' values hide the last write.
+    read_back_at: Millis,
+    /// When such values were last replaced since the last write, and whether they ever were.
+    repaired: Option<Millis>,
+    has_overrides: bool,
+    /// The earliest time of the next inspection.
+    pub(super) inspect_at: Millis,
+    /// The HTTP client's time of last activity, and when that value was first seen.
+    activity: Option<(Option<u64>, Millis)>,
+    waiting_since: Option<Millis>,
+    /// Whether the real instance in Nacos was seen to be a connection's.
+    had_connection: bool,
+    /// Whether the address was last seen to have only a connection, so that no copy can be there.
+    has_only_connection: bool,
+    /// Why the last request failed.
+    pub(super) failure: Option<String>,
+}
+
+impl Slot {
+    pub(super) fn presence(&self) -> &Presence {
+        &self.presence
+    }
+
+    pub(super) fn set_presence(&mut self, presence: Presence, now: Millis) {
+        if presence == self.presence {
+            return;
+        }
+        if !matches!(self.presence, Presence::Registered(_)) {
+            self.arrived = now;
+        }
+        (self.presence, self.waiting_since) = (presence, None);
+    }
+
+    /// Takes a reading of Nacos that began at `started`.
+    pub(super) fn set_listed(&mut self, listed: Listed, started: Millis) {
+        if started >= self.settles {
+            self.written.take_if(|_| listed.copy.is_none());
+            (self.listed, self.settles) = (listed, started);
+        }
+    }
+
+    /// Returns whether nothing is left to do or to remember.
+    pub(super) fn is_unused(&self, now: Millis) -> bool {
+        let is_absent = matches!(self.presence, Presence::Gone | Presence::Unknown);
+        is_absent && self.listed.copy.is_none() && now >= self.settles
+    }
+
+    /// Returns whether Nacos lacks an instance that Muster has.
+    pub(super) fn is_missing(&self) -> bool {
+        matches!(self.presence, Presence::Registered(_)) && self.listed == Listed::default()
+    }
+
+    /// Returns the provider that Nacos lists with the marks of its former copy, without them.
+    pub(super) fn mislabelled(&self) -> Option<Instance> {
+        let mut provider =
+            self.listed.copy.clone().filter(|_| self.has_only_connection && self.listed.real.is_none())?;
+        provider
+            .metadata
+            .retain(|key, _| ![KEY_COPY, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT].contains(&key.as_str()));
+        Some(provider)
+    }
+
+    /// Returns whether Nacos shows other values than were written.
+    pub(super) fn is_overridden(&self) -> bool {
+        self.written.as_ref().zip(self.listed.copy.as_ref()).is_some_and(|(written, listed)| {
+            self.settles >= self.read_back_at
+                && (written.weight, written.enabled, &written.metadata)
+                    != (listed.weight, listed.enabled, &listed.metadata)
+        })
+    }
+
+    fn needs_repair(&self, now: Millis) -> bool {
+        self.is_overridden() && self.repaired.is_none_or(|at| now.since(at) >= RENEWAL_INTERVAL)
+    }
+
+    /// Returns whether the listed `copy` must be registered again.
+    fn is_outdated(&self, copy: &Instance, wanted: &Instance, now: Millis) -> bool {
+        // A heartbeat would make an unhealthy copy healthy, so a registration renews it.
+        self.written.as_ref().unwrap_or(copy) != wanted
+            || copy.healthy != wanted.healthy
+            || (!wanted.healthy && now >= self.renew_at)
+    }
+
+    pub(super) fn need(&self, owner: &str, now: Millis) -> Option<Need> {
+        let needs_inspection = self.mislabelled().is_some()
+            || match (&self.presence, &self.listed.copy, &self.listed.real) {
+                (_, Some(_), Some(_))
+                | (Presence::Departed | Presence::Gone, Some(_), None)
+                | (Presence::Registered(_), None, None) => true,
+                (Presence::Registered(wanted), None, Some(real)) => {
+                    now.since(self.arrived) < HANDOVER_TIME || (wanted.healthy && !real.healthy)
+                }
+                (Presence::Registered(wanted), Some(copy), None) => {
+                    self.is_outdated(copy, &copy_of(wanted, owner), now) || self.needs_repair(now)
+                }
+                (Presence::Unknown, Some(_), None) | (_, None, _) => false,
+            };
+        if needs_inspection {
+            return (now >= self.inspect_at.max(self.settles)).then_some(Need::Inspection);
+        }
+        self.due_beat(now).map(Need::Beat)
+    }
+
+    pub(super) fn due_beat(&self, now: Millis) -> Option<Instance> {
+        self.listed.copy.as_ref().filter(|copy| copy.healthy && now >= self.renew_at).cloned()
+    }
+
+    /// Returns the write that an inspection calls for.
+    pub(super) fn decide(&mut self, owner: &str, inspection: Inspection) -> Option<Write> {
+        let Inspection { started: now, listed, publishers, finished } = inspection;
+        self.set_listed(listed, now);
+        self.failure = None;
+        let Publishers { has_connection, has_http, http_updated } = publishers.unwrap_or_default();
+        self.has_only_connection = has_connection && !has_http;
+        let has_copy = self.listed.copy.is_some() && !self.has_only_connection;
+        let is_watched = has_copy || now.since(self.arrived) < HANDOVER_TIME;
+        self.inspect_at = if is_watched { now } else { now + RETRY_DELAY };
+        let activity = self.activity.filter(|(known, _)| *known == http_updated);
+        let pause = now.since(self.activity.insert(activity.unwrap_or((http_updated, finished))).1);
+        let had_connection = std::mem::replace(&mut self.had_connection, has_connection);
+        match (&self.presence, &self.listed.copy, &self.listed.real) {
+            _ if self.has_only_connection => None,
+            (_, Some(copy), real) if has_connection || real.is_some() => Some(Write::Remove(copy.clone())),
+            _ if has_connection => None,
+            (Presence::Registered(wanted), None, None) => {
+                (!has_http).then(|| Write::Copy(copy_of(wanted, owner)))
+            }
+            (Presence::Registered(wanted), None, Some(real)) => {
+                let interval = real.metadata.get(KEY_BEAT_INTERVAL).and_then(|text| text.parse::<u32>().ok());
+                let limit = interval.map_or(BEAT_INTERVAL, |millis| Millis(millis.into())) + BEAT_TOLERANCE;
+                let is_silent = !real.healthy || (http_updated.is_some() && pause >= limit);
+                let has_left = if has_http {
+                    is_silent && wanted.healthy && !real.metadata.contains_key(KEY_COPY)
+                } else {
+                    had_connection
+                };
+                has_left.then(|| Write::Copy(copy_of(wanted, owner)))
+            }
+            (Presence::Departed | Presence::Unknown, ..) | (Presence::Gone, None, _) => None,
+            // The list shows what the HTTP client has only if that client has been idle for a moment.
+            _ if pause < LIST_LAG && now.since(*self.waiting_since.get_or_insert(now)) < MAX_PAUSE_WAIT => {
+                None
+            }
+            (Presence::Gone, Some(copy), _) => Some(Write::Remove(copy.clone())),
+            (Presence::Registered(wanted), Some(copy), _) => {
+                let was_revived =
+                    copy.healthy && self.written.as_ref().is_some_and(|written| !written.healthy);
+                if was_revived && !wanted.healthy {
+                    return Some(Write::Release(Instance { healthy: true, ..wanted.clone() }));
+                }
+                let wanted = copy_of(wanted, owner);
+                if self.is_outdated(copy, &wanted, now) {
+                    return Some(Write::Copy(wanted));
+                }
+                // Set here, so that a repair that fails does not keep the copy from its heartbeats.
+                self.needs_repair(now).then(|| {
+                    self.repaired = Some(now);
+                    Write::Repair(wanted)
+                })
+            }
+        }
+    }
+
+    /// Records a write that Nacos has accepted. `exists` is false if a heartbeat found no instance.
+    pub(super) fn record(&mut self, write: Write, exists: bool, now: Millis) {
+        if !matches!(write, Write::Repair(_)) {
+            self.renew_at = now + RENEWAL_INTERVAL;
+        }
+        self.failure = None;
+        match write {
+            Write::Repair(_) => self.has_overrides = true,
+            Write::Beat(_) if exists => return,
+            Write::Copy(copy) => {
+                (self.read_back_at, self.repaired) =
+                    (if self.has_overrides { now } else { now + READ_BACK_DELAY }, None);
+                self.listed = Listed { copy: Some(copy.clone()), real: None };
+                (self.written, self.has_only_connection) = (Some(copy), false);
+            }
+            Write::Release(real) => {
+                (self.listed, self.written) = (Listed { copy: None, real: Some(real) }, None)
+            }
+            Write::Remove(_) | Write::Beat(_) => (self.listed.copy, self.written) = (None, None),
+        }
+        (self.settles, self.waiting_since) = (now + LIST_LAG, None);
+    }
+
+    pub(super) fn record_failure(&mut self, reason: String, now: Millis) {
+        (self.inspect_at, self.renew_at) = (now + RETRY_DELAY, now + RETRY_DELAY);
+        self.failure = Some(reason);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::source::ServiceName;
+
+    const OWNER: &str = "cluster-1";
+    const NOBODY: Publishers = Publishers { has_connection: false, has_http: false, http_updated: None };
+    const CONNECTION: Publishers = Publishers { has_connection: true, ..NOBODY };
+
+    fn http(updated: u64) -> Publishers {
+        Publishers { has_http: true, http_updated: Some(updated), ..NOBODY }
+    }
+
+    fn real(healthy: bool) -> Instance {
+        Instance {
+            service: ServiceName { namespace: "public".into(), group: "G".into(), name: "web".into() },
+            cluster: "east".into(),
+            ip: "127.0.0.1".into(),
+            port: 80,
+            weight: 2.0,
+            healthy,
+            enabled: true,
+            ephemeral: true,
+            metadata: [("zone".into(), "a".into())].into(),
+        }
+    }
+
+    fn copy(healthy: bool) -> Instance {
+        copy_of(&real(healthy), OWNER)
+    }
+
+    fn listing(instance: Instance) -> Listed {
+        if instance.metadata.contains_key(KEY_COPY) {
+            Listed { copy: Some(instance), real: None }
+        } else {
+            Listed { copy: None, real: Some(instance) }
+        }
+    }
+
+    fn slot(presence: Presence, listed: Listed) -> Slot {
+        Slot { presence, listed, ..Slot::default() }
+    }
+
+    /// Inspects the slot, which must need it, and records the write.
+    fn inspect(slot: &mut Slot, second: u64, listed: Listed, publishers: Publishers) -> Option<Write> {
+        let now = Millis::from_secs(second);
+        assert_eq!(slot.need(OWNER, now), Some(Need::Inspection));
+        let write = slot
+            .decide(OWNER, Inspection { started: now, listed, publishers: Some(publishers), finished: now });
+        write.inspect(|write| slot.record(write.clone(), true, now))
+    }
+
+    #[test]
+    fn copy_is_written_once_renewed_rarely_and_restored_when_nacos_loses_it() {
+        let mut slot = slot(Presence::Registered(real(true)), Listed::default());
+        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Copy(copy(true))));
+        slot.set_listed(Listed::default(), Millis(400));
+        assert_eq!(slot.need(OWNER, Millis(29_999)), None, "a reading that lacks the write is ignored");
+        assert_eq!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(copy(true))));
+        slot.record(Write::Beat(copy(true)), false, Millis(30_000));
+        assert_eq!(inspect(&mut slot, 31, Listed::default(), NOBODY), Some(Write::Copy(copy(true))));
+    }
+
+    #[test]
+    fn values_of_an_operator_in_nacos_are_replaced_but_a_lagging_list_is_not_taken_for_them() {
+        let mut slot = slot(Presence::Registered(real(true)), Listed::default());
+        inspect(&mut slot, 0, Listed::default(), NOBODY);
+        let drained = || listing(Instance { enabled: false, ..copy(true) });
+        slot.set_listed(drained(), Millis(2_000));
+        assert!(!slot.is_overridden() && slot.need(OWNER, Millis(5_000)).is_none());
+        slot.set_listed(drained(), Millis(5_000));
+        assert_eq!(inspect(&mut slot, 5, drained(), http(1)), None);
+        assert_eq!(inspect(&mut slot, 6, drained(), http(1)), Some(Write::Repair(copy(true))));
+        assert!(slot.is_overridden(), "until Nacos shows it");
+        assert!(matches!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(_))), "a repair is no heartbeat");
+    }
+
+    #[test]
+    fn existing_copy_is_adopted_and_kept_while_muster_does_not_know() {
+        for presence in [Presence::Registered(real(true)), Presence::Unknown] {
+            assert_eq!(
+                slot(presence, listing(copy(true))).need(OWNER, Millis(0)),
+                Some(Need::Beat(copy(true)))
+            );
+        }
+    }
+
+    #[test]
+    fn copy_takes_turns_with_a_connection() {
+        let mut slot = slot(Presence::Registered(real(true)), Listed::default());
+        assert_eq!(inspect(&mut slot, 0, listing(real(true)), CONNECTION), None);
+        // The list lags behind the clients, in both directions.
+        assert_eq!(inspect(&mut slot, 1, listing(real(true)), NOBODY), Some(Write::Copy(copy(true))));
+        slot.set_presence(Presence::Departed, Millis(5_000));
+        assert_eq!(inspect(&mut slot, 5, listing(copy(true)), http(1)), None);
+        assert_eq!(inspect(&mut slot, 9, listing(copy(true)), http(1)), None);
+        let both = Publishers { has_connection: true, ..http(1) };
+        assert_eq!(inspect(&mut slot, 10, listing(copy(true)), both), Some(Write::Remove(copy(true))));
+    }
+
+    #[test]
+    fn provider_that_has_the_mark_of_its_edited_copy_is_recognized() {
+        let mut slot = slot(Presence::Gone, listing(copy(true)));
+        assert_eq!(slot.mislabelled(), None);
+        assert_eq!(inspect(&mut slot, 60, listing(copy(true)), CONNECTION), None);
+        assert_eq!((slot.mislabelled(), slot.need(OWNER, Millis(61_000))), (Some(real(true)), None));
+        slot.set_listed(Listed::default(), Millis(62_000));
+        assert!(slot.mislabelled().is_none() && slot.is_unused(Millis(62_000)));
+    }
+
+    #[test]
+    fn removal_spares_an_http_provider_that_has_replaced_the_copy() {
+        let mut moved = slot(Presence::Gone, listing(copy(true)));
+        assert_eq!(inspect(&mut moved, 0, listing(copy(true)), http(1)), None);
+        assert_eq!(inspect(&mut moved, 1, listing(copy(true)), http(2)), None);
+        assert_eq!(inspect(&mut moved, 2, listing(real(true)), http(2)), None);
+        assert!(moved.is_unused(Millis(2_000)));
+
+        let mut stopped = slot(Presence::Gone, listing(copy(true)));
+        assert_eq!(inspect(&mut stopped, 0, listing(copy(true)), http(1)), None);
+        assert_eq!(inspect(&mut stopped, 1, listing(copy(true)), http(1)), Some(Write::Remove(copy(true))));
+    }
+
+    #[test]
+    fn http_provider_is_replaced_only_after_its_heartbeats_stop() {
+        let mut slot = slot(Presence::Registered(real(true)), Listed::default());
+        assert_eq!(inspect(&mut slot, 0, Listed::default(), http(1)), None);
+        for (second, updated) in [(5, 2), (10, 3), (17, 3)] {
+            assert_eq!(inspect(&mut slot, second, listing(real(true)), http(updated)), None);
+        }
+        assert_eq!(inspect(&mut slot, 18, listing(real(true)), http(3)), Some(Write::Copy(copy(true))));
+    }
+
+    #[test]
+    fn unhealthy_copy_gets_no_heartbeat_and_is_released_to_a_provider_that_sends_one() {
+        let mut slot = slot(Presence::Registered(real(false)), Listed::default());
+        assert_eq!(inspect(&mut slot, 0, Listed::default(), NOBODY), Some(Write::Copy(copy(false))));
+        assert_eq!(inspect(&mut slot, 30, listing(copy(false)), http(1)), None);
+        assert_eq!(inspect(&mut slot, 31, listing(copy(false)), http(1)), Some(Write::Copy(copy(false))));
+        slot.set_listed(listing(copy(true)), Millis(35_000));
+        assert_eq!(inspect(&mut slot, 35, listing(copy(true)), http(2)), None);
+        assert_eq!(inspect(&mut slot, 36, listing(copy(true)), http(2)), Some(Write::Release(real(true))));
+    }
+}

@@ -1,0 +1,172 @@
+//! Copies changed namespaces, users, roles and permissions from the source, by a comparison with their bases.
+
+use super::{Follower, Lane, Stop};
+use crate::bases;
+use crate::entry::{Entry, EntryId, Seen};
+use crate::plan::lacks_holder;
+use crate::report::reason;
+use crate::source::{Error, Record, Selection, Source};
+use crate::target::{Batcher, Mode};
+use muster_core::import::{ImportResult, ImportStatus};
+use std::collections::{BTreeMap, BTreeSet};
+
+const NOT_FOLLOWED: &str = "accounts do not follow Nacos while Muster is the writable side";
+
+/// The state of the copy.
+#[derive(Default)]
+pub(super) struct Accounts {
+    /// The items that both sides have had. `None` until the first comparison, if that is not known.
+    bases: Option<BTreeSet<EntryId>>,
+    /// Whether the next round compares both sides.
+    pub is_due: bool,
+    found: Found,
+}
+
+/// The result of a comparison.
+#[derive(Default)]
+struct Found {
+    left_out: Vec<String>,
+    differences: Vec<String>,
+}
+
+impl Accounts {
+    pub(super) fn new(bases: Option<BTreeSet<EntryId>>) -> Self {
+        Self { bases, ..Self::default() }
+    }
+}
+
+impl Follower<'_> {
+    /// Compares both sides if that is due, and reports what differs. Unless `is_following`, it writes only namespaces.
+    pub(super) async fn copy_accounts(
+        &self,
+        accounts: &mut Accounts,
+        is_following: bool,
+    ) -> Result<(), Stop> {
+        if accounts.is_due {
+            accounts.found = self.compare_accounts(&mut accounts.bases, is_following).await?;
+            accounts.is_due = false;
+        }
+        if let Some((lease, ids)) = self.lease.zip(accounts.bases.as_ref()) {
+            bases::store_accounts(lease, ids).await?;
+        }
+        accounts.found.left_out.iter().for_each(|item| self.leave_out(Lane::Configs, item.clone()));
+        accounts.found.differences.iter().for_each(|item| self.list_difference(Lane::Configs, item.clone()));
+        Ok(())
+    }
+
+    async fn compare_accounts(
+        &self,
+        bases: &mut Option<BTreeSet<EntryId>>,
+        is_following: bool,
+    ) -> Result<Found, Stop> {
+        let (mut listed, left_out) = self.accept(self.read_accounts().await).await?;
+        let is_selected = |id: &EntryId| match id {
+            EntryId::Namespace(id) => self.selection.has_namespace(id),
+            _ => self.selection.access,
+        };
+        let mut absent: Vec<_> = bases
+            .iter()
+            .flatten()
+            .filter(|id| is_selected(id) && !listed.contains_key(id))
+            .cloned()
+            .collect();
+        // Paging can miss an item, so a deletion needs a second listing.
+        if !absent.is_empty() {
+            listed.extend(self.accept(self.read_accounts().await).await?.0);
+            absent.retain(|id| !listed.contains_key(id));
+        }
+        let held = |id: &EntryId| if let EntryId::Role(_, role) = id { Some(role.clone()) } else { None };
+        let roles: BTreeSet<_> = listed.keys().filter_map(held).collect();
+        let compared = Batcher::new(self.server, Mode::Compare).send_all(listed.into_values()).await?;
+        // Without bases, whatever Muster lacks may have been removed there.
+        let missing = compared.iter().filter(|(_, result)| result.status == ImportStatus::New);
+        let bases = bases.get_or_insert_with(|| missing.map(|(entry, _)| entry.id.clone()).collect());
+        let (mut found, mut equal) = (Found { left_out, differences: Vec::new() }, BTreeMap::new());
+        for (entry, result) in compared {
+            // On Muster, a role loses its permissions with its last user. They are copied anew if Nacos assigns it
+            // again, except for those that were revoked on Muster.
+            if matches!(&entry.id, EntryId::Permission(role, ..) if !roles.contains(role))
+                && result.status == ImportStatus::Unchanged
+            {
+                bases.remove(&entry.id);
+            }
+            if lacks_holder(&entry.id, &equal).is_some() {
+                continue;
+            }
+            if bases::is_existing_user(&entry.id, &result) {
+                bases.insert(entry.id.clone());
+            }
+            if result.status == ImportStatus::New && bases.contains(&entry.id) {
+                found.differences.push(format!(
+                    "{} is in Nacos, but was removed on Muster or never copied",
+                    entry.id.label()
+                ));
+            } else if self.settle_account(&entry, result, false, is_following, &mut found).await? {
+                bases.insert(entry.id.clone());
+                equal.insert(entry.id.clone(), Seen::new(&entry, true));
+            }
+        }
+        if let Some(lease) = self.lease.filter(|_| !absent.is_empty()) {
+            // Afterwards, a successor could not tell the permissions that go with a user from revoked ones.
+            bases::store_accounts(lease, bases).await?;
+        }
+        for id in absent.iter().rev() {
+            let mut is_gone = true;
+            for (entry, result) in Batcher::new(self.server, Mode::Compare).send_all(id.deletion()).await? {
+                is_gone = self.settle_account(&entry, result, true, is_following, &mut found).await?;
+            }
+            if is_gone {
+                bases.remove(id);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Writes `entry` if the `result` of its comparison calls for that. Returns whether both sides are equal then.
+    async fn settle_account(
+        &self,
+        entry: &Entry,
+        mut result: ImportResult,
+        is_deletion: bool,
+        is_following: bool,
+        found: &mut Found,
+    ) -> Result<bool, Stop> {
+        let label = entry.id.label();
+        let state = if is_deletion { "was removed in Nacos, but not on Muster" } else { "differs" };
+        if result.status.is_written(false) {
+            if !is_following && entry.id.is_access() {
+                found.differences.push(format!("{label} {state}: {NOT_FOLLOWED}"));
+                return Ok(false);
+            }
+            if let Some((_, written)) =
+                Batcher::new(self.server, Mode::Write).send_all([entry.clone()]).await?.pop()
+            {
+                result = written;
+            }
+        }
+        if result.status == ImportStatus::Conflicting {
+            let state = if is_deletion { state } else { "is not copied" };
+            found.differences.push(format!("{label} {state}: {}", reason(&result)));
+            return Ok(false);
+        }
+        found.left_out.extend(self.report_change(&label, &result, is_deletion));
+        Ok(result.status != ImportStatus::Refused)
+    }
+
+    /// Returns the items of the source, and those that it does not reveal.
+    async fn read_accounts(&self) -> Result<(BTreeMap<EntryId, Entry>, Vec<String>), Error> {
+        let selection =
+            Selection { configs: false, naming: false, history_since: None, ..self.selection.clone() };
+        let mut records = Source::Server(self.source.clone()).read(selection);
+        let (mut listed, mut losses) = (BTreeMap::new(), Vec::new());
+        while let Some(record) = records.next().await? {
+            match record {
+                Record::Notice(notice) => losses.extend(notice.kind.is_loss().then(|| notice.to_string())),
+                // Nacos keeps the roles of a removed user, and Muster does not.
+                Record::Role(role) if !listed.contains_key(&EntryId::User(role.user.clone())) => {}
+                record => listed.extend(Entry::from_record(record).map(|entry| (entry.id.clone(), entry))),
+            }
+        }
+        Ok((listed, losses))
+    }
+}

@@ -1,0 +1,214 @@
+//! Copies changed services from the source, and seeds their ephemeral instances.
+
+use super::instances::InstanceLink;
+use super::refill::Refill;
+use super::{Follower, Lane, Stop, in_turn};
+use crate::bases::{self, ServiceBases};
+use crate::report::Report;
+use crate::seeds::Seeder;
+use crate::services::{self, DurableService, SourceServices};
+use crate::source::{Record, ServiceCache, ServiceName};
+use crate::target::Mode;
+use muster_command::Failure;
+use muster_core::import::ImportStatus;
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::Duration;
+use tokio::time::{Instant, timeout};
+
+/// Pause between two renewals of the seeds while a reading of Nacos lasts: a quarter of their lifetime.
+const SEED_RENEWAL: Duration = Duration::from_secs(30);
+/// Number of services whose durable parts a round reads back from Muster.
+const READ_BACK_COUNT: usize = 8;
+
+/// The state of [`Lane::Services`].
+struct ServiceLane {
+    /// `None` until the first listing, if they are not known.
+    bases: Option<ServiceBases>,
+    previous: ServiceBases,
+    /// The parts that Muster did not have as Nacos does, when they were last read back.
+    differences: BTreeMap<ServiceName, Vec<String>>,
+    seeder: Seeder,
+    cache: ServiceCache,
+    refill: Refill,
+    /// The number of rounds that have succeeded.
+    rounds: usize,
+}
+
+impl Follower<'_> {
+    pub(super) async fn follow_services(&self, bases: Option<ServiceBases>) -> Result<(), Failure> {
+        let mut lane = ServiceLane {
+            previous: bases.clone().unwrap_or_default(),
+            bases,
+            differences: BTreeMap::new(),
+            seeder: Seeder::new(self.is_two_way, self.interval),
+            cache: ServiceCache::default(),
+            refill: Refill::default(),
+            rounds: 0,
+        };
+        let link = (self.is_two_way && self.source.has_naming())
+            .then(|| InstanceLink::new(self.guard.target_id.clone()));
+        let rounds = async {
+            while self
+                .finish_round(Lane::Services, self.copy_services(&mut lane, link.as_ref()).await)
+                .await?
+            {}
+            Ok(())
+        };
+        match &link {
+            Some(link) => tokio::select! {
+                outcome = rounds => outcome,
+                () = self.copy_instances(link) => Ok(()),
+            },
+            None => rounds.await,
+        }
+    }
+
+    /// Reads the services of the source. With a `link`, the seeds stay for as long as that takes or fails.
+    async fn read_services(
+        &self,
+        lane: &mut ServiceLane,
+        link: Option<&InstanceLink>,
+    ) -> Result<SourceServices, Stop> {
+        let ServiceLane { cache, seeder, refill, .. } = lane;
+        let mut renew_seeds = async |refill: &mut Refill| {
+            if let Some(link) = link {
+                refill.forget(|instance| link.is_registered(instance));
+                // The lease and the copies report it if Muster cannot be reached.
+                drop(seeder.send(self.server, &refill.last).await);
+            }
+        };
+        let started = link.map(InstanceLink::now);
+        let read = {
+            let mut read =
+                pin!(async { self.accept(cache.refresh(self.source, &self.selection).await).await });
+            loop {
+                match timeout(SEED_RENEWAL, &mut read).await {
+                    Ok(read) => break read,
+                    Err(_) => renew_seeds(refill).await,
+                }
+            }
+        };
+        if matches!(read, Err(Stop::Failed(_) | Stop::LoginRefused(_))) {
+            refill.lose_sight();
+            renew_seeds(refill).await;
+        }
+        read?;
+        let mislabelled = link.zip(started).map(|(link, started)| link.take_listing(cache, started));
+        let mut services = SourceServices::default();
+        for record in cache.records().chain(mislabelled.into_iter().flatten().map(Record::Instance)) {
+            if let Some(Record::Notice(notice)) = services.take(record)
+                && notice.kind.is_loss()
+            {
+                self.leave_out(Lane::Services, notice.to_string());
+            }
+        }
+        if let Some(link) = link {
+            refill.forget(|instance| link.is_registered(instance));
+            let unseen = refill.complete(&mut services, Instant::now(), self.refill_time);
+            if unseen > 0 {
+                let item = format!(
+                    "instances that Nacos has not listed since its outage, and that Muster keeps for now: {unseen}"
+                );
+                self.list_difference(Lane::Services, item);
+            }
+        }
+        Ok(services)
+    }
+
+    async fn copy_services(&self, lane: &mut ServiceLane, link: Option<&InstanceLink>) -> Result<(), Stop> {
+        let source = self.read_services(lane, link).await?;
+        let instances = source.0.values().flat_map(|(_, instances)| instances);
+        self.status.borrow_mut().seeds = instances.filter(|instance| instance.ephemeral).count();
+        // A member that cannot take seeds must not hold up the durable data.
+        let seeded = lane.seeder.send(self.server, &source).await;
+        let listed = source.durable(&mut Report::default());
+        // Without bases, whatever differs may have been changed on Muster.
+        let bases = lane.bases.get_or_insert_with(|| listed.clone());
+        let previous = std::mem::replace(&mut lane.previous, listed.clone());
+        let written = self.write_services(listed, previous, bases).await;
+        if let Some(lease) = self.lease {
+            bases::store_services(lease, bases).await?;
+            self.read_back(bases, lane.rounds, &mut lane.differences).await?;
+        }
+        written?;
+        let (skipped, missed) = seeded?;
+        skipped.into_iter().for_each(|skipped| self.leave_out(Lane::Services, skipped));
+        missed.into_iter().for_each(|missed| self.list_difference(Lane::Services, missed.into()));
+        if let Some(link) = link {
+            self.report_copies(link, lane.rounds == 0).await?;
+        }
+        lane.rounds += 1;
+        Ok(())
+    }
+
+    fn is_followed(&self, name: &ServiceName) -> bool {
+        self.source.has_naming() && self.selection.has_namespace(&name.namespace)
+    }
+
+    /// Writes the parts in which the listing differs from the bases, unless Muster's do too.
+    async fn write_services(
+        &self,
+        mut wanted: ServiceBases,
+        previous: ServiceBases,
+        bases: &mut ServiceBases,
+    ) -> Result<(), Failure> {
+        // Paging can miss an item, so it is deleted only when two listings lack it.
+        for (name, previous) in previous {
+            let blank = || DurableService { ephemeral: previous.ephemeral, ..DurableService::default() };
+            let service = wanted.entry(name).or_insert_with(blank);
+            for (id, part) in previous.parts {
+                service.parts.entry(id).or_insert(part);
+            }
+        }
+        for (name, base) in &*bases {
+            let blank = || DurableService { ephemeral: base.ephemeral, ..DurableService::default() };
+            wanted.entry(name.clone()).or_insert_with(blank);
+        }
+        for (name, service) in wanted.iter().filter(|(name, _)| self.is_followed(name)) {
+            let base = bases.entry(name.clone()).or_default();
+            base.ephemeral = service.ephemeral;
+            for (id, result) in services::copy(self.server, name, service, base, Mode::Write).await? {
+                let is_deletion = !service.parts.contains_key(&id);
+                if let Some(item) = self.report_change(&services::label(name, &id), &result, is_deletion) {
+                    self.leave_out(Lane::Services, item);
+                }
+                match service.parts.get(&id) {
+                    // The cause may pass, so the next round tries again.
+                    _ if result.status == ImportStatus::Refused => {}
+                    Some(part) => drop(base.parts.insert(id, part.clone())),
+                    None => drop(base.parts.remove(&id)),
+                }
+            }
+        }
+        bases.retain(|_, service| !service.parts.is_empty());
+        Ok(())
+    }
+
+    /// Compares some services on Muster with what Nacos has, and reports the differences of all.
+    async fn read_back(
+        &self,
+        bases: &ServiceBases,
+        round: usize,
+        differences: &mut BTreeMap<ServiceName, Vec<String>>,
+    ) -> Result<(), Failure> {
+        differences.retain(|name, _| bases.contains_key(name));
+        for (name, base) in
+            in_turn(bases.iter(), READ_BACK_COUNT, round).filter(|(name, _)| self.is_followed(name))
+        {
+            let results =
+                services::copy(self.server, name, base, &DurableService::default(), Mode::Compare).await?;
+            let differing = results.into_iter().filter_map(|(id, result)| match result.status {
+                ImportStatus::Unchanged => None,
+                ImportStatus::New => Some(format!(
+                    "{} is in Nacos, but was removed on Muster or never copied",
+                    services::label(name, &id)
+                )),
+                _ => Some(format!("{} differs on Muster", services::label(name, &id))),
+            });
+            differences.insert(name.clone(), differing.collect());
+        }
+        differences.values().flatten().for_each(|item| self.list_difference(Lane::Services, item.clone()));
+        Ok(())
+    }
+}

@@ -1,0 +1,210 @@
+//! What the rounds of `--follow` have found, as the command prints it and as a link reports it to the cluster.
+
+use crate::lease::Lease;
+use crate::left_out::LeftOut;
+use muster_base::clock::Clock;
+use muster_base::escape;
+use muster_command::{Failure, eprint_line, print_line};
+use muster_core::Millis;
+use muster_core::migration::{LinkFindings, MAX_LISTED_CONFLICTS};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A warning that has not recurred for this long is forgotten.
+const WARNING_MEMORY: Millis = Millis::from_secs(3_600);
+/// Maximum length of an error or a difference in a report to the cluster.
+const MAX_REPORTED_CHARS: usize = 500;
+
+/// The two loops, which run independently so that a long read of configurations cannot delay seeds.
+#[derive(Clone, Copy)]
+pub(super) enum Lane {
+    Configs,
+    Services,
+}
+
+/// Why the two sides differ in an item.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Gap {
+    /// It should be copied, but cannot be.
+    LeftOut,
+    /// The rules keep it as it is.
+    Difference,
+}
+
+struct LaneStatus {
+    /// When the running round began, and when the last complete one did.
+    started: Instant,
+    completed: Option<Instant>,
+    /// Why the last round failed.
+    failure: Option<String>,
+    /// Since when the source has refused the login in every round.
+    refused: Option<Instant>,
+    /// The items of the running round, and those of the last complete one.
+    gathered: BTreeMap<String, Gap>,
+    found: BTreeMap<String, Gap>,
+}
+
+pub(crate) struct FollowStatus {
+    clock: Clock,
+    lanes: [LaneStatus; 2],
+    /// The number of configurations that were changed on the side that follows. No flag accepts them.
+    pub(super) conflicts: usize,
+    /// The number of ephemeral instances in the source.
+    pub(super) seeds: usize,
+    /// The changes that were copied since the last announcement.
+    pub(super) changes: u64,
+    /// When each printed warning last occurred, so that it appears once.
+    warnings: BTreeMap<String, Millis>,
+    /// The items that the plan left out, by kind and name, and how many of them no flag accepts.
+    planned: BTreeMap<String, String>,
+    unaccepted: usize,
+    allows_partial: bool,
+    /// Whether the last announcement was "caught up". `None` before the first, and after a failure.
+    announced: Option<bool>,
+    has_finished_round: bool,
+}
+
+fn shorten(text: &str) -> String {
+    text.chars().take(MAX_REPORTED_CHARS).collect()
+}
+
+impl FollowStatus {
+    pub(crate) fn new(planned: &[LeftOut], unaccepted: usize, allows_partial: bool) -> Self {
+        let lane = |_| LaneStatus {
+            started: Instant::now(),
+            completed: None,
+            failure: None,
+            refused: None,
+            gathered: BTreeMap::new(),
+            found: BTreeMap::new(),
+        };
+        Self {
+            clock: Clock::system(),
+            lanes: std::array::from_fn(lane),
+            conflicts: 0,
+            seeds: 0,
+            changes: 0,
+            warnings: BTreeMap::new(),
+            planned: planned
+                .iter()
+                .map(|item| (format!("{} {}", item.kind, item.name), item.to_string()))
+                .collect(),
+            unaccepted,
+            allows_partial,
+            announced: None,
+            has_finished_round: false,
+        }
+    }
+
+    pub(super) fn warn(&mut self, warning: String) {
+        let line = format!("muster: {}", escape::line(&warning));
+        if self.warnings.insert(warning, self.clock.now()).is_none() {
+            eprint_line(&line);
+        }
+    }
+
+    /// Adds an item to the running round, unless the plan lists it. Its text begins with its kind and name.
+    pub(super) fn add(&mut self, lane: Lane, item: String, gap: Gap) {
+        if !item.match_indices([' ', ':']).any(|(end, _)| self.planned.contains_key(&item[..end])) {
+            self.lanes[lane as usize].gathered.insert(item.clone(), gap);
+        }
+        self.warn(item);
+    }
+
+    pub(super) fn start_round(&mut self, lane: Lane) {
+        self.lanes[lane as usize].started = Instant::now();
+    }
+
+    /// Returns for how long the source has refused the login.
+    pub(super) fn track_refusal(&mut self, lane: Lane, is_refused: bool) -> Duration {
+        let since = &mut self.lanes[lane as usize].refused;
+        *since = is_refused.then(|| since.unwrap_or_else(Instant::now));
+        since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    pub(super) fn end_round(&mut self, lane: Lane, failure: Option<String>) {
+        let (status, now) = (&mut self.lanes[lane as usize], self.clock.now());
+        let gathered = std::mem::take(&mut status.gathered);
+        match &failure {
+            None => (status.found, status.completed) = (gathered, Some(status.started)),
+            Some(reason) if failure != status.failure => {
+                let what = ["configurations and users", "services"][lane as usize];
+                eprint_line(&escape::line(&format!("muster: cannot follow {what}: {reason}; retrying")));
+                self.announced = None;
+            }
+            Some(_) => {}
+        }
+        status.failure = failure;
+        self.warnings.retain(|_, last| now.since(*last) < WARNING_MEMORY);
+    }
+
+    fn items(&self, gap: Gap) -> impl Iterator<Item = &String> {
+        self.lanes
+            .iter()
+            .flat_map(|lane| &lane.found)
+            .filter_map(move |(item, found)| (*found == gap).then_some(item))
+    }
+
+    /// Updates the link's report. Returns its findings once both lanes have completed a round.
+    pub(super) fn report(&self, lease: &Lease<'_>) -> Option<LinkFindings> {
+        let all = || self.items(Gap::LeftOut).chain(self.planned.values()).chain(self.items(Gap::Difference));
+        lease.report(|report| {
+            report.error = self.lanes.iter().find_map(|lane| lane.failure.as_deref()).map(shorten);
+            report.left_out = all().count();
+        });
+        lease.report_progress(self.lanes[0].completed.min(self.lanes[1].completed)?);
+        let differences = all().take(MAX_LISTED_CONFLICTS).map(|item| shorten(item)).collect();
+        Some(LinkFindings { seeds: self.seeds, differences })
+    }
+
+    /// Describes what is left out, except what the plan lists and a flag accepts.
+    fn shortfall(&self, with_later_items: bool) -> Option<String> {
+        const MAX_NAMED: usize = 5;
+        let items: Vec<_> = self.items(Gap::LeftOut).filter(|_| with_later_items).collect();
+        let mut parts: Vec<_> =
+            items.iter().take(MAX_NAMED).map(|item| escape::line(item).to_string()).collect();
+        if items.len() > MAX_NAMED {
+            parts.push(format!("{} more in the warnings", items.len() - MAX_NAMED));
+        }
+        if self.conflicts > 0 {
+            parts.push(format!("conflicts: {} (see `muster migration status`)", self.conflicts));
+        }
+        if self.unaccepted > 0 {
+            parts.push(format!("items of the first copy: {} (see the plan)", self.unaccepted));
+        }
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+
+    /// Prints the state if both lanes are current, and it has changed.
+    pub(super) fn announce(&mut self, is_text: bool, is_two_way: bool) {
+        let shortfall = self.shortfall(true);
+        let verdict = Some(shortfall.is_none());
+        let is_current = self.lanes.iter().all(|lane| lane.completed.is_some() && lane.failure.is_none());
+        if !is_current || (self.announced == verdict && self.changes == 0) {
+            return;
+        }
+        let changes = std::mem::take(&mut self.changes);
+        (self.announced, self.has_finished_round) = (verdict, true);
+        print_line(&match (shortfall, is_text) {
+            (None, true) => format!("caught up; changes copied: {changes}"),
+            (Some(items), true) => format!("incomplete; changes copied: {changes}; left out: {items}"),
+            (None, false) => {
+                json!({ "event": "caught-up", "changes": changes, "twoWay": is_two_way }).to_string()
+            }
+            (Some(items), false) => {
+                json!({ "event": "incomplete", "changes": changes, "leftOut": items }).to_string()
+            }
+        });
+    }
+
+    /// Returns the result of the command when it stops.
+    pub(crate) fn outcome(&self) -> Result<(), Failure> {
+        match self.shortfall(!self.allows_partial) {
+            Some(items) => Err(Failure::Failed(format!("the import is incomplete; left out: {items}"))),
+            None if self.has_finished_round => Ok(()),
+            None => Err(Failure::failed("stopped before it had caught up")),
+        }
+    }
+}

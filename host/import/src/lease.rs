@@ -1,0 +1,245 @@
+//! The lease that lets one process at a time link a cluster with Nacos, and the writes that need it.
+
+use crate::migration;
+use http::StatusCode;
+use muster_api::migration::{ChangeMigration, ListItemBases, MigrationResult, RecordItems};
+use muster_base::escape;
+use muster_command::node_api::NodeClient;
+use muster_command::node_error::NodeError;
+use muster_command::{Failure, eprint_line};
+use muster_core::config::canonical_namespace;
+use muster_core::migration::{
+    LEASE, LinkFindings, LinkReport, MAX_CHANGE_ITEMS, Migration, MigrationChange, MigrationSide,
+};
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const DURATION: Duration = Duration::from_millis(LEASE.0);
+const RENEWAL_PAUSE: Duration = Duration::from_secs(1);
+/// Leaves time for more attempts if a member does not respond.
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_PAUSE: Duration = Duration::from_millis(250);
+/// Keeps a request below its limit of 1 MiB, even if every character is escaped.
+const MAX_RECORD_BYTES: usize = 256 << 10;
+/// The start of the node's refusal of a command that a member cannot apply.
+const UPGRADE_FIRST: &str = "upgrade all members";
+const TAKEN_OVER: &str = "another `muster import --two-way` has taken over the link";
+
+/// Returns the migration that is in progress, once its lease is free. Fails if its holder renews it.
+pub(super) async fn wait_until_free(server: &NodeClient) -> Result<Option<Migration>, Failure> {
+    let mut first: Option<(u64, Instant)> = None;
+    loop {
+        let Some((migration, summary)) = migration::read(server).await? else { return Ok(None) };
+        match first {
+            _ if !summary.running => return Ok(Some(migration)),
+            Some((renewals, _)) if renewals != migration.renewals => {
+                return Err(Failure::Failed(format!(
+                    "another `muster import --two-way` links this cluster with {}: stop it first",
+                    escape::line(&migration.source)
+                )));
+            }
+            // The members' clocks may differ.
+            Some((_, seen)) if seen.elapsed() >= DURATION => return Ok(Some(migration)),
+            Some(_) => {}
+            None => {
+                eprint_line(&format!(
+                    "muster: waiting up to {} s for the lease of another link",
+                    DURATION.as_secs()
+                ));
+                first = Some((migration.renewals, Instant::now()));
+            }
+        }
+        sleep(POLL_PAUSE).await;
+    }
+}
+
+/// A lease that this process holds.
+pub(super) struct Lease<'a> {
+    server: &'a NodeClient,
+    pub holder: String,
+    /// When the last successful renewal was sent.
+    renewed: Cell<Instant>,
+    /// The next report. Its lag is that at the given time.
+    report: RefCell<(LinkReport, Instant)>,
+    /// What the cluster has stored. A request takes the findings out while it is under way.
+    pub bases: RefCell<BTreeMap<String, String>>,
+    findings: Cell<Option<Option<LinkFindings>>>,
+    /// Whether the cluster could not store them last time, because a member may run release 0.4.0.
+    pub is_forgetful: Cell<bool>,
+}
+
+/// Returns the stored bases of the items other than configurations.
+async fn read_bases(server: &NodeClient) -> Result<BTreeMap<String, String>, Failure> {
+    let mut bases = BTreeMap::<String, String>::new();
+    loop {
+        let page = match server.call(&ListItemBases { after: bases.keys().next_back().cloned() }).await {
+            Err(failure) if failure.error.is_unknown_route() => BTreeMap::new(),
+            page => page?.data.bases,
+        };
+        if page.is_empty() {
+            return Ok(bases);
+        }
+        bases.extend(page);
+    }
+}
+
+fn check(result: MigrationResult) -> Result<(), Failure> {
+    match result {
+        MigrationResult::Done => Ok(()),
+        MigrationResult::Missing => Err(Failure::failed("the migration has ended")),
+        MigrationResult::Held => Err(Failure::failed(TAKEN_OVER)),
+    }
+}
+
+impl<'a> Lease<'a> {
+    /// Takes the lease of `resumed`, or else begins a migration.
+    pub(super) async fn acquire(
+        server: &'a NodeClient,
+        source: &str,
+        namespaces: &[String],
+        writable: MigrationSide,
+        resumed: Option<&Migration>,
+    ) -> Result<Self, Failure> {
+        let (holder, now) = (format!("{:016x}", rand::random::<u64>()), Instant::now());
+        let change = MigrationChange::Acquire {
+            holder: holder.clone(),
+            source: source.to_owned(),
+            namespaces: namespaces.iter().map(|id| canonical_namespace(id).to_owned()).collect(),
+            writable,
+            renewals: resumed.map(|migration| migration.renewals),
+        };
+        if server.call(&ChangeMigration { change }).await?.data != MigrationResult::Done {
+            return Err(Failure::failed("another link has started meanwhile, or the migration was ended"));
+        }
+        let stored =
+            migration::read(server).await?.map(|(migration, _)| migration.report).unwrap_or_default();
+        Ok(Self {
+            server,
+            holder,
+            renewed: now.into(),
+            report: (stored, now).into(),
+            bases: read_bases(server).await?.into(),
+            findings: Some(None).into(),
+            is_forgetful: false.into(),
+        })
+    }
+
+    /// Renews the lease until the migration ends, or fails when another link has taken it or the credential is refused.
+    pub(super) async fn keep(&self) -> Result<(), Failure> {
+        loop {
+            sleep(RENEWAL_PAUSE).await;
+            let (sent, (mut report, reported)) = (Instant::now(), self.report.borrow().clone());
+            report.lag_millis = report
+                .lag_millis
+                .saturating_add(reported.elapsed().as_millis().try_into().unwrap_or(u64::MAX));
+            let request =
+                ChangeMigration { change: MigrationChange::Renew { holder: self.holder.clone(), report } };
+            match self
+                .server
+                .send(&request, |request| request.with_timeout(RENEWAL_TIMEOUT))
+                .await
+                .map(|result| result.data)
+            {
+                Ok(MigrationResult::Done) => self.renewed.set(sent),
+                Ok(MigrationResult::Missing) => return Ok(()),
+                Ok(MigrationResult::Held) => return Err(Failure::failed(TAKEN_OVER)),
+                Err(failure) if failure.error.is_denied() => return Err(failure.into()),
+                // The rounds report it.
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Fails if another link may have taken the lease.
+    pub(super) fn ensure_held(&self) -> Result<(), Failure> {
+        if self.renewed.get().elapsed() < DURATION {
+            Ok(())
+        } else {
+            Err(Failure::failed("the lease could not be renewed"))
+        }
+    }
+
+    /// Edits the next report.
+    pub(super) fn report(&self, edit: impl FnOnce(&mut LinkReport)) {
+        edit(&mut self.report.borrow_mut().0);
+    }
+
+    /// Reports that everything which changed before `time` has been seen.
+    pub(super) fn report_progress(&self, time: Instant) {
+        let (report, reported) = &mut *self.report.borrow_mut();
+        (report.lag_millis, *reported) = (0, time);
+    }
+
+    /// Makes a change that needs the lease.
+    pub(super) async fn change(&self, change: MigrationChange) -> Result<(), Failure> {
+        check(self.server.call(&ChangeMigration { change }).await?.data)
+    }
+
+    /// Returns false if the cluster cannot store it.
+    async fn record(
+        &self,
+        bases: BTreeMap<String, Option<String>>,
+        findings: Option<LinkFindings>,
+    ) -> Result<bool, Failure> {
+        let is_stored = match self
+            .server
+            .call(&RecordItems { holder: self.holder.clone(), bases, findings })
+            .await
+        {
+            Err(failure)
+                if failure.error.is_unknown_route()
+                    || matches!(&*failure.error, NodeError::Rejected { status: StatusCode::BAD_REQUEST, message, .. }
+                        if message.contains(UPGRADE_FIRST)) =>
+            {
+                false
+            }
+            result => check(result?.data).map(|()| true)?,
+        };
+        self.is_forgetful.set(!is_stored);
+        Ok(is_stored)
+    }
+
+    /// Stores or removes bases, in the order of their names.
+    pub(super) async fn record_bases(
+        &self,
+        mut changes: BTreeMap<String, Option<String>>,
+    ) -> Result<(), Failure> {
+        while !changes.is_empty() {
+            let (mut batch, mut bytes) = (BTreeMap::new(), 0);
+            while bytes < MAX_RECORD_BYTES
+                && batch.len() < MAX_CHANGE_ITEMS
+                && let Some((name, base)) = changes.pop_first()
+            {
+                bytes += name.len() + base.as_ref().map_or(0, String::len);
+                batch.insert(name, base);
+            }
+            if !self.record(batch.clone(), None).await? {
+                break;
+            }
+            for (name, base) in batch {
+                match base {
+                    Some(base) => self.bases.borrow_mut().insert(name, base),
+                    None => self.bases.borrow_mut().remove(&name),
+                };
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores `findings` if they have changed, unless another request is doing so.
+    pub(super) async fn record_findings(&self, findings: LinkFindings) -> Result<(), Failure> {
+        let (Some(stored), findings) = (self.findings.take(), Some(findings)) else { return Ok(()) };
+        let outcome =
+            if stored == findings { Ok(true) } else { self.record(BTreeMap::new(), findings.clone()).await };
+        self.findings.set(Some(findings.filter(|_| matches!(outcome, Ok(true)))));
+        outcome.map(drop)
+    }
+
+    /// Lets a successor start at once. If this fails, the lease expires.
+    pub(super) async fn release(&self) {
+        let release = self.change(MigrationChange::Release { holder: self.holder.clone() });
+        drop(tokio::time::timeout(RENEWAL_TIMEOUT, release).await);
+    }
+}

@@ -1,0 +1,96 @@
+//! The list of what the source has and Muster does not get. An import is complete only if it is empty.
+
+use super::entry::Label;
+use crate::source::{Effect, Notice};
+use muster_core::name_rules;
+use serde_json::{Value, json};
+use std::fmt;
+
+/// Why an item is left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// It cannot be read from the source, or not be expressed in an import.
+    Unavailable,
+    /// The plan found that the node refuses it.
+    Refused,
+    /// A planned write failed. No flag accepts that.
+    Failed,
+}
+
+/// An item that is not imported.
+#[derive(Clone, Debug)]
+pub(super) struct LeftOut {
+    pub cause: Cause,
+    pub kind: &'static str,
+    pub name: String,
+    pub reason: String,
+    /// Empty if the reason names it.
+    pub remedy: &'static str,
+}
+
+impl LeftOut {
+    /// `code` is that of the node's result.
+    pub(super) fn refused(label: Label, code: &str, reason: &str) -> Self {
+        let remedy = match code {
+            _ if reason.contains(name_rules::SETTING) => "Or change it in the source and in its clients",
+            "invalid-name" => "Rename it in the source and in its clients",
+            "admission" => "Change it in its application",
+            "param-check" => "Change it in its application, or set naming.param-check = false on the server",
+            "invalid" => "Correct it in the source, or create it on Muster yourself",
+            "quota" => "Raise the limit with `muster config quota`",
+            _ => "",
+        };
+        Self {
+            cause: Cause::Refused,
+            kind: label.kind.as_str(),
+            name: label.name,
+            reason: reason.into(),
+            remedy,
+        }
+    }
+
+    pub(super) fn failed(label: Label, reason: &str) -> Self {
+        Self { cause: Cause::Failed, remedy: "Repeat the import", ..Self::refused(label, "", reason) }
+    }
+
+    /// Returns `None` unless the notice is a loss.
+    pub(super) fn from_notice(notice: &Notice) -> Option<Self> {
+        let Effect::Loss { item: kind, remedy } = notice.kind.effect() else { return None };
+        let (name, reason) = (notice.example.clone(), notice.kind.text().into());
+        Some(Self { cause: Cause::Unavailable, kind, name, reason, remedy })
+    }
+
+    /// Returns the item for a source whose health checks are off, while Muster's are on.
+    pub(super) fn health_check_switch() -> Self {
+        Self {
+            cause: Cause::Unavailable,
+            kind: "switch",
+            name: "healthCheckEnabled=false".into(),
+            reason: "Muster would check instances that the source does not, and may find them unhealthy"
+                .into(),
+            remedy: "Turn the checks on in the source, or off on Muster with \
+                     PUT /nacos/v3/admin/ns/ops/switches?entry=check&value=false",
+        }
+    }
+
+    /// Returns the item for a Nacos that does not take registrations.
+    pub(super) fn copies(reason: String) -> Self {
+        let remedy = "Let --source-user register instances over HTTP, or consumers on Nacos lose the providers that move";
+        Self { cause: Cause::Unavailable, kind: "copies", name: "in Nacos".into(), reason, remedy }
+    }
+
+    pub(super) fn to_json(&self) -> Value {
+        let remedy = Some(self.remedy).filter(|remedy| !remedy.is_empty());
+        json!({ "kind": self.kind, "name": self.name, "reason": self.reason, "remedy": remedy })
+    }
+}
+
+impl fmt::Display for LeftOut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { kind, name, reason, remedy, .. } = self;
+        match *remedy {
+            "" => write!(f, "{kind} {name}: {reason}"),
+            _ => write!(f, "{kind} {name}: {}. {remedy}", reason.trim_end_matches('.')),
+        }
+    }
+}

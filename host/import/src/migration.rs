@@ -1,0 +1,283 @@
+//! `muster migration`: controls the period in which `muster import --two-way` links Muster and Nacos.
+
+use muster_api::migration::{
+    ChangeMigration, GetMigration, MigrationResult, MigrationState, MigrationSummary,
+};
+use muster_base::escape;
+use muster_command::node_api::NodeClient;
+use muster_command::output::OutputArgs;
+use muster_command::{Failure, exit, print_line, runtime};
+use muster_core::migration::{KeyedMd5, MAX_LAG, Migration, MigrationChange, MigrationSide};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+const POLL_PAUSE: Duration = Duration::from_millis(100);
+const NO_MIGRATION: &str = "no migration is in progress; `muster import URL --follow --two-way` begins one";
+
+/// A registry, as an argument.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[allow(missing_docs, reason = "clap would list the values one per line")]
+pub enum Side {
+    Nacos,
+    Muster,
+}
+
+impl From<Side> for MigrationSide {
+    fn from(side: Side) -> Self {
+        match side {
+            Side::Nacos => Self::Nacos,
+            Side::Muster => Self::Muster,
+        }
+    }
+}
+
+#[derive(Debug, clap::Subcommand)]
+#[allow(missing_docs, reason = "flattened arguments have their own help")]
+pub enum Command {
+    /// Show the writable side, the link's lag, the conflicts and what else differs
+    Status {
+        #[command(flatten)]
+        server: NodeClient,
+        #[command(flatten)]
+        output: OutputArgs,
+    },
+    /// Make configurations writable on this side, and let the other follow
+    ///
+    /// Muster refuses writes until the link has copied the last change. The link refuses the switch while a
+    /// configuration differs or has a beta release.
+    Switch {
+        /// The side that becomes writable
+        #[arg(value_enum)]
+        side: Side,
+        /// Switch at once, without the link. Changes that it has not copied become conflicts
+        #[arg(long)]
+        force: bool,
+        /// Cancel the switch if it takes longer
+        #[arg(long, value_name = "TIME", default_value = "120s", value_parser = muster_command::arguments::deadline)]
+        timeout: Duration,
+        #[command(flatten)]
+        server: NodeClient,
+    },
+    /// Resolve conflicts by letting the link copy the writable side's version
+    ///
+    /// To keep the other version instead, publish its content on the writable side.
+    Overwrite {
+        /// Conflicts, as `muster migration status` names them
+        #[arg(value_name = "NAMESPACE/GROUP/DATA_ID", required_unless_present = "all")]
+        names: Vec<String>,
+        /// All conflicts that `muster migration status` lists
+        #[arg(long, conflicts_with = "names")]
+        all: bool,
+        #[command(flatten)]
+        server: NodeClient,
+    },
+    /// End the migration: Muster is writable, and the link exits
+    ///
+    /// It is refused while providers are registered in Nacos, there are conflicts, or the link is behind. If Nacos is
+    /// writable, it switches to Muster first.
+    End {
+        /// End at once, without these checks
+        #[arg(long)]
+        force: bool,
+        /// Cancel the switch if it takes longer
+        #[arg(long, value_name = "TIME", default_value = "120s", value_parser = muster_command::arguments::deadline)]
+        timeout: Duration,
+        #[command(flatten)]
+        server: NodeClient,
+    },
+}
+
+/// Runs the command, and returns its exit code.
+pub fn run(command: &Command) -> Result<u8, Failure> {
+    let result = runtime()?.block_on(async {
+        match command {
+            Command::Status { server, output } => status(server, *output).await,
+            Command::Switch { side, force, timeout, server } => {
+                switch(server, (*side).into(), *force, *timeout).await
+            }
+            Command::Overwrite { names, server, .. } => overwrite(server, names).await,
+            Command::End { force, timeout, server } => end(server, *force, *timeout).await,
+        }
+    });
+    result.map(|()| exit::OK)
+}
+
+/// Returns the migration that is in progress.
+pub(crate) async fn read(server: &NodeClient) -> Result<Option<(Migration, MigrationSummary)>, Failure> {
+    let MigrationState { migration, summary } = server.call(&GetMigration {}).await?.data;
+    Ok(migration.zip(summary))
+}
+
+async fn current(server: &NodeClient) -> Result<(Migration, MigrationSummary), Failure> {
+    read(server).await?.ok_or_else(|| Failure::failed(NO_MIGRATION))
+}
+
+async fn change(server: &NodeClient, change: MigrationChange) -> Result<(), Failure> {
+    match server.call(&ChangeMigration { change }).await?.data {
+        MigrationResult::Done => Ok(()),
+        MigrationResult::Missing | MigrationResult::Held => Err(Failure::failed(NO_MIGRATION)),
+    }
+}
+
+/// Describes a migration in one line.
+pub fn describe(summary: &MigrationSummary) -> String {
+    let MigrationSummary { writable, switching, running, lag_millis, .. } = summary;
+    let switch =
+        if *switching { format!(", and being switched to {}", writable.other()) } else { String::new() };
+    let state = if *running { "running" } else { "stopped" };
+    format!(
+        "Migration: configurations are writable in {writable}{switch}; the link is {state}, lag {} s.",
+        lag_millis / 1_000
+    )
+}
+
+/// Returns the lines that list the items which differ, other than conflicts.
+fn differences(migration: &Migration) -> Vec<String> {
+    let named = migration.findings.as_ref().map_or(&[][..], |findings| &findings.differences);
+    // The count may be a second older than the names.
+    let count = migration.report.left_out.max(named.len());
+    let rest = if count > named.len() { "; the output of `muster import` names all" } else { "" };
+    let heading = (count > 0).then(|| format!("Items that differ: {count}{rest}"));
+    heading.into_iter().chain(named.iter().map(|item| format!("  {item}"))).collect()
+}
+
+async fn status(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
+    let state = server.call(&GetMigration {}).await?;
+    if output.print(&state.json)? {
+        return Ok(());
+    }
+    let MigrationState { migration: Some(migration), summary: Some(summary) } = state.data else {
+        server.print("No migration is in progress.");
+        return Ok(());
+    };
+    let differences = differences(&migration);
+    let Migration { source, namespaces, writable, report, findings, .. } = migration;
+    let mut lines = vec![describe(&summary), format!("Nacos: {source}")];
+    lines.extend((!namespaces.is_empty()).then(|| format!("Namespaces: {}", namespaces.join(", "))));
+    lines.extend(report.error.map(|error| format!("Last error: {error}")));
+    let seeds =
+        findings.as_ref().map_or_else(|| "not known".to_owned(), |findings| findings.seeds.to_string());
+    lines.push(format!("Providers in Nacos: {seeds}"));
+    lines.extend(differences);
+    if report.conflict_count > 0 {
+        lines.push(format!(
+            "With a version of their own in {}: {}. Make the same change in {writable}, or discard it with `muster migration overwrite`:",
+            writable.other(),
+            report.conflict_count
+        ));
+        let line = |KeyedMd5 { key, md5 }: &KeyedMd5| {
+            format!("  {key}{}", if md5.is_none() { " (deleted)" } else { "" })
+        };
+        lines.extend(report.conflicts.iter().map(line));
+    }
+    server.print(&lines.iter().map(|line| escape::line(line)).collect::<Vec<_>>().join("\n"));
+    Ok(())
+}
+
+async fn switch(
+    server: &NodeClient,
+    side: MigrationSide,
+    force: bool,
+    timeout: Duration,
+) -> Result<(), Failure> {
+    let (before, summary) = current(server).await?;
+    if !force && !summary.running && before.writable != side {
+        return Err(Failure::failed(
+            "the link is not running, so changes may not be copied yet: start it, or pass --force",
+        ));
+    }
+    change(server, MigrationChange::Switch { side, force }).await?;
+    let started = Instant::now();
+    loop {
+        let outcome = read(server).await;
+        let is_late = started.elapsed() > timeout;
+        match outcome {
+            Ok(None) => return Err(Failure::failed("the migration was ended meanwhile")),
+            Ok(Some((migration, _))) if migration.writable == side => break,
+            Ok(Some((Migration { switching: false, refusal, writable, .. }, _))) => {
+                let reason = refusal.unwrap_or_else(|| "the switch was cancelled".into());
+                return Err(Failure::Failed(format!("{writable} stays writable: {}", escape::line(&reason))));
+            }
+            Ok(Some((Migration { writable, report, .. }, _))) if is_late => {
+                // Without force, this would ask for a switch back if the link has just completed this one.
+                change(server, MigrationChange::Switch { side: writable, force: true }).await?;
+                let error =
+                    report.error.map(|error| format!(": {}", escape::line(&error))).unwrap_or_default();
+                return Err(Failure::Failed(format!(
+                    "{writable} stays writable: the link did not complete a round in time{error}"
+                )));
+            }
+            Err(failure) if is_late => {
+                return Err(Failure::Failed(format!(
+                    "{failure}\nsee `muster migration status` for the outcome"
+                )));
+            }
+            Ok(Some(_)) | Err(_) => sleep(POLL_PAUSE).await,
+        }
+    }
+    server.print(&format!("Configurations are writable in {side}; {} follows.", side.other()));
+    Ok(())
+}
+
+/// Resolves all listed conflicts if `names` is empty.
+async fn overwrite(server: &NodeClient, names: &[String]) -> Result<(), Failure> {
+    let (Migration { writable, report, .. }, _) = current(server).await?;
+    let mut conflicts = report.conflicts;
+    conflicts.retain(|conflict| names.is_empty() || names.contains(&conflict.key.to_string()));
+    if let Some(name) =
+        names.iter().find(|name| conflicts.iter().all(|conflict| conflict.key.to_string() != **name))
+    {
+        return Err(Failure::Failed(format!(
+            "`muster migration status` lists no conflict {}",
+            escape::line(name)
+        )));
+    }
+    change(server, MigrationChange::Overwrite { conflicts: conflicts.clone() }).await?;
+    for KeyedMd5 { key, .. } in &conflicts {
+        print_line(&escape::line(&format!(
+            "The link will copy {key} from {writable}, or delete it in {} if {writable} does not have it.",
+            writable.other()
+        )));
+    }
+    server.print(&format!("Other conflicts: {}.", report.conflict_count.saturating_sub(conflicts.len())));
+    Ok(())
+}
+
+/// Returns why clients could lose something if the migration ended now.
+fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
+    let lag = summary.lag_millis / 1_000;
+    let link = match &migration.report.error {
+        _ if !summary.running => Some("the link is not running, so changes may not be copied yet".to_owned()),
+        Some(error) => Some(format!("the last round of the link failed: {}", escape::line(error))),
+        None => (summary.lag_millis > MAX_LAG.0).then(|| format!("the link is {lag} s behind")),
+    };
+    let seeds = match migration.findings.as_ref().map(|findings| findings.seeds) {
+        None => Some("the link has not reported whether providers are registered in Nacos".to_owned()),
+        Some(0) => None,
+        Some(seeds) => Some(format!("providers in Nacos: {seeds}; `muster import URL --clients` lists them")),
+    };
+    let conflicts = (summary.conflicts > 0)
+        .then(|| format!("conflicts: {}; see `muster migration status`", summary.conflicts));
+    [link, seeds, conflicts].into_iter().flatten().collect()
+}
+
+async fn end(server: &NodeClient, force: bool, timeout: Duration) -> Result<(), Failure> {
+    let Some((migration, summary)) = read(server).await? else {
+        server.print("No migration is in progress.");
+        return Ok(());
+    };
+    let obstacles = obstacles(&migration, &summary).join("\n  ");
+    if !force && !obstacles.is_empty() {
+        return Err(Failure::Failed(format!(
+            "the migration goes on. Resolve this, or pass --force:\n  {obstacles}"
+        )));
+    }
+    if !force && migration.writable == MigrationSide::Nacos {
+        switch(server, MigrationSide::Muster, false, timeout).await?;
+    }
+    change(server, MigrationChange::End {}).await?;
+    server
+        .print("Ended the migration. Configurations are writable in Muster, and nothing is copied any more.");
+    differences(&migration).iter().for_each(|line| print_line(&escape::line(line)));
+    Ok(())
+}

@@ -1,0 +1,117 @@
+//! Seeds the source's ephemeral instances as last-known ones.
+
+use super::services::SourceServices;
+use crate::source::{Instance, ServiceName};
+use muster_api::import::{MEMBERS_NOT_SEEDED, PutSeeds, SeededInstance, SeededService, SkippedSeed};
+use muster_command::Failure;
+use muster_command::node_api::NodeClient;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Instances and services per request, far below the node's limit.
+const BATCH_SIZE: usize = 2_000;
+
+/// Time in which a provider that has left one side of a two-way link shows on the other, without the pause between
+/// rounds: SDKs register again within 3 s, and Nacos's lists lag.
+const MOVE_TIME: Duration = Duration::from_secs(5);
+
+const MISSED: &str =
+    "a member of Muster does not respond, and may lack Nacos's providers; see `muster status`";
+
+pub(super) struct Seeder {
+    /// The seeded services, and whether the last listing lacked them.
+    seeded: BTreeMap<ServiceName, bool>,
+    /// The grace period, if the link is two-way.
+    two_way_grace: Option<u64>,
+}
+
+fn seed(instance: &Instance) -> SeededInstance {
+    SeededInstance {
+        ip: instance.ip.clone(),
+        port: instance.port,
+        cluster_name: Some(instance.cluster.clone()),
+        weight: Some(instance.weight),
+        healthy: Some(instance.healthy),
+        enabled: Some(instance.enabled),
+        metadata: Some(instance.metadata.iter().collect()),
+        instance_id: None,
+    }
+}
+
+fn warning(skipped: SkippedSeed) -> String {
+    let SkippedSeed { namespace_id, group_name, service_name, address, message, .. } = skipped;
+    let item = address.map_or_else(|| "service".to_owned(), |address| format!("instance {address} of"));
+    format!("{item} {namespace_id}/{group_name}/{service_name} is not listed on Muster: {message}")
+}
+
+impl Seeder {
+    pub(super) fn new(is_two_way: bool, interval: Duration) -> Self {
+        let grace = (MOVE_TIME + interval).as_millis().try_into().ok();
+        Self { seeded: BTreeMap::new(), two_way_grace: grace.filter(|_| is_two_way) }
+    }
+
+    /// Sends a complete listing. Returns a warning for each seed that the node skipped, and one if a member is down.
+    pub(super) async fn send(
+        &mut self,
+        server: &NodeClient,
+        source: &SourceServices,
+    ) -> Result<(Vec<String>, Option<&'static str>), Failure> {
+        let mut lists: BTreeMap<&ServiceName, Vec<&Instance>> = BTreeMap::new();
+        let mut seeded = BTreeMap::new();
+        for (name, (_, instances)) in &source.0 {
+            let ephemeral: Vec<_> = instances.iter().filter(|one| one.ephemeral).collect();
+            seeded.extend((!ephemeral.is_empty()).then(|| (name.clone(), false)));
+            // In a two-way link, the node must also know the services of which the source has only copies.
+            if !ephemeral.is_empty() || self.seeded.contains_key(name) || self.two_way_grace.is_some() {
+                lists.insert(name, ephemeral);
+            }
+        }
+        // Paging can miss a service, so it counts as empty only when two listings agree.
+        for (name, was_missing) in self.seeded.iter().filter(|(name, _)| !source.0.contains_key(*name)) {
+            if *was_missing {
+                lists.insert(name, Vec::new());
+            } else {
+                seeded.insert(name.clone(), true);
+            }
+        }
+        let (mut skipped, mut failure, mut batch, mut size) = (Vec::new(), None, Vec::new(), 0);
+        let mut missed = None;
+        for (position, (name, instances)) in lists.iter().enumerate() {
+            size += 1 + instances.len();
+            batch.push(SeededService {
+                namespace_id: Some(name.namespace.clone()),
+                group_name: Some(name.group.clone()),
+                service_name: name.name.clone(),
+                instances: instances.iter().copied().map(seed).collect(),
+            });
+            if size >= BATCH_SIZE || position + 1 == lists.len() {
+                let request = PutSeeds {
+                    services: std::mem::take(&mut batch),
+                    ttl_millis: None,
+                    grace_millis: self.two_way_grace,
+                    two_way: self.two_way_grace.map(|_| true),
+                };
+                size = 0;
+                match server.call(&request).await {
+                    Ok(report) => skipped.extend(report.data.skipped),
+                    // The others have the seeds, and the member loads them when it starts.
+                    Err(error) if error.error.to_string().contains(MEMBERS_NOT_SEEDED) => {
+                        missed = Some(MISSED)
+                    }
+                    Err(error) => failure = Some(error),
+                }
+            }
+        }
+        skipped.retain(|one| {
+            let (namespace, group) = (one.namespace_id.clone(), one.group_name.clone());
+            !lists
+                .get(&ServiceName { namespace, group, name: one.service_name.clone() })
+                .is_some_and(Vec::is_empty)
+        });
+        self.seeded = seeded;
+        if let Some(failure) = failure {
+            return Err(failure.into());
+        }
+        Ok((skipped.into_iter().map(warning).collect(), missed))
+    }
+}

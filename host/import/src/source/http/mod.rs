@@ -1,0 +1,151 @@
+//! Reads a running Nacos 1, 2 or 3, or Muster. A listing that fails is an error, never an empty list.
+
+mod access;
+mod api;
+mod clients;
+mod configs;
+mod namespaces;
+mod naming;
+mod paging;
+mod pass;
+mod publications;
+mod registrations;
+mod service_cache;
+mod session;
+mod verify;
+
+pub use clients::Connection;
+pub use configs::Digest;
+pub use publications::Publication;
+pub use registrations::Publishers;
+pub use service_cache::ServiceCache;
+pub use verify::{Endpoint, Finding, Verification};
+
+use crate::source::error::Error;
+use crate::source::normalize::undeclared_namespace;
+use crate::source::notice::{Notice, Notices};
+use crate::source::record::{Config, Gray, Namespace};
+use crate::source::selection::Selection;
+use api::Api;
+use configs::Fetched;
+use muster_base::secret::Secret;
+use muster_core::config::{ConfigKey, canonical_namespace};
+use muster_core::ids::PUBLIC;
+use pass::{Pass, RecordSender};
+use session::Session;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// Connection options for a server.
+#[derive(Clone, Debug, Default)]
+pub struct ServerOptions {
+    /// `http(s)://HOST:PORT`, and the context path if it is neither `/nacos` nor empty. Several are servers of one
+    /// cluster, of which the next takes over when one fails.
+    pub urls: Vec<String>,
+    /// User name and password.
+    pub login: Option<(String, Secret)>,
+    /// PEM file with a private CA's certificate.
+    pub ca: Option<PathBuf>,
+    /// PEM file with a client certificate and its key.
+    pub cert: Option<PathBuf>,
+}
+
+/// A client of a running server.
+#[derive(Clone)]
+pub struct Server(Arc<Api>);
+
+impl fmt::Debug for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Server").field(&self.0.version).finish()
+    }
+}
+
+fn found<T>(key: &ConfigKey, fetched: Fetched<T>) -> Result<Option<T>, Error> {
+    match fetched {
+        Fetched::Found(version, _) => Ok(Some(version)),
+        Fetched::Missing => Ok(None),
+        Fetched::Unusable(kind) => Err(Error::Unusable(Notice::one(kind, key))),
+    }
+}
+
+impl Server {
+    /// Detects the server's version, and logs in.
+    ///
+    /// # Errors
+    /// Returns an error if the server cannot be reached, is not a Nacos, or rejects the login.
+    pub async fn connect(options: ServerOptions) -> Result<Self, Error> {
+        let ServerOptions { urls, login, ca, cert } = options;
+        let session = Session::new(&urls, login, ca.as_deref(), cert.as_deref())?;
+        Ok(Self(Arc::new(Api::connect(session).await?)))
+    }
+
+    /// Returns the position of the URL that gets the requests.
+    pub fn current_url(&self) -> usize {
+        self.0.session.current.load(Ordering::Relaxed)
+    }
+
+    /// Returns the version that the server reports.
+    pub fn version(&self) -> &str {
+        &self.0.version
+    }
+
+    /// Returns whether the server has configurations, which `functionMode=naming` turns off.
+    pub fn has_configs(&self) -> bool {
+        self.0.has_configs
+    }
+
+    /// Returns whether the server has services, which `functionMode=config` turns off.
+    pub fn has_naming(&self) -> bool {
+        self.0.has_naming
+    }
+
+    /// Returns the switch `healthCheckEnabled`, or `None` if the server does not reveal it.
+    ///
+    /// # Errors
+    /// Returns an error if the server does not respond.
+    pub async fn has_health_checks(&self) -> Result<Option<bool>, Error> {
+        self.0.has_health_checks().await
+    }
+
+    /// Returns the namespaces other than the default one. In Nacos 1 and 2, that includes those that have
+    /// configurations but were never created.
+    ///
+    /// # Errors
+    /// Returns an error if the listing fails.
+    pub async fn namespaces(&self) -> Result<Vec<Namespace>, Error> {
+        let created = self.0.namespaces().await?;
+        let mut used = self.0.config_namespaces(&created, false).await?.unwrap_or_default();
+        used.retain(|id| id != PUBLIC && created.namespaces.iter().all(|namespace| namespace.id != *id));
+        Ok(created.namespaces.into_iter().chain(used.iter().map(|id| undeclared_namespace(id))).collect())
+    }
+
+    /// Lists the configurations of a namespace. Confirm a deletion with [`Server::config`].
+    ///
+    /// # Errors
+    /// Returns an error if the listing fails or is incomplete.
+    pub async fn digests(&self, namespace: &str) -> Result<Vec<Digest>, Error> {
+        self.0.digests(canonical_namespace(namespace)).await
+    }
+
+    /// Returns a configuration, or `None` if the server says that it does not exist.
+    ///
+    /// # Errors
+    /// Returns [`Error::Unusable`] if it exists but cannot be imported.
+    pub async fn config(&self, key: &ConfigKey) -> Result<Option<Config>, Error> {
+        found(key, self.0.config(key).await?)
+    }
+
+    /// Returns a configuration's beta release, or `None` if the server says that it has none.
+    ///
+    /// # Errors
+    /// See [`Server::config`].
+    pub async fn beta(&self, key: &ConfigKey) -> Result<Option<Gray>, Error> {
+        found(key, self.0.beta(key).await?)
+    }
+
+    pub(crate) async fn send_all(&self, selection: &Selection, sender: &RecordSender) -> Result<(), Error> {
+        Pass { api: &self.0, selection, sender, notices: Notices::default() }.run().await
+    }
+}
