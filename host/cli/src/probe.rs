@@ -1,9 +1,9 @@
 //! `muster probe run`: runs one probe from this machine.
 
 use super::arguments::{deadline, parse_host_port, parse_plugin_settings};
-use super::plugin::load;
 use super::{Failure, exit, print_line, runtime};
 use crate::output::OutputArgs;
+use muster_authoring::load;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Outcome, Target, Verdict};
 use muster_settings::Settings;

@@ -93,6 +93,7 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_raft::store::lag", &["muster_server::node::fitness"]),
     ("muster_cli::local_node", &["muster_command::local_node"]),
     ("muster_cli::signals", &["muster_command::signals"]),
+    ("muster_trust::ship", &["muster_authoring::oci"]),
 ];
 
 /// Validated and normalised directives for `EnvFilter`.

@@ -1,4 +1,4 @@
-//! Plugin signatures, trust policy and distribution.
+//! Plugin signatures and trust policy.
 //!
 //! A signature covers a [`PackageStatement`]: the digests of the component and of the manifest's exact bytes, so the
 //! node enforces what was signed. Every plugin that is not bundled must pass [`TrustPolicy::admit`] before it is
@@ -15,7 +15,6 @@ mod capabilities;
 mod key;
 mod package;
 mod policy;
-pub mod ship;
 mod signature;
 mod statement;
 

@@ -1,8 +1,8 @@
 //! Builds a plugin call from command-line arguments and formats its result.
 
 use super::{Failure, events, load_with_grants};
-use crate::arguments::{deadline, parse_host_port, parse_plugin_settings};
-use crate::exit;
+use muster_command::arguments::{deadline, parse_host_port, parse_plugin_settings};
+use muster_command::exit;
 use muster_core::ServiceKey;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target};

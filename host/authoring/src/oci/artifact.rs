@@ -1,8 +1,8 @@
 //! Converts a plugin to and from an OCI image manifest with a WebAssembly config and one layer.
 
 use super::reference::OciDigest;
-use crate::{MAX_MANIFEST_BYTES, Package};
 use bytes::Bytes;
+use muster_trust::{MAX_MANIFEST_BYTES, Package};
 use muster_wasm::{ComponentInfo, LoadError, MAX_COMPONENT_BYTES};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -22,7 +22,7 @@ const CREATED: &str = "1970-01-01T00:00:00Z";
 
 /// Error reading or building a plugin artifact.
 #[derive(Debug, thiserror::Error)]
-pub enum ArtifactError {
+pub(crate) enum ArtifactError {
     /// The image manifest is malformed.
     #[error("invalid image manifest: {0}")]
     Json(#[from] serde_json::Error),
@@ -101,7 +101,7 @@ struct WasmComponent<'a> {
 
 /// A package with its validated name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NamedPackage {
+pub(crate) struct NamedPackage {
     /// The name from the manifest, safe to use as a file name.
     pub name: String,
     /// The plugin's files.
@@ -113,7 +113,7 @@ impl NamedPackage {
     ///
     /// # Errors
     /// Fails if the manifest is invalid or the name is not a valid file name.
-    pub fn new(package: Package) -> Result<Self, ArtifactError> {
+    pub(crate) fn new(package: Package) -> Result<Self, ArtifactError> {
         let name = package.parse_manifest()?.plugin.name;
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
         if name.starts_with('.') || !name.chars().all(is_allowed) {
@@ -125,7 +125,7 @@ impl NamedPackage {
 
 /// The image manifest and blobs of one plugin.
 #[derive(Clone, Debug)]
-pub struct OciArtifact {
+pub(crate) struct OciArtifact {
     /// The image manifest, whose digest identifies the artifact.
     pub manifest: Bytes,
     /// The config blob (`application/vnd.wasm.config.v0+json`).
@@ -139,7 +139,7 @@ impl OciArtifact {
     ///
     /// # Errors
     /// Returns [`ArtifactError::Other`] if the manifest or signature file is not UTF-8.
-    pub fn new(plugin: &NamedPackage, inspection: &ComponentInfo) -> Result<Self, ArtifactError> {
+    pub(crate) fn new(plugin: &NamedPackage, inspection: &ComponentInfo) -> Result<Self, ArtifactError> {
         let package = &plugin.package;
         let layer = BlobDescriptor::new(LAYER_TYPE, &package.wasm);
         let config = serde_json::to_vec(&WasmConfig {
@@ -175,12 +175,12 @@ impl OciArtifact {
     }
 
     /// Returns the artifact's digest.
-    pub fn digest(&self) -> OciDigest {
+    pub(crate) fn digest(&self) -> OciDigest {
         OciDigest::compute(&self.manifest)
     }
 
     /// Returns the blobs that the manifest references.
-    pub fn blobs(&self) -> [&Bytes; 2] {
+    pub(crate) fn blobs(&self) -> [&Bytes; 2] {
         [&self.config, &self.layer]
     }
 }
@@ -192,7 +192,7 @@ fn text(bytes: &Bytes) -> Result<String, ArtifactError> {
 
 /// A parsed image manifest whose component has not been fetched yet.
 #[derive(Clone, Debug)]
-pub struct ArtifactManifest {
+pub(crate) struct ArtifactManifest {
     layer: BlobDescriptor,
     manifest: Bytes,
     signature: Option<Bytes>,
@@ -203,7 +203,7 @@ impl ArtifactManifest {
     ///
     /// # Errors
     /// See [`ArtifactError`].
-    pub fn read(image_manifest: &[u8]) -> Result<Self, ArtifactError> {
+    pub(crate) fn read(image_manifest: &[u8]) -> Result<Self, ArtifactError> {
         let mut image: ImageManifest = serde_json::from_slice(image_manifest)?;
         let reject = |reason: String| Err(ArtifactError::Other(reason));
         if image.config.media_type != CONFIG_TYPE {
@@ -231,12 +231,12 @@ impl ArtifactManifest {
     }
 
     /// Returns the component's digest.
-    pub fn component(&self) -> &OciDigest {
+    pub(crate) fn component(&self) -> &OciDigest {
         &self.layer.digest
     }
 
     /// Returns the component's size in bytes.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.layer.size_within(MAX_COMPONENT_BYTES).unwrap_or(MAX_COMPONENT_BYTES)
     }
 
@@ -244,7 +244,7 @@ impl ArtifactManifest {
     ///
     /// # Errors
     /// Returns [`ArtifactError::Digest`] if the component does not match, or an error of [`NamedPackage::new`].
-    pub fn into_package(self, wasm: Bytes) -> Result<NamedPackage, ArtifactError> {
+    pub(crate) fn into_package(self, wasm: Bytes) -> Result<NamedPackage, ArtifactError> {
         self.layer.digest.check(&wasm)?;
         NamedPackage::new(Package { wasm, manifest: self.manifest, signature: self.signature })
     }
@@ -255,7 +255,7 @@ impl OciDigest {
     ///
     /// # Errors
     /// Returns [`ArtifactError::Digest`] on a mismatch.
-    pub fn check(&self, bytes: &[u8]) -> Result<(), ArtifactError> {
+    pub(crate) fn check(&self, bytes: &[u8]) -> Result<(), ArtifactError> {
         let found = Self::compute(bytes);
         if found == *self { Ok(()) } else { Err(ArtifactError::Digest { expected: self.clone(), found }) }
     }
@@ -266,7 +266,7 @@ pub(super) mod tests {
     use super::*;
     use muster_wasm::PluginKind;
 
-    pub(in crate::ship) fn plugin(name: &str) -> (NamedPackage, ComponentInfo) {
+    pub(in crate::oci) fn plugin(name: &str) -> (NamedPackage, ComponentInfo) {
         let manifest = format!("[plugin]\nname = \"{name}\"\nkind = \"health-check\"\n");
         let package = Package { wasm: "wasm".into(), manifest: manifest.into(), signature: Some("s".into()) };
         let inspection = ComponentInfo {

@@ -3,8 +3,8 @@
 use super::settings::{self, SECRET_MARKER};
 use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, NotPassed, health};
-use crate::plugin::call::LoadedPlugin;
-use crate::plugin::{Failure, events};
+use crate::call::LoadedPlugin;
+use crate::{Failure, events};
 use muster_core::plugin::Settings;
 use muster_wasm::{HookCall, HookEvent, LiveCall, TestCallReport, TraceEnd, TraceStep};
 use std::net::SocketAddr;
@@ -78,7 +78,7 @@ pub(super) async fn check(
 }
 
 /// Returns `settings` with every URL that the hook may fetch pointing to `endpoint`.
-pub(in crate::plugin) fn with_endpoints(
+pub(crate) fn with_endpoints(
     loaded: &LoadedPlugin,
     settings: &Settings,
     endpoint: SocketAddr,

@@ -1,9 +1,9 @@
 //! Conformance checks for configuration validators.
 
 use super::{CheckOutcome, ConformanceReport, skip_unless};
-use crate::eprint_line;
-use crate::plugin::Failure;
-use crate::plugin::call::LoadedPlugin;
+use crate::Failure;
+use crate::call::LoadedPlugin;
+use muster_command::eprint_line;
 use muster_core::config::{ConfigKey, ConfigType, ValidatorFinding, ValidatorInput};
 use muster_core::plugin::Settings;
 use muster_wasm::{FaultKind, PluginError};

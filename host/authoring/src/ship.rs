@@ -2,11 +2,11 @@
 
 use super::sign::{TrustArgs, component_file, write_atomic};
 use super::{Failure, load_component};
-use crate::{exit, print_line, runtime};
-use muster_base::secret::Secret;
-use muster_trust::ship::{
+use crate::oci::{
     self, NamedPackage, OciArtifact, OciReference, RegistryClient, RegistryCredentials, RegistryOptions,
 };
+use muster_base::secret::Secret;
+use muster_command::{exit, print_line, runtime};
 use muster_trust::{Package, PluginOrigin, TrustPolicy, TrustStatus};
 use muster_wasm::ComponentInfo;
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PackArgs {
+pub struct PackArgs {
     /// Project directories, or component files next to their manifests and any signatures
     #[arg(value_name = "FILE", required = true)]
     plugins: Vec<String>,
@@ -25,7 +25,7 @@ pub(crate) struct PackArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct UnpackArgs {
+pub struct UnpackArgs {
     /// Bundle from `pack`, or another OCI image layout tar file that contains plugins
     bundle: PathBuf,
     #[command(flatten)]
@@ -33,7 +33,7 @@ pub(crate) struct UnpackArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PushArgs {
+pub struct PushArgs {
     /// Project directory, or component file next to its manifest and any signatures
     #[arg(value_name = "FILE")]
     plugin: String,
@@ -44,7 +44,7 @@ pub(crate) struct PushArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PullArgs {
+pub struct PullArgs {
     /// Reference printed by `push`: HOST[:PORT]/REPOSITORY[:TAG]@sha256:HEX
     reference: OciReference,
     #[command(flatten)]
@@ -103,7 +103,7 @@ impl RegistryAccessArgs {
 pub(super) fn pack(pack: &PackArgs) -> Result<u8, Failure> {
     let plugins = pack.plugins.iter().map(|plugin| load_package(plugin)).collect::<Result<Vec<_>, _>>()?;
     let mut bytes = Vec::new();
-    let digests = ship::write(&plugins, &mut bytes).map_err(Failure::failed)?;
+    let digests = oci::write(&plugins, &mut bytes).map_err(Failure::failed)?;
     write_atomic(&pack.out, &bytes)?;
     for ((plugin, _), digest) in plugins.iter().zip(digests) {
         print_line(&format!("{}  {digest}", plugin.name));
@@ -116,7 +116,7 @@ pub(super) fn unpack(unpack: &UnpackArgs) -> Result<u8, Failure> {
     let bundle_error =
         |error: &dyn std::fmt::Display| Failure::failed(format!("{}: {error}", unpack.bundle.display()));
     let file = File::open(&unpack.bundle).map_err(|error| bundle_error(&error))?;
-    let plugins = ship::read(BufReader::new(file)).map_err(|error| bundle_error(&error))?;
+    let plugins = oci::read(BufReader::new(file)).map_err(|error| bundle_error(&error))?;
     unpack.destination.write_all(&plugins)
 }
 
@@ -137,7 +137,7 @@ pub(super) fn push(push: &PushArgs) -> Result<u8, Failure> {
 
 pub(super) fn pull(pull: &PullArgs) -> Result<u8, Failure> {
     let reference = &pull.reference;
-    let not_pinned = || Failure::usage(ship::RegistryError::NotPinned(reference.to_string()));
+    let not_pinned = || Failure::usage(oci::RegistryError::NotPinned(reference.to_string()));
     let digest = reference.digest.as_ref().ok_or_else(not_pinned)?;
     let mut registry = pull.access.registry(reference)?;
     let plugin = runtime()?.block_on(registry.pull(digest)).map_err(Failure::failed)?;

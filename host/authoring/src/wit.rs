@@ -1,12 +1,12 @@
 //! `muster plugin wit`: writes out the plugin interfaces.
 
 use super::{Failure, embedded};
-use crate::{exit, print_line};
+use muster_command::{exit, print_line};
 use std::fs;
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct WitArgs {
+pub struct WitArgs {
     /// Directory to write to; it is created, and files of the same names are overwritten
     #[arg(value_name = "DIR")]
     directory: PathBuf,

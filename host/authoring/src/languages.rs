@@ -54,7 +54,7 @@ struct KindTemplate {
     fuzz_hint: &'static str,
 }
 
-const COMMON: EmbeddedFile = ("common", include_str!("../../../../examples/probes/common"));
+const COMMON: EmbeddedFile = ("common", include_str!("../../../examples/probes/common"));
 const TOOL: &[EmbeddedFile] = files!("examples/probes":
     "tool/Cargo.lock",
     "tool/Cargo.toml",
@@ -62,10 +62,10 @@ const TOOL: &[EmbeddedFile] = files!("examples/probes":
 );
 /// The lookup world without the `files` and `names` imports, which these manifests do not grant.
 const URL_LOOKUP: EmbeddedFile =
-    ("wit/url-lookup.wit", include_str!("../../../../sdk/templates/script/url-lookup.wit"));
-const EXAMPLES: &str = include_str!("../../../../examples/probes/README.md");
-const README: &str = include_str!("../../../../sdk/templates/script/README.md");
-const IGNORE: &str = include_str!("../../../../sdk/templates/script/gitignore");
+    ("wit/url-lookup.wit", include_str!("../../../sdk/templates/script/url-lookup.wit"));
+const EXAMPLES: &str = include_str!("../../../examples/probes/README.md");
+const README: &str = include_str!("../../../sdk/templates/script/README.md");
+const IGNORE: &str = include_str!("../../../sdk/templates/script/gitignore");
 
 const PROBE: KindTemplate = KindTemplate {
     noun: "probe",
@@ -90,7 +90,7 @@ const LOOKUP: KindTemplate = KindTemplate {
     binding_name: "member_lookup",
     interface: "lookup",
     function: "find",
-    description: include_str!("../../../../sdk/templates/script/member-lookup.md"),
+    description: include_str!("../../../sdk/templates/script/member-lookup.md"),
     traces: files!("sdk/templates/script/member-lookup":
         "traces/a-list.trace",
         "traces/an-empty-list.trace",
@@ -106,7 +106,7 @@ const FILTER: KindTemplate = KindTemplate {
     binding_name: "push_filter",
     interface: "filter",
     function: "select",
-    description: include_str!("../../../../sdk/templates/script/push-filter.md"),
+    description: include_str!("../../../sdk/templates/script/push-filter.md"),
     traces: files!("sdk/templates/script/push-filter":
         "traces/a-zone-without-instances.trace",
         "traces/its-own-zone.trace",
@@ -122,7 +122,7 @@ pub(super) const C: LanguageTemplate = LanguageTemplate {
     id: "c",
     prerequisites: "clang and lld 14 or later, and cargo",
     build: files!("examples/probes/c": "build", "libc.c", "libc/stdlib.h", "libc/string.h"),
-    readme: include_str!("../../../../examples/probes/c/README.md"),
+    readme: include_str!("../../../examples/probes/c/README.md"),
     uses_tool: true,
     probe: files!("examples/probes/c": "plugin.toml", "probe.c"),
     lookup: files!("sdk/templates/script/c": "lookup.c"),
@@ -136,7 +136,7 @@ pub(super) const GO: LanguageTemplate = LanguageTemplate {
     id: "go",
     prerequisites: "Go (it downloads the required version) and cargo",
     build: files!("examples/probes/go": "build", "go.mod"),
-    readme: include_str!("../../../../examples/probes/go/README.md"),
+    readme: include_str!("../../../examples/probes/go/README.md"),
     uses_tool: true,
     probe: files!("examples/probes/go":
         "export_muster_plugin_about/about.go",
@@ -160,7 +160,7 @@ pub(super) const JAVASCRIPT: LanguageTemplate = LanguageTemplate {
     id: "javascript",
     prerequisites: "Node.js 18 or later with npm",
     build: files!("examples/probes/javascript": "build", "last_words.js", "package-lock.json", "package.json"),
-    readme: include_str!("../../../../examples/probes/javascript/README.md"),
+    readme: include_str!("../../../examples/probes/javascript/README.md"),
     uses_tool: false,
     probe: files!("examples/probes/javascript": "plugin.toml", "probe.js"),
     lookup: files!("sdk/templates/script/javascript": "lookup.js"),
@@ -176,7 +176,7 @@ pub(super) const PYTHON: LanguageTemplate = LanguageTemplate {
     id: "python",
     prerequisites: "Python 3.10 or later with venv",
     build: files!("examples/probes/python": "build", "last_words.py", "requirements.txt"),
-    readme: include_str!("../../../../examples/probes/python/README.md"),
+    readme: include_str!("../../../examples/probes/python/README.md"),
     uses_tool: false,
     probe: files!("examples/probes/python": "plugin.toml", "probe.py"),
     lookup: files!("sdk/templates/script/python": "lookup.py"),

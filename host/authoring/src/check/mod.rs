@@ -14,9 +14,9 @@ mod validator;
 
 use super::call::LoadedPlugin;
 use super::{Failure, events};
-use crate::arguments::parse_plugin_settings;
-use crate::output::OutputArgs;
-use crate::{exit, print_line, runtime};
+use muster_command::arguments::parse_plugin_settings;
+use muster_command::output::OutputArgs;
+use muster_command::{exit, print_line, runtime};
 use muster_core::plugin::PluginKind;
 use report::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
 use std::path::PathBuf;
@@ -30,7 +30,7 @@ pub(super) async fn closing_target() -> std::io::Result<std::net::SocketAddr> {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PluginCheckArgs {
+pub struct PluginCheckArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
     /// Plugin settings; missing required ones are generated

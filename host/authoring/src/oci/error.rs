@@ -6,7 +6,7 @@ use muster_client::CertificateError;
 
 /// Error communicating with an OCI registry.
 #[derive(Debug, thiserror::Error)]
-pub enum RegistryError {
+pub(crate) enum RegistryError {
     /// The registry is unreachable.
     #[error("{host}: {reason}")]
     Unreachable {

@@ -3,7 +3,7 @@
 
 use super::project::{MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
 use super::{Failure, carried_traces, first_manifest, load_component};
-use crate::{exit, print_line, runtime};
+use muster_command::{exit, print_line, runtime};
 use muster_wasm::ComponentInfo;
 use serde_json::Value;
 use std::fs;
@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 const TARGET: &str = "wasm32-wasip2";
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct BuildArgs {
+pub struct BuildArgs {
     /// Project directory
     #[arg(default_value = ".")]
     project: PathBuf,

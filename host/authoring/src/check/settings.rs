@@ -1,11 +1,11 @@
 //! Conformance checks for settings descriptions and validation.
 
 use super::{CheckOutcome, ConformanceReport, skip_unless};
-use crate::plugin::call::LoadedPlugin;
+use crate::call::LoadedPlugin;
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec, Settings};
 
 /// A unique secret value for detecting leaks.
-pub(in crate::plugin) const SECRET_MARKER: &str = "muster-check-5e7c1a94d2";
+pub(crate) const SECRET_MARKER: &str = "muster-check-5e7c1a94d2";
 
 pub(super) async fn check(loaded: &LoadedPlugin, plugin_settings: &Settings, report: &mut ConformanceReport) {
     let rule = "the plugin and every setting have a summary";

@@ -5,8 +5,6 @@
 //! so other tools can pull and run it; the plugin's manifest and signatures are annotations. The date is
 //! fixed, so the same files always have the same digest, in a bundle and in a registry.
 //!
-//! Only the CLI uses this module; a running node does not.
-//!
 //! - `artifact`: conversion between a plugin and an image manifest
 //! - `bundle`: several artifacts in a tar file (OCI image layout)
 //! - `reference`: registry, repository, tag and digest
@@ -19,8 +17,8 @@ mod error;
 mod reference;
 mod registry;
 
-pub use artifact::{ArtifactError, ArtifactManifest, NamedPackage, OciArtifact};
-pub use bundle::{BundleError, MAX_BUNDLE_BYTES, read, write};
-pub use error::RegistryError;
-pub use reference::{OciDigest, OciReference, ReferenceError};
-pub use registry::{RegistryClient, RegistryCredentials, RegistryOptions};
+pub(crate) use artifact::{NamedPackage, OciArtifact};
+pub(crate) use bundle::{read, write};
+pub(crate) use error::RegistryError;
+pub(crate) use reference::OciReference;
+pub(crate) use registry::{RegistryClient, RegistryCredentials, RegistryOptions};

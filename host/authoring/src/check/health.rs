@@ -3,8 +3,8 @@
 use super::settings::{self, SECRET_MARKER};
 use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
-use crate::plugin::call::{LoadedPlugin, synthetic_target};
-use crate::plugin::{Failure, load_one};
+use crate::call::{LoadedPlugin, synthetic_target};
+use crate::{Failure, load_one};
 use muster_core::plugin::Settings;
 use muster_wasm::{CheckCall, LiveCall, TestCallReport, TraceEnd, TraceStep};
 use std::net::SocketAddr;

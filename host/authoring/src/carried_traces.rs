@@ -1,7 +1,7 @@
 //! Selects the traces of a project that its component carries.
 
 use super::Failure;
-use crate::print_line;
+use muster_command::print_line;
 use muster_wasm::{CallTrace, MAX_CARRIED_TRACE_BYTES, MAX_CARRIED_TRACES, PluginVersion, append_trace};
 use std::path::Path;
 use std::{fs, io};

@@ -5,7 +5,7 @@ pub(super) type EmbeddedFile = (&'static str, &'static str);
 
 macro_rules! files {
     ($root:literal: $($path:literal),+ $(,)?) => {
-        &[$(($path, include_str!(concat!("../../../../", $root, "/", $path)))),+]
+        &[$(($path, include_str!(concat!("../../../", $root, "/", $path)))),+]
     };
 }
 
@@ -77,14 +77,14 @@ pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.6":
 
 /// Files common to all Rust projects.
 // Not named Cargo.toml: `cargo install --git` parses every such file, and reports the placeholders as errors.
-pub(super) const CARGO: &str = include_str!("../../../../sdk/templates/rust/package.toml");
-pub(super) const SDK_CARGO: &str = include_str!("../../../../sdk/templates/rust/sdk.toml");
-pub(super) const IGNORE: &str = include_str!("../../../../sdk/templates/rust/gitignore");
-pub(super) const README: &str = include_str!("../../../../sdk/templates/rust/README.md");
+pub(super) const CARGO: &str = include_str!("../../../sdk/templates/rust/package.toml");
+pub(super) const SDK_CARGO: &str = include_str!("../../../sdk/templates/rust/sdk.toml");
+pub(super) const IGNORE: &str = include_str!("../../../sdk/templates/rust/gitignore");
+pub(super) const README: &str = include_str!("../../../sdk/templates/rust/README.md");
 
 /// Sample instances for trying a push filter.
 pub(super) const INSTANCES: EmbeddedFile =
-    ("instances.json", include_str!("../../../../sdk/templates/instances.json"));
+    ("instances.json", include_str!("../../../sdk/templates/instances.json"));
 
 /// Template files for one plugin kind.
 pub(super) struct RustTemplate {
@@ -97,8 +97,8 @@ pub(super) struct RustTemplate {
 macro_rules! template {
     ($kind:literal, $run:literal) => {
         RustTemplate {
-            manifest: include_str!(concat!("../../../../sdk/templates/rust/", $kind, "/plugin.toml")),
-            source: include_str!(concat!("../../../../sdk/templates/rust/", $kind, "/lib.rs")),
+            manifest: include_str!(concat!("../../../sdk/templates/rust/", $kind, "/plugin.toml")),
+            source: include_str!(concat!("../../../sdk/templates/rust/", $kind, "/lib.rs")),
             run: $run,
         }
     };

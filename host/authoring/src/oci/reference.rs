@@ -1,6 +1,6 @@
 //! OCI references: `REGISTRY/REPOSITORY[:TAG][@sha256:HEX]`.
 
-use crate::sha256;
+use muster_trust::sha256;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -8,16 +8,16 @@ use std::str::FromStr;
 /// `sha256:` and 64 lower-case hex digits.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct OciDigest(String);
+pub(crate) struct OciDigest(String);
 
 impl OciDigest {
     /// Computes the digest of `bytes`.
-    pub fn compute(bytes: &[u8]) -> Self {
+    pub(crate) fn compute(bytes: &[u8]) -> Self {
         Self(format!("sha256:{}", sha256(bytes)))
     }
 
     /// Returns the hex digits.
-    pub fn hex(&self) -> &str {
+    pub(crate) fn hex(&self) -> &str {
         self.0.strip_prefix("sha256:").unwrap_or(&self.0)
     }
 }
@@ -49,7 +49,7 @@ impl fmt::Display for OciDigest {
 
 /// Error parsing a reference.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReferenceError {
+pub(crate) enum ReferenceError {
     /// The registry host is missing or invalid.
     #[error("{0:?} has no registry host; expected HOST[:PORT]/REPOSITORY[:TAG][@sha256:HEX]")]
     Registry(String),
@@ -66,7 +66,7 @@ pub enum ReferenceError {
 
 /// The location of an artifact.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OciReference {
+pub(crate) struct OciReference {
     /// `host` or `host:port`.
     pub registry: String,
     /// The repository, such as `team/plugin`.

@@ -1,16 +1,16 @@
 //! `muster plugin keygen`, `sign` and `verify`.
 
 use super::{Failure, PluginLocation, load_component, locate};
-use crate::output::OutputArgs;
-use crate::{exit, print_line, runtime};
 use muster_base::atomic_file::{self, Fsync};
+use muster_command::output::OutputArgs;
+use muster_command::{exit, print_line, runtime};
 use muster_settings::Settings;
 use muster_trust::{Package, PackageStatement, PublicKey, Signatures, SigningKey, TrustKey, TrustPolicy};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct KeygenArgs {
+pub struct KeygenArgs {
     /// File for the private key; the public key is written next to it, with .pub appended
     file: PathBuf,
     /// Descriptive name, written after the public key [default: the file name]
@@ -21,7 +21,7 @@ pub(crate) struct KeygenArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct SignArgs {
+pub struct SignArgs {
     /// Project directory, or component file next to its manifest
     #[arg(value_name = "FILE")]
     plugin: String,
@@ -31,7 +31,7 @@ pub(crate) struct SignArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct VerifyArgs {
+pub struct VerifyArgs {
     /// Project directory, or component file next to its manifest and signatures
     #[arg(value_name = "FILE")]
     plugin: String,
@@ -43,7 +43,7 @@ pub(crate) struct VerifyArgs {
 
 /// Selects the trusted keys.
 #[derive(Debug, clap::Args)]
-pub(super) struct TrustArgs {
+pub(crate) struct TrustArgs {
     /// Trusted key (`ed25519:…`) or a file that contains one; may be repeated
     #[arg(long, value_name = "KEY|FILE")]
     key: Vec<String>,

@@ -27,7 +27,7 @@ const MAX_EXCERPT_CHARS: usize = 300;
 
 /// Credentials for a registry.
 #[derive(Clone, Debug)]
-pub struct RegistryCredentials {
+pub(crate) struct RegistryCredentials {
     /// The user name.
     pub user: String,
     /// A password or token.
@@ -36,7 +36,7 @@ pub struct RegistryCredentials {
 
 /// Connection options for a registry.
 #[derive(Clone, Debug, Default)]
-pub struct RegistryOptions {
+pub(crate) struct RegistryOptions {
     /// Whether to connect without TLS.
     pub plain_http: bool,
     /// PEM file with additional CA certificates.
@@ -46,7 +46,7 @@ pub struct RegistryOptions {
 }
 
 /// Client for one repository of a registry.
-pub struct RegistryClient {
+pub(crate) struct RegistryClient {
     scheme: Scheme,
     authority: Authority,
     repository: String,
@@ -87,7 +87,7 @@ impl RegistryClient {
     ///
     /// # Errors
     /// Returns [`RegistryError::Certificates`] if the CA file is invalid.
-    pub fn new(reference: &OciReference, options: RegistryOptions) -> Result<Self, RegistryError> {
+    pub(crate) fn new(reference: &OciReference, options: RegistryOptions) -> Result<Self, RegistryError> {
         let RegistryOptions { plain_http, ca_file, credentials } = options;
         let invalid_host = |_| RegistryError::Unreachable {
             host: reference.registry.clone(),
@@ -107,7 +107,7 @@ impl RegistryClient {
     ///
     /// # Errors
     /// See [`RegistryError`].
-    pub async fn push(
+    pub(crate) async fn push(
         &mut self,
         artifact: &OciArtifact,
         tag: Option<&str>,
@@ -144,7 +144,7 @@ impl RegistryClient {
     ///
     /// # Errors
     /// See [`RegistryError`].
-    pub async fn pull(&mut self, digest: &OciDigest) -> Result<NamedPackage, RegistryError> {
+    pub(crate) async fn pull(&mut self, digest: &OciDigest) -> Result<NamedPackage, RegistryError> {
         let mut outgoing = RegistryRequest::new(Method::GET, self.uri(&format!("manifests/{digest}"))?);
         outgoing.headers.insert(ACCEPT, http::HeaderValue::from_static(MANIFEST_TYPE));
         let manifest = self.send_expecting(outgoing, &[StatusCode::OK]).await?.into_body();

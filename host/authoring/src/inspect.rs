@@ -1,8 +1,8 @@
 //! `muster plugin inspect` and `list`: describe plugins without running them.
 
 use super::{Failure, PluginLocation, host, load_component, locate};
-use crate::output::OutputArgs;
-use crate::{eprint_line, exit, print_line, runtime};
+use muster_command::output::OutputArgs;
+use muster_command::{eprint_line, exit, print_line, runtime};
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec};
 use muster_rollout::PluginSelection;
 use muster_rollout::plugins::{self, PluginComponent};

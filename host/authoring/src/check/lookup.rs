@@ -2,8 +2,8 @@
 
 use super::targets::{self, TargetBehavior};
 use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
-use crate::plugin::Failure;
-use crate::plugin::call::{LoadedPlugin, this_node};
+use crate::Failure;
+use crate::call::{LoadedPlugin, this_node};
 use muster_core::plugin::Settings;
 use muster_wasm::{LiveCall, LookupCall, LookupFiles, LookupNames, TestCallReport, TraceEnd};
 use std::net::SocketAddr;

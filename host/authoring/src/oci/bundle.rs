@@ -13,7 +13,7 @@ use std::io::{self, Read, Write};
 use tar::{Archive, Builder, EntryType, Header};
 
 /// Maximum size of a bundle, in bytes. A bundle is read into memory.
-pub const MAX_BUNDLE_BYTES: u64 = 256 << 20;
+pub(crate) const MAX_BUNDLE_BYTES: u64 = 256 << 20;
 /// Maximum number of plugins in a bundle.
 const MAX_PLUGINS: usize = 256;
 /// Content of the `oci-layout` file.
@@ -25,7 +25,7 @@ const REF_NAME: &str = "org.opencontainers.image.ref.name";
 
 /// Error reading or writing a bundle.
 #[derive(Debug, thiserror::Error)]
-pub enum BundleError {
+pub(crate) enum BundleError {
     /// The tar file cannot be read or written.
     #[error(transparent)]
     Io(#[from] io::Error),
@@ -56,7 +56,7 @@ struct ImageIndex {
 ///
 /// # Errors
 /// See [`BundleError`].
-pub fn write(
+pub(crate) fn write(
     plugins: &[(NamedPackage, ComponentInfo)],
     out: impl Write,
 ) -> Result<Vec<OciDigest>, BundleError> {
@@ -107,7 +107,7 @@ fn blob_path(digest: &OciDigest) -> String {
 ///
 /// # Errors
 /// See [`BundleError`].
-pub fn read(input: impl Read) -> Result<Vec<NamedPackage>, BundleError> {
+pub(crate) fn read(input: impl Read) -> Result<Vec<NamedPackage>, BundleError> {
     let files = files(input)?;
     let invalid = |reason: String| BundleError::Invalid(reason);
     let index = files.get(INDEX_FILE).ok_or_else(|| invalid(format!("{INDEX_FILE} is missing")))?;

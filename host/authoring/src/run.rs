@@ -2,13 +2,13 @@
 
 use super::Failure;
 use super::call::{LoadedPlugin, PluginCallArgs, as_json, as_text, code};
-use crate::output::OutputArgs;
-use crate::{exit, print_line, runtime};
+use muster_command::output::OutputArgs;
+use muster_command::{exit, print_line, runtime};
 use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, TraceEnd};
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PluginRunArgs {
+pub struct PluginRunArgs {
     #[command(flatten)]
     call: PluginCallArgs,
     /// Replay this trace instead of calling a live target
@@ -19,7 +19,7 @@ pub(crate) struct PluginRunArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct RecordArgs {
+pub struct RecordArgs {
     #[command(flatten)]
     call: PluginCallArgs,
     /// Trace file to write; overwritten if it exists
@@ -28,7 +28,7 @@ pub(crate) struct RecordArgs {
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct ReplayArgs {
+pub struct ReplayArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
     /// Recorded or handwritten traces; with several, prints one line each

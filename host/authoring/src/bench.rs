@@ -4,9 +4,9 @@ use super::call::{LoadedPlugin, filter_call, synthetic_target, this_node, valida
 use super::check::{SECRET_MARKER, closing_target};
 use super::list::CandidateList;
 use super::{Failure, load_one};
-use crate::arguments::parse_plugin_settings;
-use crate::output::OutputArgs;
-use crate::{exit, print_line, runtime};
+use muster_command::arguments::parse_plugin_settings;
+use muster_command::output::OutputArgs;
+use muster_command::{exit, print_line, runtime};
 use muster_core::plugin::{PluginKind, Settings};
 use muster_wasm::{CheckCall, LiveCall, LookupCall, LookupFiles, LookupNames, PluginHost, PluginHostOptions};
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct BenchArgs {
+pub struct BenchArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
     /// Plugin settings; missing required ones are generated

@@ -1,15 +1,15 @@
 //! `muster plugin diff`: compares the capabilities of two versions.
 
 use super::{Failure, PluginLocation, load_component, locate};
-use crate::output::OutputArgs;
-use crate::{exit, print_line, runtime};
+use muster_command::output::OutputArgs;
+use muster_command::{exit, print_line, runtime};
 use muster_rollout::plugins::PluginComponent;
 use muster_trust::{Capabilities, CapabilityChange, CapabilityDifference, Package, differences};
 use muster_wasm::PluginInfo;
 use serde_json::{Value, json};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct PluginDiffArgs {
+pub struct PluginDiffArgs {
     /// Current version: component file, project directory or bundled plugin name
     old: String,
     /// New version

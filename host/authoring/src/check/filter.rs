@@ -1,9 +1,9 @@
 //! Conformance checks for push filters.
 
 use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
-use crate::plugin::Failure;
-use crate::plugin::call::{LoadedPlugin, filter_call};
-use crate::plugin::list::CandidateList;
+use crate::Failure;
+use crate::call::{LoadedPlugin, filter_call};
+use crate::list::CandidateList;
 use muster_core::plugin::Settings;
 use muster_wasm::{LiveCall, TestCallReport, TraceEnd};
 use std::collections::BTreeMap;

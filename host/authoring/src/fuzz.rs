@@ -12,9 +12,9 @@
 use super::Failure;
 use super::call::LoadedPlugin;
 use super::run::read;
-use crate::output::OutputArgs;
-use crate::{exit, print_line, runtime};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use muster_command::output::OutputArgs;
+use muster_command::{exit, print_line, runtime};
 use muster_wasm::{CallTrace, TargetFault, TraceEnd, TraceInput, TraceStep};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -26,7 +26,7 @@ use std::path::PathBuf;
 const UNMODIFIED_TRACE: &str = "the unmodified trace";
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct FuzzArgs {
+pub struct FuzzArgs {
     /// Bundled plugin name, project directory or component file
     plugin: String,
     /// Trace of a passing check

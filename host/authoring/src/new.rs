@@ -2,14 +2,14 @@
 
 use super::embedded::{self, EmbeddedFile, RustTemplate};
 use super::{Failure, languages};
-use crate::{exit, print_line};
+use muster_command::{exit, print_line};
 use muster_core::plugin::PluginKind;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct NewProjectArgs {
+pub struct NewProjectArgs {
     /// Name of the plugin and its directory: letters, digits and dashes
     #[arg(value_parser = name)]
     name: String,
