@@ -2,6 +2,7 @@
 
 use crate::error::Error;
 use crate::tls::Tls;
+use futures_util::stream::{FuturesUnordered, StreamExt};
 use http::Uri;
 use http::uri::Scheme;
 use hyper_util::client::legacy::connect::{Connected, Connection};
@@ -11,10 +12,12 @@ use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, ToSocketAddrs, lookup_host};
 
 /// Timeout for name resolution, the TCP handshake and the TLS handshake together.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time after which the next address of a host is tried too. Source: RFC 8305, "Connection Attempt Delay".
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 
@@ -45,13 +48,29 @@ pub fn address(url: &Uri) -> Result<(&str, u16), Error> {
     Ok((host.trim_matches(['[', ']']), port.unwrap_or(default_port)))
 }
 
+/// Connects to the address of `host` that accepts first, so that a silent one does not use up the caller's timeout.
+///
+/// # Errors
+/// Fails if the name cannot be resolved, or with the last error once all addresses have failed.
+pub async fn connect_tcp(host: impl ToSocketAddrs) -> io::Result<TcpStream> {
+    let (mut addresses, mut attempts) = (lookup_host(host).await?, FuturesUnordered::new());
+    let mut failure = io::Error::other("the host has no address");
+    loop {
+        attempts.extend(addresses.next().map(TcpStream::connect));
+        match tokio::time::timeout(ATTEMPT_DELAY, attempts.next()).await {
+            Ok(Some(Ok(stream))) => return stream.set_nodelay(true).map(|()| stream),
+            Ok(Some(Err(error))) => failure = error,
+            Ok(None) => return Err(failure),
+            Err(_) => {}
+        }
+    }
+}
+
 async fn connect(url: Uri, tls: Option<Tls>) -> Result<Box<dyn Stream>, Error> {
     let (host, port) = address(&url)?;
     let is_secure = url.scheme() == Some(&Scheme::HTTPS);
     let tls = is_secure.then(|| tls.ok_or(Error::InvalidUrl("must begin with http://"))).transpose()?;
-    let failed = |error: io::Error| Error::Connect(error.to_string());
-    let stream = TcpStream::connect((host, port)).await.map_err(failed)?;
-    stream.set_nodelay(true).map_err(failed)?;
+    let stream = connect_tcp((host, port)).await.map_err(|error| Error::Connect(error.to_string()))?;
     let Some(tls) = tls else { return Ok(Box::new(stream)) };
     let stream = tls.connect(host, stream).await.map_err(|error| Error::Handshake(error.to_string()))?;
     Ok(Box::new(stream))

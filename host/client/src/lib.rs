@@ -12,9 +12,10 @@ mod error;
 #[cfg(test)]
 mod tests;
 mod tls;
+pub mod verifier;
 
 pub use body::Body;
-pub use connect::address;
+pub use connect::{address, connect_tcp};
 pub use error::Error;
 pub use tls::{CertificateError, Tls};
 

@@ -91,3 +91,18 @@ async fn request_without_a_connection_is_not_sent() {
     let url = "http://127.0.0.1:99999/".parse().unwrap();
     assert_eq!(address(&url), Err(Error::InvalidUrl("has an invalid port")));
 }
+
+#[tokio::test]
+async fn a_silent_address_does_not_hide_the_next() {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let (silent, open) = (socket.listen(1).unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let addresses = [silent.local_addr().unwrap(), open.local_addr().unwrap()];
+    // Once its backlog is full, a listener drops further requests.
+    let mut backlog = Vec::new();
+    while let Ok(stream) = std::net::TcpStream::connect_timeout(&addresses[0], Duration::from_millis(200)) {
+        backlog.push(stream);
+    }
+    let stream = tokio::time::timeout(TIMEOUT, connect_tcp(&addresses[..])).await.unwrap().unwrap();
+    assert_eq!(stream.peer_addr().unwrap(), addresses[1]);
+}

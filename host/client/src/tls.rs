@@ -1,9 +1,10 @@
 //! TLS configuration.
 
+use crate::verifier;
+use rustls::ClientConfig;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fmt, io};
@@ -37,22 +38,19 @@ fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, Certif
 pub struct Tls(Arc<ClientConfig>);
 
 impl Tls {
-    /// Trusts the public CAs and those in the PEM file `ca`. The PEM file `identity` has a certificate and its key,
-    /// for mutual TLS.
+    /// Trusts the public CAs and the PEM file `ca`, which has CAs or the server's own certificate. The PEM file
+    /// `identity` has a certificate and its key, for mutual TLS.
     ///
     /// # Errors
     /// Returns an error if a file contains no valid certificate or key.
     pub fn load(ca: Option<&Path>, identity: Option<&Path>) -> Result<Self, CertificateError> {
-        let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
-        if let Some(path) = ca {
-            for certificate in read_certificates(path)? {
-                roots.add(certificate).map_err(invalid(path))?;
-            }
-        }
+        let trusted = ca.map(read_certificates).transpose()?.unwrap_or_default();
+        let verifier = verifier::public(trusted, false).map_err(invalid(ca.unwrap_or(Path::new(""))))?;
         let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
             .with_safe_default_protocol_versions()
             .map_err(invalid(Path::new("")))?
-            .with_root_certificates(roots);
+            .dangerous()
+            .with_custom_certificate_verifier(verifier);
         let Some(path) = identity else { return Ok(Self(Arc::new(config.with_no_client_auth()))) };
         let certificates = read_certificates(path)?;
         let key = PrivateKeyDer::from_pem_file(path).map_err(invalid(path))?;

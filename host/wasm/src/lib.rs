@@ -58,7 +58,6 @@ pub use muster_core::plugin::{
 };
 pub use net::proxy::{HttpProxy, InvalidProxy};
 pub use net::resolver::{ResolveError, resolve};
-pub use net::tls::verifier::any as accept_any_certificate;
 pub use policy::manifest::{
     FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,
     PluginManifest, PluginSection,

@@ -4,7 +4,6 @@
 mod config_cache;
 mod errors;
 mod pem;
-pub(crate) mod verifier;
 
 use config_cache::CONFIGS;
 use muster_core::plugin::{SettingError, Settings};

@@ -1,7 +1,8 @@
 //! Cache of TLS client configurations, keyed by certificate and key content. Frequent probes avoid parsing
 //! them again, and a changed secret takes effect on the next probe.
 
-use super::{GuestTlsOptions, pem, setting_value, verifier};
+use super::{GuestTlsOptions, pem, setting_value};
+use muster_client::verifier;
 use muster_core::plugin::{SettingError, Settings};
 use parking_lot::{Mutex, MutexGuard};
 use rustls::{ClientConfig, Error, crypto::ring};
@@ -115,7 +116,7 @@ fn config(cache_key: &TlsConfigKey<'_>, options: &GuestTlsOptions) -> Result<Cli
     let verifier = if cache_key.any_certificate {
         verifier::any()
     } else if cache_key.authorities.is_empty() {
-        verifier::public(cache_key.any_name).map_err(ca_problem)?
+        verifier::public(Vec::new(), cache_key.any_name).map_err(ca_problem)?
     } else {
         let trusted = pem::certificates(&cache_key.authorities).map_err(ca_problem)?;
         verifier::private(trusted, cache_key.any_name).map_err(ca_problem)?

@@ -15,14 +15,23 @@ use std::sync::Arc;
 
 type Verifier = Arc<dyn ServerCertVerifier>;
 
-/// Trusts certificates issued by a public CA.
-pub(super) fn public(any_name: bool) -> Result<Verifier, String> {
-    let roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
-    TrustedCertVerifier::verifier(roots, Vec::new(), any_name)
+/// Trusts the public CAs, the certificates in `trusted`, and those issued by them.
+///
+/// # Errors
+/// Fails if one of `trusted` cannot be parsed.
+pub fn public(trusted: Vec<CertificateDer<'static>>, any_name: bool) -> Result<Verifier, String> {
+    let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
+    for certificate in &trusted {
+        roots.add(certificate.clone()).map_err(|error| error.to_string())?;
+    }
+    TrustedCertVerifier::verifier(roots, trusted, any_name)
 }
 
-/// Trusts the certificates in `trusted` and those issued by them.
-pub(super) fn private(trusted: Vec<CertificateDer<'static>>, any_name: bool) -> Result<Verifier, String> {
+/// Trusts only the certificates in `trusted` and those issued by them.
+///
+/// # Errors
+/// Fails if none can be parsed.
+pub fn private(trusted: Vec<CertificateDer<'static>>, any_name: bool) -> Result<Verifier, String> {
     let mut roots = RootCertStore::empty();
     // Bundles often contain unparsable certificates; ignore those.
     if let (0, _) = roots.add_parsable_certificates(trusted.iter().cloned()) {
