@@ -7,6 +7,7 @@ use crate::process::{Process, run};
 use crate::secrets::MARKER;
 use crate::tls::TlsFiles;
 use crate::wait::eventually;
+use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
@@ -19,6 +20,7 @@ include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
 modulepath /usr/lib/ldap
 moduleload back_mdb
+moduleload ppolicy
 allow bind_anon_dn
 TLSCertificateFile server.pem
 TLSCertificateKeyFile server.key
@@ -26,6 +28,8 @@ database mdb
 suffix "dc=example"
 directory .
 dbnosync
+overlay ppolicy
+ppolicy_default "cn=policy,dc=example"
 access to attrs=userPassword by anonymous auth
 access to * by dn.exact="cn=muster,dc=example" read
 "#;
@@ -42,6 +46,7 @@ fn entries(people: &[&str], groups: &[(&str, &[&str])]) -> String {
     };
     let mut entries = vec![
         "dn: dc=example\nobjectClass: domain\ndc: example\n".to_owned(),
+        "dn: cn=policy,dc=example\nobjectClass: device\nobjectClass: pwdPolicy\ncn: policy\npwdAttribute: userPassword\npwdMustChange: TRUE\n".to_owned(),
         format!(
             "dn: cn=muster,dc=example\nobjectClass: person\ncn: muster\nsn: muster\nuserPassword: {}\n",
             password("muster")
@@ -79,9 +84,22 @@ impl Slapd {
     /// If it fails to start.
     #[track_caller]
     pub fn start(people: &[&str], groups: &[(&str, &[&str])]) -> Self {
-        let files = TlsFiles::new();
+        Self::start_with(people, groups, "")
+    }
+
+    /// Like [`Slapd::start`], with further entries in LDIF. The certificate is self-signed, as by `openssl req -x509`.
+    ///
+    /// # Panics
+    /// If it fails to start.
+    #[track_caller]
+    pub fn start_with(people: &[&str], groups: &[(&str, &[&str])], ldif: &str) -> Self {
+        let (files, key) = (TlsFiles::new(), KeyPair::generate().expect("a key"));
+        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).expect("a name");
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        files.write("server.pem", &params.self_signed(&key).expect("a certificate").pem());
+        files.write("server.key", &key.serialize_pem());
         files.write("slapd.conf", SETTINGS);
-        files.write("entries.ldif", &entries(people, groups));
+        files.write("entries.ldif", &format!("{}\n{ldif}", entries(people, groups)));
         run(program("slapadd", &files).args(["-l", "entries.ldif"]), TIMEOUT);
         let ports = [free_port(), free_port()];
         let (url, tls_url) =
@@ -103,7 +121,7 @@ impl Slapd {
     pub fn configure(&self, config: Config) -> Config {
         config
             .set("access.ldap", "urls", &format!("[{:?}]", self.tls_url))
-            .text("access.ldap", "ca", &self.files.path("ca.pem"))
+            .text("access.ldap", "ca", &self.files.path("server.pem"))
             .text("access.ldap", "bind-dn", "cn=muster,dc=example")
             .text("access.ldap", "bind-password", &password("muster"))
             .text("access.ldap", "base", "dc=example")

@@ -6,8 +6,8 @@ use base64::engine::general_purpose::STANDARD;
 use dashmap::DashMap;
 use muster_core::Millis;
 use muster_core::access::{
-    ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, Identity, Login,
-    Permission, PermissionSet, RedactedString, Role, User, is_group,
+    ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, KnownLogin, Login,
+    Permission, PermissionSet, RedactedString, Role, User, account_by_id, is_group,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::RowObserver;
@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use tokio::sync::Notify;
 
-/// Prefix of the name of a revoked session. No API key has it, because their names contain no colon.
+/// Prefix of the keys that stand for logouts and known logins. No API key has it, because their names contain no colon.
 pub const REVOCATION_PREFIX: &str = "logout:";
 
 /// Returns the name of the revocation that ends the logins of a provider's `account` up to `date`. It has a colon where
@@ -30,6 +30,16 @@ pub(crate) fn logout_name(account: &str, date: Millis) -> String {
 fn parse_logout(name: &str) -> Option<(&str, Millis)> {
     let (account, date) = name.strip_prefix(REVOCATION_PREFIX)?.strip_prefix(':')?.rsplit_once(':')?;
     Some((account, Millis(date.parse().ok()?)))
+}
+
+/// Returns the name under which a login is stored. It has `login` where a revoked session has a user.
+pub(crate) fn login_name(login: &KnownLogin) -> String {
+    // Serializing strings and numbers cannot fail.
+    format!("{REVOCATION_PREFIX}login:{}", serde_json::to_string(login).unwrap_or_default())
+}
+
+fn parse_login(name: &str) -> Option<KnownLogin> {
+    serde_json::from_str(name.strip_prefix(REVOCATION_PREFIX)?.strip_prefix("login:")?).ok()
 }
 
 /// A user and its effective permissions.
@@ -81,6 +91,8 @@ pub struct AccountIndex {
     revocations: DashMap<String, Millis>,
     /// The revocations that [`logout_name`] names.
     logouts: RwLock<BTreeSet<(String, Millis)>>,
+    /// The logins that [`login_name`] names.
+    pub(crate) logins: RwLock<BTreeSet<KnownLogin>>,
     token_key: ArcSwapOption<hmac::Key>,
     policy: AtomicU8,
     has_administrator: AtomicBool,
@@ -172,8 +184,15 @@ impl AccountIndex {
         }
     }
 
-    /// Adds a revocation that `expires`, or removes it.
+    /// Adds a revocation or a known login that `expires`, or removes it.
     pub(crate) fn put_revocation(&self, name: &str, expires: Option<Millis>) {
+        if let Some(login) = parse_login(name) {
+            match expires {
+                Some(_) => self.logins.write().insert(login),
+                None => self.logins.write().remove(&login),
+            };
+            return;
+        }
         match expires {
             Some(expires) => drop(self.revocations.insert(name.to_owned(), expires)),
             None => drop(self.revocations.remove(name)),
@@ -193,11 +212,12 @@ impl AccountIndex {
         self.revocations.contains_key(name)
     }
 
-    /// Returns whether the person's logins were ended since the provider vouched for `identity`.
-    pub(crate) fn is_logged_out(&self, identity: &Identity) -> bool {
-        let account = identity.account.to_lowercase();
-        let since = (account.clone(), identity.verified)..=(account, Millis(u64::MAX));
-        self.logouts.read().range(since).next().is_some()
+    /// Returns whether the logins of this account or identifier were ended since the provider vouched for them.
+    pub(crate) fn is_logged_out(&self, account: &str, id: Option<&str>, verified: Millis) -> bool {
+        let by_id = id.and_then(|id| account_by_id(account, id));
+        by_id.as_deref().into_iter().chain([account]).map(str::to_lowercase).any(|name| {
+            self.logouts.read().range((name.clone(), verified)..=(name, Millis(u64::MAX))).next().is_some()
+        })
     }
 
     pub(crate) fn revocations(&self) -> Vec<(Millis, String)> {
@@ -358,17 +378,12 @@ mod tests {
     #[test]
     fn a_logout_ends_only_the_earlier_logins_of_its_account() {
         let index = AccountIndex::default();
-        let is_logged_out = |account: &str, verified| {
-            index.is_logged_out(&Identity {
-                account: account.into(),
-                groups: Vec::new(),
-                verified: Millis(verified),
-            })
-        };
+        let is_logged_out = |account, verified| index.is_logged_out(account, None, Millis(verified));
         let name = logout_name("oidc:Dana", Millis(10));
         index.put_revocation(&name, Some(Millis(99)));
         assert!(is_logged_out("oidc:dana", 10) && !is_logged_out("oidc:dana", 11));
         assert!(!is_logged_out("ldap:dana", 1) && !is_logged_out("oidc:dan", 1));
+        assert!(index.is_logged_out("oidc:renamed", Some("Dana"), Millis(10)));
         index.put_revocation(&name, None);
         assert!(!is_logged_out("oidc:dana", 10));
     }

@@ -27,6 +27,8 @@ struct AcceptedLogin {
     /// Keyed digest of the password.
     digest: [u8; 32],
     person: Person,
+    /// The short names of groups that had a role, and were checked in the directory.
+    short_names: Vec<String>,
     /// The date of the login.
     verified: Millis,
     /// By the monotonic clock.
@@ -51,12 +53,13 @@ impl AccessControl {
     /// Returns the name to look up in the directory, in lower case. Returns `None` if there is no directory, or if a local
     /// user has the name and it is not written `ldap:NAME`.
     pub(crate) fn directory_name(&self, name: &str) -> Option<String> {
-        self.0.options.providers.ldap.as_ref()?;
+        let directory = self.0.options.providers.ldap.as_ref()?;
         let name = match Provider::of_account(name) {
             Some((Provider::Ldap, name)) => name,
             _ if name.contains(':') || self.0.accounts.user(name).is_some() => return None,
             _ => name,
         };
+        let name = directory.without_domain(name);
         Provider::Ldap.account(name).map(|_| name.to_lowercase())
     }
 
@@ -84,7 +87,12 @@ impl AccessControl {
         }
         let (mut admitted, changes) = (accepted.admitted.lock(), self.0.accounts.change_count());
         if admitted.0 != changes {
-            *admitted = (changes, self.admit(&accepted.person, accepted.verified).ok());
+            // A login that had no role was not recorded, and a further short name was not checked.
+            let is_checked =
+                || self.short_group_names().iter().all(|name| accepted.short_names.contains(name));
+            let is_current = admitted.1.is_some() && is_checked();
+            *admitted =
+                (changes, is_current.then(|| self.admit(&accepted.person, accepted.verified).ok()).flatten());
         }
         admitted.1.clone()
     }
@@ -126,7 +134,9 @@ impl AccessControl {
         }
         let (logins, verified) = (&inner.directory_logins, inner.clock.date());
         let mut charge = PendingCharge { access: self, attempt: Some(attempt) };
-        let result = turn.run(directory.look_up(name, Some(password), &mut Steps::default())).await;
+        let (changes, short_names) = (inner.accounts.change_count(), self.short_group_names());
+        let result =
+            turn.run(directory.look_up(name, Some(password), &short_names, &mut Steps::default())).await;
         // An outage is no guess, and a wrong password counts once, however often it is repeated.
         if !matches!(result, Err(ProviderError::Refused(_))) || logins.rejected.contains_key(&attempt) {
             charge.attempt = None;
@@ -134,10 +144,11 @@ impl AccessControl {
         match result {
             Ok(person) => {
                 inner.throttle.record_result(attempt, true);
-                let (changes, subject) = (inner.accounts.change_count(), self.admit(&person, verified));
+                let subject = self.log_in(&person, verified, from);
                 let admitted = Mutex::new((changes, subject.as_ref().ok().cloned()));
                 let until = inner.clock.now() + ACCEPTED_FOR;
-                let login = AcceptedLogin { digest: attempt.digest, person, verified, until, admitted };
+                let login =
+                    AcceptedLogin { digest: attempt.digest, person, short_names, verified, until, admitted };
                 logins.accepted.insert(name.to_owned(), Arc::new(login));
                 subject
             }

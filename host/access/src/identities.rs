@@ -1,23 +1,24 @@
 //! Turns the people that a provider vouches for into accounts.
 //!
-//! A login writes no row. Its token names the groups that had a role, and their current roles are looked up when it
+//! A token names the groups that had a role, and their current roles are looked up when it
 //! is used. So a change in Muster applies at once, and a change at the provider at the next login.
 
 use crate::AccessControl;
 use crate::passwords::is_locked;
-use crate::providers::Person;
-use crate::subject::{LoginError, Subject};
+use crate::providers::{Person, normalize_dn};
+use crate::subject::{LoginError, Subject, describe_ambiguous};
 use muster_core::Millis;
 use muster_core::access::{Account, Identity, Provider, is_group};
 use muster_protocols::access::AccessDenied;
 use quick_cache::sync::Cache;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 /// Prefix of the users that Nacos creates for LDAP logins. Source: Nacos `AuthConstants.LDAP_PREFIX`.
 const NACOS_LDAP_PREFIX: &str = "LDAP_";
 /// Maximum size of an identity as JSON, which keeps its token within the 4,096 bytes of a cookie.
-const MAX_IDENTITY_BYTES: usize = 2_300;
+const MAX_IDENTITY_BYTES: usize = 2_350;
 const MAX_CACHED_IDENTITIES: usize = 16_384;
 
 /// Accounts by identity, each with the number of changes to users and roles that preceded its lookup. Every push to
@@ -30,19 +31,58 @@ impl IdentityCache {
     }
 }
 
+fn ldap_group(row: &str) -> Option<&str> {
+    Provider::of_group(row).filter(|(provider, _)| *provider == Provider::Ldap).map(|(_, name)| name)
+}
+
 impl AccessControl {
-    /// Logs in a person for whom the provider was asked at the date `verified`.
+    /// Admits a person, and logs and records that.
+    pub(crate) fn log_in(
+        &self,
+        person: &Person,
+        verified: Millis,
+        from: IpAddr,
+    ) -> Result<Subject, LoginError> {
+        let Person { account, id, .. } = person;
+        if let Some(reason) = self.ambiguity(person) {
+            tracing::warn!(account, reason, "ignored groups of a login");
+        }
+        let subject = self.admit(person, verified)?;
+        tracing::info!(target: "muster::audit", account, id, %from, "logged in");
+        self.record_login(person, verified, from);
+        Ok(subject)
+    }
+
+    /// Names the person's groups that have a role but grant nothing, if there are any.
+    pub(crate) fn ambiguity(&self, person: &Person) -> Option<String> {
+        let mut names = person.ambiguous.clone();
+        names.retain(|name| person.provider.group(name).is_some_and(|row| !self.lent_roles(&row).is_empty()));
+        describe_ambiguous(person.provider, &names)
+    }
+
+    /// Returns the names of LDAP groups that have a role and are no DN, in order.
+    pub(crate) fn short_group_names(&self) -> Vec<String> {
+        let rows = self.0.accounts.user_names(is_group);
+        let names: BTreeSet<_> = rows.iter().filter_map(|row| ldap_group(row)).collect();
+        names.into_iter().filter(|name| normalize_dn(name).is_none()).map(Into::into).collect()
+    }
+
+    /// Returns the account of a person for whom the provider was asked at the date `verified`.
     ///
     /// # Errors
     /// Fails if none of the person's groups has a role, or too many have.
     pub(crate) fn admit(&self, person: &Person, verified: Millis) -> Result<Subject, LoginError> {
-        let Person { provider, account, groups } = person;
-        let mut rows: Vec<_> = groups.iter().filter_map(|group| provider.group(group)).collect();
+        let Person { provider, account, id, groups, short_names, .. } = person;
+        let mut rows: Vec<_> =
+            groups.iter().chain(short_names).filter_map(|group| provider.group(group)).collect();
         if let Some((Provider::Ldap, name)) = Provider::of_account(account) {
+            let dns: BTreeSet<_> = groups.iter().filter_map(|dn| normalize_dn(dn)).collect();
+            let is_own =
+                |row: &str| ldap_group(row).and_then(normalize_dn).is_some_and(|dn| dns.contains(&dn));
             // Nacos creates a user for each spelling that was typed.
             let is_imported =
                 |row: &str| row.strip_prefix(NACOS_LDAP_PREFIX).is_some_and(|old| old.to_lowercase() == name);
-            rows.extend(self.0.accounts.user_names(is_imported));
+            rows.extend(self.0.accounts.user_names(|row| is_own(row) || is_imported(row)));
         }
         rows.retain(|row| !self.lent_roles(row).is_empty());
         if rows.is_empty() {
@@ -50,11 +90,13 @@ impl AccessControl {
                 provider: *provider,
                 account: account.clone(),
                 groups: groups.clone(),
+                ambiguity: self.ambiguity(person),
             });
         }
         rows.sort();
         rows.dedup();
-        let identity = Arc::new(Identity { account: account.clone(), groups: rows, verified });
+        let identity =
+            Arc::new(Identity { account: account.clone(), id: Some(id.clone()), groups: rows, verified });
         if !serde_json::to_vec(&identity).is_ok_and(|json| json.len() <= MAX_IDENTITY_BYTES) {
             return Err(LoginError::TooManyGroups(account.clone()));
         }
@@ -76,7 +118,9 @@ impl AccessControl {
 
     fn look_up_identity(&self, identity: &Identity) -> Option<Arc<Account>> {
         let (provider, _) = Provider::of_account(&identity.account)?;
-        if !self.0.options.providers.has(provider) || self.0.accounts.is_logged_out(identity) {
+        if !self.0.options.providers.has(provider)
+            || self.0.accounts.is_logged_out(&identity.account, identity.id.as_deref(), identity.verified)
+        {
             return None;
         }
         let roles: BTreeSet<_> = identity.groups.iter().flat_map(|row| self.lent_roles(row)).collect();

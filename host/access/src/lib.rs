@@ -13,6 +13,7 @@ mod failures;
 pub mod files;
 pub mod http;
 mod identities;
+mod known_logins;
 mod migration;
 mod monitor;
 mod nacos_tokens;
@@ -99,6 +100,7 @@ struct AccessControlInner {
     tokens: tokens::TokenCache,
     identities: identities::IdentityCache,
     directory_logins: directory_logins::DirectoryLogins,
+    unwritten_logins: known_logins::UnwrittenLogins,
     /// Whether the node started with data, which an earlier release may have written.
     started_with_data: AtomicBool,
     /// Key with which the local CLI signs requests.

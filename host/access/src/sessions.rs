@@ -1,23 +1,22 @@
 //! Browser sessions. A session is a login token with an id, so that it can be revoked before it expires.
 //!
-//! Logging in writes nothing and works without a quorum. Logging out stores a revocation until the token expires.
+//! Logging in works without a quorum. Logging out stores a revocation until the token expires.
 //! Revocations are stored as API keys that have no permissions and no secret, because members of every release can
 //! replicate those. All logins of a provider's account are ended in the same way, because it has no password to change.
 
-use super::accounts::{REVOCATION_PREFIX, logout_name};
+use super::accounts::REVOCATION_PREFIX;
 use super::subject::Subject;
 use super::tokens::{self, Claims};
 use super::{AccessControl, AccessError};
 use muster_core::Millis;
-use muster_core::access::{AccessCommand, ApiKey, Provider};
+use muster_core::access::{AccessCommand, ApiKey};
 use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
-use muster_settings::MAX_TOKEN_TTL;
 use std::collections::BTreeSet;
 
 /// Maximum number of revocations per user. Beyond it, those that expire first are removed.
 const MAX_REVOCATIONS_PER_USER: usize = 100;
-/// Maximum number of obsolete revocations that one logout removes.
-const MAX_REMOVED: usize = 8;
+/// Maximum number of obsolete rows that one write removes.
+pub(crate) const MAX_REMOVED: usize = 8;
 
 /// Returns the name under which the revocation of a session is stored.
 pub(crate) fn revocation_name(user: &str, session: &str) -> String {
@@ -43,33 +42,29 @@ impl AccessControl {
         self.revoke(revocation_name(&sub, &session), Millis(exp.saturating_mul(1_000))).await
     }
 
-    /// Ends the sessions, tokens and subscriptions that a provider's account has now.
-    ///
-    /// # Errors
-    /// Fails for any other name, and like [`AccessControl::end_session`].
-    pub(crate) async fn end_logins(&self, account: &str) -> Result<(), AccessError> {
-        if Provider::of_account(account).and_then(|(provider, name)| provider.account(name)).is_none() {
-            let text =
-                "expected oidc:NAME or ldap:NAME; to end the logins of a local user, change the password";
-            return Err(AccessError::Rejected(text.into()));
-        }
-        // A token may be older than the present `access.token-ttl`, and issued minutes after its person was verified.
-        let (date, kept) = (self.0.clock.date(), Millis::from_secs(MAX_TOKEN_TTL.as_secs() + 3_600));
-        self.revoke(logout_name(account, date), date + kept).await
+    pub(crate) async fn revoke(&self, name: String, expires: Millis) -> Result<(), AccessError> {
+        let accounts = &self.0.accounts;
+        let mut obsolete =
+            obsolete(accounts.revocations(), &name, self.0.clock.deletion_date().unwrap_or_default());
+        obsolete.retain(|old| *old != name);
+        accounts.put_revocation(&name, Some(expires));
+        obsolete.iter().for_each(|old| accounts.put_revocation(old, None));
+        self.replicate(name, expires, obsolete).await
     }
 
-    async fn revoke(&self, name: String, expires: Millis) -> Result<(), AccessError> {
-        let (accounts, date) = (&self.0.accounts, self.0.clock.date());
-        let obsolete =
-            obsolete(accounts.revocations(), &name, self.0.clock.deletion_date().unwrap_or_default());
-        accounts.put_revocation(&name, Some(expires));
-        obsolete.iter().filter(|old| **old != name).for_each(|old| accounts.put_revocation(old, None));
-        let digest = hex::encode(rand::random::<[u8; 32]>());
-        let key = ApiKey { digest, permissions: BTreeSet::new(), expires_at: Some(expires), created: date };
-        self.propose::<CreateOutcome>(AccessCommand::CreateKey { name: name.clone(), key }).await?;
-        for name in obsolete.into_iter().filter(|old| *old != name) {
+    /// Stores a revocation or a known login, and removes the `obsolete` ones.
+    pub(crate) async fn replicate(
+        &self,
+        name: String,
+        expires: Millis,
+        obsolete: Vec<String>,
+    ) -> Result<(), AccessError> {
+        let (digest, created) = (hex::encode(rand::random::<[u8; 32]>()), self.0.clock.date());
+        let key = ApiKey { digest, permissions: BTreeSet::new(), expires_at: Some(expires), created };
+        self.propose::<CreateOutcome>(AccessCommand::CreateKey { name, key }).await?;
+        for name in obsolete {
             if let Err(error) = self.propose::<UpdateOutcome>(AccessCommand::DeleteKey { name }).await {
-                tracing::debug!(%error, "failed to remove the revocation of an expired session");
+                tracing::debug!(%error, "failed to remove an obsolete login or revocation");
                 break;
             }
         }

@@ -41,9 +41,10 @@ pub(crate) enum LoginError {
     Denied(#[from] AccessDenied),
     #[error(
         "{account} has no role in Muster. An administrator can assign one with `muster access role assign ROLE {}-group:GROUP`. \
-         Groups received: {}", provider.as_str(), list_groups(groups)
+         Groups received: {}{}", provider.as_str(), list_groups(groups),
+        ambiguity.as_ref().map(|text| format!(". Note that {text}")).unwrap_or_default()
     )]
-    NoRole { provider: Provider, account: String, groups: Vec<String> },
+    NoRole { provider: Provider, account: String, groups: Vec<String>, ambiguity: Option<String> },
     #[error(
         "{0} is in too many groups that have a role to fit them in a token. Assign the roles to fewer groups"
     )]
@@ -67,4 +68,13 @@ pub(crate) fn list_groups(groups: &[String]) -> String {
         Some((listed, rest @ [_, ..])) => format!("{} and {} more", listed.join(", "), rest.len()),
         _ => groups.join(", "),
     }
+}
+
+/// Explains that these names of groups grant nothing. Returns `None` if there are none.
+pub(crate) fn describe_ambiguous(provider: Provider, names: &[String]) -> Option<String> {
+    let rows: Vec<_> = names.iter().filter_map(|name| provider.group(name)).collect();
+    let full_name = if provider == Provider::Ldap { "DN" } else { "full path" };
+    (!rows.is_empty()).then(|| {
+        format!("names of several groups grant nothing: {}. Use the group's {full_name}", list_groups(&rows))
+    })
 }

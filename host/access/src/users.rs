@@ -2,6 +2,7 @@
 
 use super::directory_logins::DirectoryLogins;
 use super::identities::IdentityCache;
+use super::known_logins::UnwrittenLogins;
 use super::monitor::LoginMonitor;
 use super::nacos_tokens::changed_password_epoch;
 use super::passwords::PasswordError;
@@ -114,6 +115,7 @@ impl AccessControl {
             renewals: Renewals::new(),
             identities: IdentityCache::new(),
             directory_logins: DirectoryLogins::new(),
+            unwritten_logins: UnwrittenLogins::new(),
             accounts,
             store,
             clock,
@@ -137,8 +139,10 @@ impl AccessControl {
         tasks.spawn("login-failures", |stop| access.summarize_failures(stop));
         let access = self.clone();
         tasks.spawn("password-checks", |stop| access.verify_in_background(stop));
-        let providers = self.0.options.providers.clone();
-        tasks.spawn("identity-providers", |stop| providers.watch(stop));
+        let access = self.clone();
+        tasks.spawn("known-logins", |stop| access.write_logins(stop));
+        let (access, providers) = (self.clone(), self.0.options.providers.clone());
+        tasks.spawn("identity-providers", |stop| providers.watch(move || access.short_group_names(), stop));
     }
 
     /// If this node bootstraps the group, waits until the policy is stored and the configured administrator

@@ -226,6 +226,7 @@ problem_codes! {
     PluginFailing: Plugin,
     LookupFailing: Member,
     ProviderUnavailable: Member,
+    GroupAmbiguous: Member,
     MemberLagging: Member,
     MemberNotVoter: Member,
     MemberUnlisted: Member,

@@ -127,7 +127,8 @@ impl ApprovalRules {
         proposal: &ProposedChange,
         caller: &Principal,
     ) -> Result<ApprovalKind, ApprovalDenied> {
-        let is_author = caller.name().is_some_and(|name| is_same_person(name, &proposal.author));
+        let is_author = caller.name().is_some_and(|name| is_same_person(name, &proposal.author))
+            || caller.person_id().is_some_and(|id| proposal.author_id.as_deref() == Some(id));
         let is_admin = caller.account.as_ref().is_some_and(|account| account.is_admin);
         let rules = || proposal.keys().filter_map(|key| self.resolve(key));
         match rules().next() {

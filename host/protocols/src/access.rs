@@ -94,7 +94,9 @@ pub enum AccessDenied {
     #[error("this node cannot verify credentials while its durable data is out of date. Ask another member")]
     Unverifiable,
     /// The identity provider cannot be asked.
-    #[error("the identity provider is unavailable: try again later. `muster status` shows the cause")]
+    #[error(
+        "the identity provider is unavailable: try again later. `muster status` or the log has the cause"
+    )]
     ProviderUnavailable,
 }
 

@@ -52,10 +52,15 @@ fn dana() -> Identity {
 
 impl Site {
     fn start() -> Self {
+        Self::with("")
+    }
+
+    /// `settings` continue the section `[access.oidc]`.
+    fn with(settings: &str) -> Self {
         let provider = Provider::start();
         // The harness fails the run if a line has a code, an access token or the client's secret.
         let config = Config::new().env("MUSTER_LOG", "debug").set("log", "access", "true");
-        let node = start_with_auth(config.append(&provider.settings(CONSOLE)));
+        let node = start_with_auth(config.append(&(provider.settings(CONSOLE) + settings)));
         UserSession::admin(&node).grant("developers", "oidc-group:dev", &[("dev:*:*", "rw")]);
         Self { node, provider }
     }
@@ -144,6 +149,75 @@ fn a_person_has_the_roles_of_their_groups_until_logged_out() {
 }
 
 #[test]
+fn logins_are_listed_audited_and_ended_by_person() {
+    let site = Site::start();
+    let person = |name: &str, id: &str| Identity::new(name, &["dev"]).claim("sub", id);
+    let people = [
+        ("lee", "1"),
+        ("lee", "1"),
+        ("park", "1"),
+        ("kim@a.example", "2"),
+        ("kim@b.example", "3"),
+        ("sam", "4"),
+    ];
+    let logins = people.map(|(name, id)| site.log_in(person(name, id)));
+    let admin = UserSession::admin(&site.node);
+    let notes = |user: &str| {
+        let entries = admin.data(&format!("/nacos/v3/admin/muster/audit?q=logged&user={user}"));
+        Value::from_iter(entries.as_array().unwrap().iter().map(|entry| entry["note"].clone()))
+    };
+    eventually(DEADLINE, || ensure(notes("oidc:sam") != json!([]), || "not audited yet".into()));
+    assert_eq!(notes("oidc:lee"), json!(["logged in with the identifier 1"]));
+    let listed = run_cli(&site.node, &["access", "logins", "park"]);
+    assert!(listed.contains("oidc:lee") && !listed.contains("oidc:sam"), "{listed}");
+
+    for (name, message, remaining) in [
+        ("oidc:nobody", "no login of oidc:nobody is known", 6),
+        ("oidc:park", "oidc:lee (1): logged out", 3),
+        ("oidc:kim@a.example", "oidc:kim@a.example (2): logged out", 2),
+        ("oidc:kim", "oidc:kim@b.example (3): logged out", 1),
+    ] {
+        let (status, output) =
+            Process::start(&mut cli(&site.node, &["access", "logout", name]), None).finish(DEADLINE);
+        assert!(status.success() && output.contains(message), "{output}");
+        assert_eq!(logins.iter().filter(|login| !site.user(login).is_null()).count(), remaining, "{name}");
+    }
+    assert_eq!(admin.send("POST", "/nacos/v3/admin/muster/access/logout?username=oidc:4").data(), "ok");
+    assert_eq!(notes("nacos"), json!(["logged out oidc:4, oidc:sam"]));
+    assert_eq!(site.user(&logins[5]), Value::Null);
+    site.log_in(person("sam", "4"));
+    let listed = admin.data("/nacos/v3/admin/muster/access/logins");
+    assert_eq!(json!([listed[0]["account"], listed[0]["id"], listed[1]]), json!(["oidc:sam", "4", null]));
+    assert_eq!(admin.data("/nacos/v3/admin/muster/access/keys"), json!([]));
+    assert_eq!(parameters(site.begin("?prompt=true").header("location").unwrap())["prompt"], "login");
+}
+
+#[test]
+fn nobody_approves_their_own_proposal_under_another_name() {
+    let site = Site::with("[[config.approval]]\nnamespace = 'dev'\napprovers = 'developers'\n");
+    let release = "/nacos/v3/admin/muster/config/release?dataId=a&groupName=G&namespaceId=dev";
+    let id = site.send(&site.log_in(dana()), "POST", &format!("{release}&content=x")).data()["id"].clone();
+    let approve = |identity| {
+        site.send(&site.log_in(identity), "PUT", &format!("{release}&id={}", id.as_str().unwrap()))
+    };
+    for identity in
+        [dana().claim("preferred_username", "renamed"), Identity::new("Dana@corp.example", &["dev"])]
+    {
+        approve(identity).has(400, "your own proposal");
+    }
+    approve(Identity::new("lee", &["dev"])).data();
+}
+
+#[test]
+fn user_info_may_verify_an_address() {
+    let site = Site::with("name-claim = 'email'\n");
+    let mut identity = dana().claim("email", "dana@corp.example");
+    assert_refused(&site.log_in(identity.clone()), 403, "email_verified");
+    identity.user_info = identity.clone().claim("email_verified", true).claims;
+    assert_eq!(site.user(&site.log_in(identity)), "oidc:dana@corp.example");
+}
+
+#[test]
 fn invalid_id_tokens_are_refused() {
     let site = Site::start();
     for (identity, cause) in [
@@ -194,6 +268,8 @@ fn groups_come_from_the_id_token_or_from_user_info() {
     assert_refused(&site.log_in(mixed_up), 403, "UserInfo describes another user");
     let overage = without_groups().claim("_claim_names", json!({"groups": "src1"}));
     assert_refused(&site.log_in(overage), 403, "too many groups");
+    assert_refused(&site.log_in(Identity::new("kim", &["dev", "dev"])), 403, "grant nothing: oidc-group:dev");
+    assert_refused(&site.log_in(Identity::new("kim", &["/sales/dev"])), 403, "has no role in Muster");
 
     let page = site.log_in(Identity::new("sam", &["sales", "<b>Dev"]));
     for text in ["has no role in Muster", "sales", "&lt;b&gt;Dev", "muster access role assign ROLE"] {

@@ -10,7 +10,7 @@ use muster_tests::process::Process;
 use muster_tests::secrets::MARKER;
 use muster_tests::tls::TlsFiles;
 use muster_tests::wait::ensure;
-use muster_tests::{Cluster, Config, Grpc, Node, eventually, never};
+use muster_tests::{Cluster, Config, Grpc, Node, Request, encode, eventually, never};
 use serde_json::json;
 use std::io::Write;
 use std::time::Duration;
@@ -45,10 +45,21 @@ fn read(session: &UserSession<'_>, namespace: &str) -> u16 {
     session.send("GET", &format!("/nacos/v1/cs/configs?dataId=a&group=G&tenant={namespace}")).status
 }
 
-/// Runs `muster access test ldap` for dana, and returns its exit code and output.
+#[track_caller]
+fn wait_for_status(node: &Node, text: &str) {
+    eventually(DEADLINE, || {
+        let (_, status) = Process::start(&mut cli(node, &["status"]), None).finish(DEADLINE);
+        ensure(status.contains(text), || status)
+    });
+}
+
 fn test_login(node: &Node, password: &str) -> (Option<i32>, String) {
-    let mut command = cli(node, &["access", "test", "ldap", "dana", "--password"]);
-    let mut process = Process::start_with_input(&mut command, node.directory());
+    run_with_password(node, &["access", "test", "ldap", "dana", "--password"], password)
+}
+
+/// Runs a command that may ask for a password, and returns its exit code and output.
+fn run_with_password(node: &Node, arguments: &[&str], password: &str) -> (Option<i32>, String) {
+    let mut process = Process::start_with_input(&mut cli(node, arguments), node.directory());
     writeln!(process.input().expect("standard input"), "{password}").expect("the command reads it");
     let (status, output) = process.finish(DEADLINE);
     (status.code(), output)
@@ -118,6 +129,7 @@ fn access_test_names_the_broken_step() {
     for (key, value, step, cause) in [
         ("urls", json!([closed]), "connect", "refused"),
         ("ca", json!(other_ca.path("ca.pem")), "connect", "certificate"),
+        ("urls", json!([directory.tls_url.replace("127.0.0.1", "localhost")]), "connect", "certificate"),
         ("bind-password", json!(MARKER), "bind", "bind-password"),
         ("base", json!("ou=staff,dc=example"), "search", "base"),
         ("user-filter", json!("(mail={name})"), "search", "user-filter"),
@@ -132,6 +144,9 @@ fn access_test_names_the_broken_step() {
         );
         assert_fails(&node, &password("dana"), step, cause);
         assert_ne!(log_in(&node, "dana", &password("dana")).status, 200, "{key}");
+        if key.ends_with("base") {
+            wait_for_status(&node, &format!("check {key}"));
+        }
     }
 }
 
@@ -167,10 +182,51 @@ fn only_new_logins_need_the_directory() {
     for attempt in 0..50 {
         log_in(&node, "dana", &format!("{MARKER}-{attempt}")).has(500, "identity provider is unavailable");
     }
-    eventually(DEADLINE, || {
-        let (_, status) = Process::start(&mut cli(&node, &["status"]), None).finish(DEADLINE);
-        ensure(status.contains("the LDAP directory is unavailable"), || status)
-    });
+    wait_for_status(&node, "the LDAP directory is unavailable");
+
+    // While clients are open, only SDKs go on.
+    node.stop();
+    node.start_again_with(settings(&directory).text("access.ldap", "timeout", "100ms"));
+    assert_eq!(log_in(&node, "dana", MARKER).json()["anonymous"], true);
+    let form = format!("username=dana&password={MARKER}");
+    node.send(&Request::new("POST", "/nacos/v3/auth/session").form(form)).has(500, "is unavailable");
+    let (code, output) = run_with_password(&node, &["login", "dana"], MARKER);
+    assert!(code == Some(1) && output.contains("is unavailable"), "{output}");
+}
+
+#[test]
+fn people_and_groups_are_not_confused_with_others_of_the_same_name() {
+    let account = |name: &str, more: &str| {
+        let classes = "objectClass: account\nobjectClass: simpleSecurityObject";
+        format!(
+            "dn: uid={name},dc=example\n{classes}\nuid: {name}\nuserPassword: {}\n{more}\n\n",
+            password(name)
+        )
+    };
+    let ldif = account("jsmith", "uid: e10442")
+        + &account("kim", "pwdReset: TRUE")
+        + "dn: ou=sales,dc=example\nobjectClass: organizationalUnit\nou: sales\n\n\
+           dn: cn=dev,ou=sales,dc=example\nobjectClass: groupOfNames\ncn: dev\ncn: cn=dev,dc=example\nmember: uid=sam,dc=example\n";
+    let directory = Slapd::start_with(&["sam"], &[("dev", &["jsmith", "kim"])], &ldif);
+    let node = start_node(settings(&directory));
+    log_in(&node, "jsmith", &password("jsmith")).has(403, "grant nothing: ldap-group:dev");
+    let (code, output) = run_with_password(&node, &["access", "test", "ldap"], "");
+    assert!(code == Some(1) && output.contains("FAILED  names"), "{output}");
+    wait_for_status(&node, "grant nothing: ldap-group:dev");
+
+    let admin = UserSession::admin(&node);
+    admin.grant("developers", &encode("ldap-group:CN=dev, DC=example"), &[]);
+    log_in(&node, "sam", &password("sam")).has(403, "has no role");
+    log_in(&node, "kim", &password("kim")).has(403, "user not found");
+    let jsmith = session(&node, "jsmith");
+    assert_eq!((read(&jsmith, "dev"), &jsmith.data(ME)["name"]), (404, &json!("ldap:e10442")));
+    let logins = admin.data("/nacos/v3/admin/muster/access/logins");
+    assert_eq!(
+        (logins[0]["id"].as_str().map(str::len), &logins[0]["aliases"]),
+        (Some(36), &json!(["jsmith"]))
+    );
+    assert!(run_cli(&node, &["access", "logout", "ldap:jsmith"]).contains("ldap:e10442 ("));
+    assert_eq!(read(&jsmith, "dev"), 403);
 }
 
 #[test]

@@ -3,10 +3,10 @@
 //! No member keeps a login's state, so each request may reach another. The state travels in a signed cookie, and the
 //! result for the CLI in a signed code, which is useless without the verifier that the CLI keeps.
 
-use super::nacos::token_reply_for;
+use super::nacos::{client_ip, token_reply_for};
 use super::{AccessControl, Call, page};
 use crate::AccessError;
-use crate::providers::{AuthorizationSecrets, OidcClient, ProviderError, s256};
+use crate::providers::{AuthorizationSecrets, OidcClient, ProviderError, quote, s256};
 use crate::subject::{LoginError, Subject};
 use crate::tokens;
 use http::header::SET_COOKIE;
@@ -125,7 +125,7 @@ async fn start(call: &Call<'_>) -> HttpResult {
 
 async fn send_to_provider(call: &Call<'_>) -> Result<HttpResponse, Failure> {
     let oidc = provider(call)?;
-    let StartOidcLogin { next, challenge } = call.parse()?;
+    let StartOidcLogin { next, challenge, prompt } = call.parse()?;
     if !next.as_deref().is_none_or(is_console_page) {
         return Err(ApiError::illegal("next must be a page of the console, such as #/configs").into());
     }
@@ -135,7 +135,8 @@ async fn send_to_provider(call: &Call<'_>) -> Result<HttpResponse, Failure> {
         );
     }
     let secrets = AuthorizationSecrets::random();
-    let mut response = redirect(oidc.gate.call(oidc.authorization_url(&secrets)).await?)?;
+    let mut response =
+        redirect(oidc.gate.call(oidc.authorization_url(&secrets, prompt == Some(true))).await?)?;
     let pending = sign(call.app, &PendingLogin { secrets, next, challenge }).await?;
     set_cookie(&mut response, pending_cookie(oidc, &pending, PendingLogin::SECONDS));
     Ok(response)
@@ -172,14 +173,15 @@ async fn finish(call: &Call<'_>) -> HttpResult {
 }
 
 async fn log_in(call: &Call<'_>, oidc: &OidcClient, pending: PendingLogin) -> Result<HttpResponse, Failure> {
-    let FinishOidcLogin { code, error, .. } = call.parse()?;
+    let FinishOidcLogin { code, error, description, .. } = call.parse()?;
     let (Some(code), None) = (code, &error) else {
-        let error: String = error.as_deref().unwrap_or("no code").chars().take(100).collect();
+        let description = description.map(|text| format!(" ({text})")).unwrap_or_default();
+        let error = quote(&format!("{}{description}", error.as_deref().unwrap_or("no code")));
         return Err(Failure(StatusCode::FORBIDDEN, format!("the provider refused the login: {error}")));
     };
     let date = call.app.0.clock.date();
     let person = oidc.gate.call(oidc.redeem(&code.0, &pending.secrets, date)).await?;
-    let subject = call.app.admit(&person, date)?;
+    let subject = call.app.log_in(&person, date, client_ip(call))?;
     request_trace::record_user(Some(&person.account));
     if let (Some(challenge), Subject::External(identity, _)) = (pending.challenge, &subject) {
         let code = sign(call.app, &LoginCode { identity: identity.clone(), challenge }).await?;

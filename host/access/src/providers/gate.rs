@@ -1,4 +1,4 @@
-//! Limits the number and duration of calls to a provider, and remembers whether it works.
+//! Limits the number and duration of calls to a provider, and remembers the result of its last probe.
 
 use super::outcome::ProviderError;
 use muster_api::access::ProviderStatus;
@@ -16,8 +16,10 @@ pub(crate) struct ProviderGate {
     /// For a call, including its wait for a turn.
     timeout: Duration,
     permits: Semaphore,
-    /// `None` before the first call.
+    /// `None` before the first probe.
     status: Mutex<Option<ProviderStatus>>,
+    /// The last cause that was logged since a probe succeeded. It is not logged again.
+    logged: Mutex<Option<String>>,
 }
 
 /// The permission to make one call.
@@ -29,7 +31,13 @@ pub(crate) struct ProviderTurn<'g> {
 
 impl ProviderGate {
     pub(super) fn new(provider: Provider, timeout: Duration) -> Self {
-        Self { provider, timeout, permits: Semaphore::new(MAX_CALLS), status: Mutex::default() }
+        Self {
+            provider,
+            timeout,
+            permits: Semaphore::new(MAX_CALLS),
+            status: Mutex::default(),
+            logged: Mutex::default(),
+        }
     }
 
     pub(super) fn status(&self) -> Option<ProviderStatus> {
@@ -53,30 +61,45 @@ impl ProviderGate {
         self.enter().await?.run(call).await
     }
 
-    fn record(&self, error: Option<&String>) {
-        let provider = self.provider.as_str();
-        let before =
-            self.status.lock().replace(ProviderStatus { name: provider.into(), error: error.cloned() });
-        match (before.and_then(|status| status.error), error) {
-            (None, Some(error)) => tracing::warn!(provider, error, "the identity provider is unavailable"),
-            (Some(_), None) => tracing::info!(provider, "the identity provider is available again"),
-            _ => {}
+    /// Runs `probe`, which returns the ambiguous names of groups. Nothing else sets the status, because a login may fail
+    /// for one person's sake.
+    pub(super) async fn probe(
+        &self,
+        probe: impl Future<Output = Result<Vec<String>, ProviderError>>,
+    ) -> Result<Vec<String>, ProviderError> {
+        let (provider, result) = (self.provider.as_str(), self.call(probe).await);
+        let before = self.status.lock().replace(ProviderStatus {
+            name: provider.into(),
+            error: result.as_ref().err().map(ToString::to_string),
+            ambiguous_groups: result.iter().flatten().filter_map(|name| self.provider.group(name)).collect(),
+        });
+        if result.is_ok() {
+            *self.logged.lock() = None;
+            if before.is_some_and(|status| status.error.is_some()) {
+                tracing::info!(provider, "the identity provider is available again");
+            }
         }
+        result
     }
 }
 
 impl ProviderTurn<'_> {
-    /// Runs `call` until the deadline, and records whether the provider works.
+    /// Runs `call` until the deadline.
     pub(crate) async fn run<T>(
         self,
         call: impl Future<Output = Result<T, ProviderError>>,
     ) -> Result<T, ProviderError> {
         let late = |_| Err(ProviderError::Unavailable(format!("no answer within {:?}", self.gate.timeout)));
         let result = timeout_at(self.deadline, call).await.unwrap_or_else(late);
-        self.gate.record(match &result {
-            Err(ProviderError::Unavailable(cause)) => Some(cause),
-            Ok(_) | Err(ProviderError::Refused(_)) => None,
-        });
+        if let Err(ProviderError::Unavailable(error)) = &result
+            && self.gate.logged.lock().replace(error.clone()).as_ref() != Some(error)
+        {
+            tracing::warn!(
+                provider = self.gate.provider.as_str(),
+                error,
+                "a call to the identity provider failed"
+            );
+        }
         result
     }
 }
@@ -87,13 +110,14 @@ mod tests {
     use std::future::{pending, ready};
 
     #[tokio::test]
-    async fn a_silent_provider_is_unavailable_until_it_answers() {
+    async fn only_a_probe_sets_the_status() {
         let gate = ProviderGate::new(Provider::Ldap, Duration::from_millis(1));
         let error = || gate.status().map(|status| status.error);
-        assert_eq!(error(), None);
         assert!(gate.call::<()>(pending()).await.is_err());
+        assert_eq!(error(), None);
+        assert!(gate.probe(pending()).await.is_err() && gate.call(ready(Ok(()))).await.is_ok());
         assert_eq!(error(), Some(Some("no answer within 1ms".into())));
-        assert!(gate.call::<()>(ready(Err(ProviderError::Refused("wrong password".into())))).await.is_err());
+        assert!(gate.probe(ready(Ok(Vec::new()))).await.is_ok());
         assert_eq!(error(), Some(None));
     }
 }

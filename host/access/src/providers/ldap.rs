@@ -1,17 +1,22 @@
 //! Looks up people in an LDAP directory: search for the entry, bind as it, and search for its groups (RFC 4511, 4513).
 
 use super::gate::ProviderGate;
+use super::ldap_syntax::{any_group, enclose, fill, format_guid, is_reset, primary_group};
 use super::outcome::ProviderError::{self, Refused, Unavailable};
 use super::outcome::{Person, Steps, quote};
 use futures_util::FutureExt;
-use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, ldap_escape};
-use muster_client::Tls;
+use http::Uri;
+use ldap3::controls::{Control, RawControl};
+use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, StdStream};
+use muster_client::{Tls, connect_tcp};
 use muster_core::access::Provider;
 use muster_settings::LdapSettings;
 use muster_settings::plugin_secrets::SecretStore;
+use std::io;
 use std::panic::AssertUnwindSafe;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// Maximum number of groups of one person. Active Directory allows about 1,015.
 const MAX_GROUPS: usize = 2_000;
@@ -19,6 +24,11 @@ const MAX_PASSWORD_BYTES: usize = 1_024;
 /// Result codes of a bind that concern the account: constraintViolation, noSuchObject, inappropriateAuthentication,
 /// invalidCredentials, insufficientAccessRights and unwillingToPerform. Servers differ in which means "locked".
 const REFUSALS: [u32; 6] = [19, 32, 48, 49, 50, 53];
+const SIZE_LIMIT_EXCEEDED: u32 = 4;
+/// The control that asks a bind for the state of the password.
+const PASSWORD_POLICY: &str = "1.3.6.1.4.1.42.2.27.8.5.1";
+/// Maximum number of group names in one filter.
+const MAX_FILTER_NAMES: usize = 100;
 
 pub(crate) struct LdapClient {
     pub(crate) gate: ProviderGate,
@@ -35,26 +45,42 @@ impl LdapClient {
         Self { gate, settings, tls, secrets, preferred: AtomicUsize::new(0) }
     }
 
-    /// Connects, and binds as the account that searches.
-    pub(crate) async fn probe(&self, steps: &mut Steps) -> Result<(), ProviderError> {
-        self.converse(None, steps).await.map(drop)
+    /// Tries what can be tried without a person, and sets the status. Returns those of `short_names` that several groups have.
+    pub(crate) async fn probe(
+        &self,
+        short_names: &[String],
+        steps: &mut Steps,
+    ) -> Result<Vec<String>, ProviderError> {
+        self.gate.probe(async { Ok(self.converse(None, short_names, steps).await?.1) }).await
     }
 
-    /// Returns the person `name`. Only with a `password` is that a login.
+    /// Removes the `CORP\` that people type before a name of Active Directory, which has no backslash itself.
+    pub(crate) fn without_domain<'n>(&self, name: &'n str) -> &'n str {
+        let has_domains = || self.settings.user_filter.to_ascii_lowercase().contains("samaccountname={name}");
+        name.split_once('\\').filter(|_| has_domains()).map_or(name, |(_, name)| name)
+    }
+
+    /// Returns the person `name`. Only with a `password` is that a login. `short_names` are the groups' `cn` that have a role.
     pub(crate) async fn look_up(
         &self,
         name: &str,
         password: Option<&str>,
+        short_names: &[String],
         steps: &mut Steps,
     ) -> Result<Person, ProviderError> {
-        self.converse(Some((name, password)), steps).await?.ok_or_else(|| Refused("no entry".into()))
+        self.converse(Some((name, password)), short_names, steps)
+            .await?
+            .0
+            .ok_or_else(|| Refused("no entry".into()))
     }
 
+    /// Returns the person `user`, or else the ambiguous ones of `short_names`.
     async fn converse(
         &self,
         user: Option<(&str, Option<&str>)>,
+        short_names: &[String],
         steps: &mut Steps,
-    ) -> Result<Option<Person>, ProviderError> {
+    ) -> Result<(Option<Person>, Vec<String>), ProviderError> {
         let conversation = async {
             let (index, connection, mut ldap) = self.connect(steps).await?;
             let requests = async move {
@@ -69,13 +95,20 @@ impl LdapClient {
                 steps.pass(
                     self.settings.bind.as_ref().map_or("anonymously".into(), |(dn, _)| format!("as {dn}")),
                 );
-                let person = match user {
-                    Some((name, password)) => Some(self.find_person(&mut ldap, name, password, steps).await?),
-                    None => None,
+                let found = match user {
+                    Some((name, password)) => (
+                        Some(self.find_person(&mut ldap, name, password, short_names, steps).await?),
+                        Vec::new(),
+                    ),
+                    None => {
+                        self.read_bases(&mut ldap, steps).await?;
+                        steps.begin("names");
+                        (None, self.find_ambiguous(&mut ldap, short_names, &[]).await?)
+                    }
                 };
                 // The result is known, whether or not the server takes the farewell.
                 let _ = ldap.unbind().await;
-                Ok(person)
+                Ok(found)
             };
             // The connection ends when `ldap` is dropped. If it fails first, so does the request.
             tokio::join!(requests, connection.drive()).0
@@ -93,12 +126,14 @@ impl LdapClient {
     /// Returns a connection, and the index of its URL.
     async fn connect(&self, steps: &mut Steps) -> Result<(usize, LdapConnAsync, Ldap), ProviderError> {
         steps.begin("connect");
-        let LdapSettings { urls, start_tls, .. } = &self.settings;
+        let urls = &self.settings.urls;
         let mut failures = Vec::new();
         let first = self.preferred.load(Ordering::Relaxed);
         for (index, url) in urls.iter().enumerate().cycle().skip(first).take(urls.len()) {
-            let settings = LdapConnSettings::new().set_config(self.tls.config()).set_starttls(*start_tls);
-            match LdapConnAsync::with_settings(settings.set_conn_timeout(self.time_per_server()), url).await {
+            match timeout(self.time_per_server(), self.open(url))
+                .await
+                .unwrap_or_else(|elapsed| Err(elapsed.into()))
+            {
                 Ok((connection, ldap)) => {
                     steps.pass(url);
                     return Ok((index, connection, ldap));
@@ -107,6 +142,56 @@ impl LdapClient {
             }
         }
         Err(Unavailable(format!("cannot connect to {}", failures.join("; "))))
+    }
+
+    async fn open(&self, url: &str) -> Result<(LdapConnAsync, Ldap), LdapError> {
+        let parsed: Uri = url.parse().map_err(io::Error::other)?;
+        let port = parsed.port_u16().unwrap_or(if parsed.scheme_str() == Some("ldaps") { 636 } else { 389 });
+        let stream = connect_tcp((parsed.host().unwrap_or_default().trim_matches(['[', ']']), port)).await?;
+        let settings =
+            LdapConnSettings::new().set_config(self.tls.config()).set_starttls(self.settings.start_tls);
+        LdapConnAsync::with_settings(settings.set_std_stream(StdStream::Tcp(stream.into_std()?)), url).await
+    }
+
+    async fn read_bases(&self, ldap: &mut Ldap, steps: &mut Steps) -> Result<(), ProviderError> {
+        for (setting, base) in [("base", &self.settings.base), ("group-base", &self.settings.group_base)] {
+            steps.begin(setting);
+            let read = ldap.search(base, Scope::Base, "(objectClass=*)", ["1.1"]).await;
+            read.and_then(|read| read.success()).map_err(failed("reading the entry", setting))?;
+            steps.pass(base);
+        }
+        Ok(())
+    }
+
+    async fn find_groups(&self, ldap: &mut Ldap, filter: &str) -> Result<Vec<SearchEntry>, ProviderError> {
+        let groups = search(ldap, &self.settings.group_base, filter, &["cn"], MAX_GROUPS).await;
+        groups.map_err(failed("the search for groups", "group-base"))?.ok_or_else(|| {
+            Unavailable(format!(
+                "a search finds more groups than {MAX_GROUPS}, or than the server returns; narrow group-base or group-filter"
+            ))
+        })
+    }
+
+    /// Returns those of `names` that are the `cn` of several groups, of the directory's and the `known` ones.
+    async fn find_ambiguous(
+        &self,
+        ldap: &mut Ldap,
+        names: &[String],
+        known: &[SearchEntry],
+    ) -> Result<Vec<String>, ProviderError> {
+        let mut ambiguous = Vec::new();
+        for names in names.chunks(MAX_FILTER_NAMES) {
+            let named: String = names.iter().map(|name| fill("(cn={name})", name, "")).collect();
+            let filter = format!("(&(|{named}){})", any_group(&self.settings.group_filter));
+            let found = self.find_groups(ldap, &filter).await?;
+            for name in names {
+                let mut groups = found.iter().chain(known).filter(|group| has_name(group, name));
+                if groups.next().is_some_and(|first| groups.any(|other| other.dn != first.dn)) {
+                    ambiguous.push(name.clone());
+                }
+            }
+        }
+        Ok(ambiguous)
     }
 
     async fn bind_searcher(&self, ldap: &mut Ldap) -> Result<(), ProviderError> {
@@ -129,14 +214,15 @@ impl LdapClient {
     async fn find_person(
         &self,
         ldap: &mut Ldap,
-        name: &str,
+        typed: &str,
         password: Option<&str>,
+        short_names: &[String],
         steps: &mut Steps,
     ) -> Result<Person, ProviderError> {
-        let LdapSettings { base, user_filter, name_attribute, group_base, group_filter, .. } = &self.settings;
+        let LdapSettings { base, user_filter, name_attribute, group_filter, .. } = &self.settings;
         steps.begin("search");
-        let filter = fill(user_filter, name, "");
-        let found = search(ldap, base, &filter, name_attribute, 1)
+        let attributes = [name_attribute.as_str(), "entryUUID", "objectGUID", "objectSid", "primaryGroupID"];
+        let found = search(ldap, base, &fill(user_filter, typed, ""), &attributes, 1)
             .await
             .map_err(failed("the search for the user", "base"))?;
         let entry = match found.as_deref() {
@@ -150,7 +236,10 @@ impl LdapClient {
         let no_name =
             || Unavailable(format!("the user's entry has no usable {name_attribute}; check name-attribute"));
         let name = name.ok_or_else(no_name)?;
-        steps.pass(quote(&entry.dn));
+        let uuid =
+            values(entry, "entryUUID").next().cloned().or_else(|| format_guid(bytes(entry, "objectGUID")?));
+        let id = uuid.unwrap_or_else(|| entry.dn.clone());
+        steps.pass(format!("{}, with the identifier {}", quote(&entry.dn), quote(&id)));
         if let Some(password) = password {
             steps.begin("password");
             bind_user(ldap, &entry.dn, password).await?;
@@ -160,14 +249,28 @@ impl LdapClient {
         if password.is_some() {
             self.bind_searcher(ldap).await?;
         }
-        let groups = search(ldap, group_base, &fill(group_filter, name, &entry.dn), "cn", MAX_GROUPS).await;
-        let groups = groups.map_err(failed("the search for groups", "group-base"))?;
-        let groups = groups.ok_or_else(|| {
-            Unavailable(format!("a user has more than {MAX_GROUPS} groups; narrow group-filter"))
-        })?;
-        let groups = groups.iter().flat_map(|group| values(group, "cn")).cloned().collect();
-        Person::new(Provider::Ldap, &name.to_lowercase(), groups).ok_or_else(no_name)
+        let mut filter = enclose(&fill(group_filter, name, &entry.dn));
+        let rid = values(entry, "primaryGroupID").next().and_then(|rid| rid.parse().ok());
+        if let Some(primary) = rid.and_then(|rid| primary_group(bytes(entry, "objectSid")?, rid)) {
+            filter = format!("(|{filter}(&{primary}{}))", any_group(group_filter));
+        }
+        let groups = self.find_groups(ldap, &filter).await?;
+        let mut short_names = short_names.to_vec();
+        short_names.retain(|name| groups.iter().any(|group| has_name(group, name)));
+        let ambiguous = self.find_ambiguous(ldap, &short_names, &groups).await?;
+        short_names.retain(|name| !ambiguous.contains(name));
+        let name = name.to_lowercase();
+        let names = values(entry, name_attribute).map(String::as_str);
+        let mut aliases: Vec<_> = std::iter::once(typed).chain(names).map(str::to_lowercase).collect();
+        aliases.retain(|alias| *alias != name && Provider::Ldap.account(alias).is_some());
+        let dns = groups.into_iter().map(|group| group.dn).collect();
+        let person = Person::new(Provider::Ldap, &name, &id, dns).ok_or_else(no_name)?;
+        Ok(Person { aliases, short_names, ambiguous, ..person })
     }
+}
+
+fn has_name(group: &SearchEntry, name: &str) -> bool {
+    values(group, "cn").any(|cn| cn == name)
 }
 
 async fn bind_user(ldap: &mut Ldap, dn: &str, password: &str) -> Result<(), ProviderError> {
@@ -175,7 +278,13 @@ async fn bind_user(ldap: &mut Ldap, dn: &str, password: &str) -> Result<(), Prov
     if password.trim().is_empty() || password.contains('\0') || password.len() > MAX_PASSWORD_BYTES {
         return Err(Refused("the password is blank or invalid".into()));
     }
-    match ldap.simple_bind(dn, password).await.and_then(|result| result.success()) {
+    let policy = RawControl { ctype: PASSWORD_POLICY.into(), crit: false, val: None };
+    let must_change =
+        |Control(_, raw): &Control| raw.ctype == PASSWORD_POLICY && raw.val.as_deref().is_some_and(is_reset);
+    match ldap.with_controls(policy).simple_bind(dn, password).await.and_then(|result| result.success()) {
+        Ok(bound) if bound.ctrls.iter().any(must_change) => {
+            Err(Refused("the password was reset, and must be changed in the directory first".into()))
+        }
         Ok(_) => Ok(()),
         Err(LdapError::LdapResult { result }) if REFUSALS.contains(&result.rc) => {
             Err(Refused(format!("the password is wrong, or the account is locked: {}", quote(&result))))
@@ -184,15 +293,15 @@ async fn bind_user(ldap: &mut Ldap, dn: &str, password: &str) -> Result<(), Prov
     }
 }
 
-/// Returns the entries that match, or `None` if there are more than `max`. Referrals are not followed.
+/// Returns the entries that match, or `None` if there are more than `max` or than the server returns. Referrals are not followed.
 async fn search(
     ldap: &mut Ldap,
     base: &str,
     filter: &str,
-    attribute: &str,
+    attributes: &[&str],
     max: usize,
 ) -> Result<Option<Vec<SearchEntry>>, LdapError> {
-    let mut stream = ldap.streaming_search(base, Scope::Subtree, filter, [attribute]).await?;
+    let mut stream = ldap.streaming_search(base, Scope::Subtree, filter, attributes).await?;
     let mut entries = Vec::new();
     while let Some(entry) = stream.next().await? {
         if entry.is_ref() || entry.is_intermediate() {
@@ -203,8 +312,10 @@ async fn search(
         }
         entries.push(SearchEntry::construct(entry));
     }
-    stream.finish().await.success()?;
-    Ok(Some(entries))
+    match stream.finish().await {
+        result if result.rc == SIZE_LIMIT_EXCEEDED => Ok(None),
+        result => result.success().map(|_| Some(entries)),
+    }
 }
 
 fn values<'e>(entry: &'e SearchEntry, attribute: &'e str) -> impl Iterator<Item = &'e String> {
@@ -215,10 +326,10 @@ fn values<'e>(entry: &'e SearchEntry, attribute: &'e str) -> impl Iterator<Item 
         .flat_map(|(_, values)| values)
 }
 
-/// Replaces `{name}` and `{dn}` in a filter with escaped values, which are not searched for placeholders in turn.
-fn fill(filter: &str, name: &str, dn: &str) -> String {
-    let parts = filter.split("{name}").map(|part| part.replace("{dn}", &ldap_escape(dn)));
-    parts.collect::<Vec<_>>().join(&ldap_escape(name))
+/// Returns the value of a binary attribute, which ldap3 takes for text if it is valid UTF-8.
+fn bytes<'e>(entry: &'e SearchEntry, attribute: &'e str) -> Option<&'e [u8]> {
+    let binary = entry.bin_attrs.get(attribute).and_then(|values| values.first()).map(Vec::as_slice);
+    binary.or_else(|| values(entry, attribute).next().map(String::as_bytes))
 }
 
 fn describe(error: &LdapError) -> String {
@@ -239,16 +350,5 @@ fn failed(action: &'static str, settings: &'static str) -> impl Fn(LdapError) ->
             Unavailable(format!("{action} failed: {}; check {settings}", describe(&error)))
         }
         _ => Unavailable(format!("{action} failed: {}", describe(&error))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_cannot_change_a_filter() {
-        assert_eq!(fill("(uid={name})", "a)(uid=*\\\0", ""), r"(uid=a\29\28uid=\2a\5c\00)");
-        assert_eq!(fill("(|(a={dn})(b={name}))", "{dn}", "cn={name}*"), r"(|(a=cn={name}\2a)(b={dn}))");
     }
 }

@@ -3,12 +3,14 @@
 mod gate;
 pub mod id_token;
 mod ldap;
+mod ldap_syntax;
 mod oidc;
 mod outcome;
 
+pub(crate) use ldap_syntax::normalize_dn;
 pub use oidc::s256;
 pub(crate) use oidc::{AuthorizationSecrets, OidcClient};
-pub(crate) use outcome::{Person, ProviderError, Steps};
+pub(crate) use outcome::{Person, ProviderError, Steps, quote};
 
 use ldap::LdapClient;
 use muster_api::access::ProviderStatus;
@@ -21,7 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Interval at which the providers are contacted, so that the status is current without logins.
+/// Interval at which the providers are probed.
 const PROBE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// A provider's setting cannot be used.
@@ -90,15 +92,20 @@ impl Providers {
         gates.filter_map(gate::ProviderGate::status).collect()
     }
 
-    /// Contacts the providers periodically. Their gates record the results.
-    pub(crate) async fn watch(self, stop: CancellationToken) -> TaskResult {
-        let probe = async {
+    /// Probes the providers periodically. Their gates record the results.
+    pub(crate) async fn watch(
+        self,
+        short_names: impl Fn() -> Vec<String>,
+        stop: CancellationToken,
+    ) -> TaskResult {
+        let probe = async move {
             loop {
-                if let Some(oidc) = &self.oidc {
-                    let _ = oidc.gate.call(oidc.discover()).await;
-                }
                 if let Some(ldap) = &self.ldap {
-                    let _ = ldap.gate.call(ldap.probe(&mut Steps::default())).await;
+                    let names = short_names();
+                    let _ = ldap.probe(&names, &mut Steps::default()).await;
+                }
+                if let Some(oidc) = &self.oidc {
+                    let _ = oidc.probe(&mut Steps::default()).await;
                 }
                 tokio::time::sleep(PROBE_INTERVAL).await;
             }

@@ -33,7 +33,7 @@ type Claims = Map<String, Value>;
 
 /// The discovery document (OpenID Connect Discovery 1.0).
 #[derive(Deserialize)]
-pub(crate) struct ProviderMetadata {
+struct ProviderMetadata {
     issuer: String,
     authorization_endpoint: String,
     token_endpoint: String,
@@ -48,6 +48,7 @@ struct TokenResponse {
     id_token: Option<String>,
     access_token: Option<String>,
     error: Option<String>,
+    error_description: Option<String>,
 }
 
 /// The random values that tie the provider's answers to one login.
@@ -92,10 +93,11 @@ impl OidcClient {
         format!("{}{}", self.settings.console_url, R::PATH)
     }
 
-    /// Returns the address at which a person logs in.
+    /// Returns the address at which a person logs in. With `prompt`, a session at the provider does not suffice.
     pub(crate) async fn authorization_url(
         &self,
         secrets: &AuthorizationSecrets,
+        prompt: bool,
     ) -> Result<String, ProviderError> {
         let endpoint = self.discover().await?.authorization_endpoint;
         let query = form(&[
@@ -108,7 +110,8 @@ impl OidcClient {
             ("code_challenge", &s256(&secrets.verifier)),
             ("code_challenge_method", "S256"),
         ]);
-        Ok(format!("{endpoint}{}{query}", if endpoint.contains('?') { '&' } else { '?' }))
+        let prompt = if prompt { "&prompt=login" } else { "" };
+        Ok(format!("{endpoint}{}{query}{prompt}", if endpoint.contains('?') { '&' } else { '?' }))
     }
 
     /// Exchanges an authorization code for the person who logged in.
@@ -132,7 +135,7 @@ impl OidcClient {
                         its groups claim to the groups of this application";
             return Err(Refused(text.into()));
         }
-        if [name_claim, groups_claim].iter().any(|name| claim(&sources[0], name).is_none())
+        if (name(&sources, name_claim).is_none() || claim(&sources[0], groups_claim).is_none())
             && let (Some(url), Some(token)) = (&metadata.userinfo_endpoint, tokens.access_token)
         {
             let request = Request::get(url).header(AUTHORIZATION, format!("Bearer {token}"));
@@ -145,8 +148,12 @@ impl OidcClient {
         person(&sources, name_claim, groups_claim)
     }
 
-    /// Tries what can be tried without a person.
-    pub(crate) async fn test(&self, steps: &mut Steps) -> Result<(), ProviderError> {
+    /// Tries what can be tried without a person, and sets the status.
+    pub(crate) async fn probe(&self, steps: &mut Steps) -> Result<(), ProviderError> {
+        self.gate.probe(async { self.test(steps).await.map(|()| Vec::new()) }).await.map(drop)
+    }
+
+    async fn test(&self, steps: &mut Steps) -> Result<(), ProviderError> {
         steps.begin("discovery");
         let metadata = self.discover().await?;
         steps.pass(&self.settings.issuer);
@@ -164,7 +171,7 @@ impl OidcClient {
         Ok(())
     }
 
-    pub(crate) async fn discover(&self) -> Result<ProviderMetadata, ProviderError> {
+    async fn discover(&self) -> Result<ProviderMetadata, ProviderError> {
         let OidcSettings { issuer, insecure, .. } = &self.settings;
         let url = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
         let metadata: ProviderMetadata = self.get(&url, Request::get(&url)).await?;
@@ -232,16 +239,21 @@ impl OidcClient {
         }
         let response = self.send("the token endpoint", request, form(&fields).into()).await?;
         let tokens: TokenResponse = serde_json::from_slice(response.body()).unwrap_or_default();
-        // The error's description is left out, because it may repeat the code.
+        // The description may repeat what was sent.
+        let sent = [code, verifier].into_iter().chain(secret.as_ref().map(|secret| secret.reveal()));
+        let description = tokens.error_description.as_ref().map_or_else(String::new, |text| {
+            let redact = |text: String, sent: &str| text.replace(sent, "…");
+            format!(" ({})", quote(&sent.filter(|sent| !sent.is_empty()).fold(text.clone(), redact)))
+        });
         match (response.status(), tokens.error.as_deref()) {
             (StatusCode::OK, None) => Ok(tokens),
             (StatusCode::UNAUTHORIZED, _) | (_, Some("invalid_client" | "unauthorized_client")) => {
-                Err(Unavailable(
-                    "the token endpoint refuses the client; check client-id and client-secret".into(),
-                ))
+                Err(Unavailable(format!(
+                    "the token endpoint refuses the client{description}; check client-id and client-secret"
+                )))
             }
             (status, Some(error)) if !status.is_server_error() => {
-                Err(Refused(format!("the provider refused the login: {}", quote(&error))))
+                Err(Refused(format!("the provider refused the login: {}{description}", quote(&error))))
             }
             (status, _) => Err(Unavailable(format!("the token endpoint answered {status}"))),
         }
@@ -283,20 +295,33 @@ fn claim<'c>(claims: &'c Claims, name: &str) -> Option<&'c Value> {
     claims.get(name).or_else(nested).filter(|value| !value.is_null())
 }
 
-/// Reads a person from verified claims. Each claim is taken from the first source that has it.
-fn person(sources: &[Claims], name_claim: &str, groups_claim: &str) -> Result<Person, ProviderError> {
-    let groups = match sources.iter().find_map(|claims| claim(claims, groups_claim)) {
-        Some(Value::Array(groups)) => groups.iter().filter_map(Value::as_str).map(Into::into).collect(),
-        Some(Value::String(group)) => vec![group.clone()],
-        _ => Vec::new(),
-    };
+/// Returns the person's name from the first source that has a usable one.
+fn name<'c>(sources: &'c [Claims], name_claim: &str) -> Option<&'c str> {
     // People can often enter any address.
     let is_verified = |claims: &&Claims| {
         name_claim != "email"
             || claims.get("email_verified").is_some_and(|flag| flag == true || flag == "true")
     };
-    let name = sources.iter().filter(is_verified).find_map(|claims| claim(claims, name_claim)?.as_str());
-    name.and_then(|name| Person::new(Provider::Oidc, name, groups)).ok_or_else(|| {
+    sources.iter().filter(is_verified).find_map(|claims| claim(claims, name_claim)?.as_str())
+}
+
+/// Reads a person from verified claims. Each claim is taken from the first source that has it.
+fn person(sources: &[Claims], name_claim: &str, groups_claim: &str) -> Result<Person, ProviderError> {
+    let first = |name| sources.iter().find_map(|claims| claim(claims, name));
+    let mut groups: Vec<String> = match first(groups_claim) {
+        Some(Value::Array(groups)) => groups.iter().filter_map(Value::as_str).map(Into::into).collect(),
+        Some(Value::String(group)) => vec![group.clone()],
+        _ => Vec::new(),
+    };
+    // A provider that leaves out the paths sends the same name for `/orders/dev` and `/billing/dev`.
+    groups.sort();
+    let shared = groups.chunk_by(String::eq).filter(|same| same.len() > 1 && !same[0].starts_with('/'));
+    let ambiguous: Vec<_> = shared.map(|same| same[0].clone()).collect();
+    groups.dedup();
+    groups.retain(|group| ambiguous.binary_search(group).is_err());
+    let named = name(sources, name_claim).zip(first("sub").and_then(Value::as_str));
+    let person = named.and_then(|(name, id)| Person::new(Provider::Oidc, name, id, groups));
+    person.map(|person| Person { ambiguous, ..person }).ok_or_else(|| {
         let condition = if name_claim == "email" { " with email_verified" } else { "" };
         Refused(format!("the provider sent no usable claim {name_claim}{condition}; check name-claim and scopes in access.oidc"))
     })
@@ -308,7 +333,8 @@ mod tests {
     use serde_json::json;
 
     fn read(sources: Value, name_claim: &str, groups_claim: &str) -> Option<(String, Vec<String>)> {
-        let sources: Vec<Claims> = serde_json::from_value(sources).unwrap();
+        let mut sources: Vec<Claims> = serde_json::from_value(sources).unwrap();
+        sources[0].insert("sub".into(), "1".into());
         person(&sources, name_claim, groups_claim).ok().map(|person| (person.account, person.groups))
     }
 

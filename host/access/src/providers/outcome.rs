@@ -3,6 +3,7 @@
 use muster_api::access::ProviderTestStep;
 use muster_base::escape;
 use muster_core::access::Provider;
+use ring::digest::{SHA256, digest};
 
 /// Maximum length of a text from a provider that a message quotes.
 const MAX_QUOTED_CHARS: usize = 300;
@@ -13,16 +14,31 @@ pub(crate) struct Person {
     pub(crate) provider: Provider,
     /// The result of [`Provider::account`].
     pub(crate) account: String,
-    /// Without a prefix.
+    /// The provider's identifier, which a rename does not change.
+    pub(crate) id: String,
+    /// Other names in the directory, in lower case.
+    pub(crate) aliases: Vec<String>,
+    /// As the provider names them, without a prefix.
     pub(crate) groups: Vec<String>,
+    /// The `cn` of each LDAP group that has a role under it, if no other group has the same.
+    pub(crate) short_names: Vec<String>,
+    /// Names of the person's groups that another group has too.
+    pub(crate) ambiguous: Vec<String>,
 }
 
 impl Person {
     /// Returns `None` if the name is invalid. Leaves out the groups that can have no role because of their names.
-    pub(super) fn new(provider: Provider, name: &str, mut groups: Vec<String>) -> Option<Self> {
+    pub(super) fn new(provider: Provider, name: &str, id: &str, mut groups: Vec<String>) -> Option<Self> {
         groups.retain(|group| provider.group(group).is_some());
         groups.sort();
-        Some(Self { provider, account: provider.account(name)?, groups })
+        // A logout takes an identifier in place of a name.
+        let id = if provider.account(id).is_some() {
+            id.into()
+        } else {
+            hex::encode(digest(&SHA256, id.as_bytes()))
+        };
+        let (aliases, short_names, ambiguous) = Default::default();
+        Some(Self { provider, account: provider.account(name)?, id, aliases, groups, short_names, ambiguous })
     }
 }
 
@@ -38,7 +54,7 @@ pub(crate) enum ProviderError {
 }
 
 /// Makes a provider's text fit for a message.
-pub(super) fn quote(text: &impl ToString) -> String {
+pub(crate) fn quote(text: &impl ToString) -> String {
     escape::line(&text.to_string().chars().take(MAX_QUOTED_CHARS).collect::<String>()).into_owned()
 }
 

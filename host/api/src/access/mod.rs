@@ -41,7 +41,8 @@ routes! {
     ListPermissions: Get "/v3/auth/permission/list", Read Users => Page<RolePermission>;
     PromoteUser: Post "/v3/admin/muster/access/administrator", Write Users => String;
     DemoteUser: Delete "/v3/admin/muster/access/administrator", Write Users => String;
-    EndLogins: Post "/v3/admin/muster/access/logout", Write Users => String;
+    ListLogins: Get "/v3/admin/muster/access/logins", Read Users => Vec<ProviderLogin>;
+    EndLogins: Post "/v3/admin/muster/access/logout", Write Users => EndedLogins;
     TestProvider: Post "/v3/admin/muster/access/test", Write Users => ProviderTest;
     GetCaller: Get "/v3/admin/muster/access/me", Authenticated => Caller;
     CheckAccess: Get "/v3/admin/muster/access/check", Read Users => AccessDecision;

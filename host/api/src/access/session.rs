@@ -91,7 +91,7 @@ types! {
     /// Get a token.
     ///
     /// A failed login is answered in plain text, with status 403, or 429 while logins are throttled, or 500 while the
-    /// LDAP directory is unavailable.
+    /// LDAP directory is unavailable. While clients need no login, it gets an `anonymous` token instead, unless throttled.
     pub struct LogIn { pub username: String, pub password: Verbatim }
 
     pub struct LoginToken {

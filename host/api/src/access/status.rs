@@ -46,8 +46,11 @@ types! {
     pub struct ProviderStatus {
         #[schemars(extend("enum" = ["ldap", "oidc"]))]
         pub name: String,
-        /// Why the last attempt failed. Null if it succeeded.
+        /// Why the last probe failed. Null if it succeeded.
         pub error: Option<String>,
+        /// The short names that have a role, but grant nothing because several groups have them.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub ambiguous_groups: Vec<String>,
     }
 
     pub struct LockedOutClient {

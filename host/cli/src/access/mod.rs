@@ -5,6 +5,7 @@ mod disconnect;
 mod key;
 pub(crate) mod lockouts;
 mod login;
+mod logins;
 mod providers;
 mod role;
 mod user;
@@ -15,8 +16,7 @@ pub(super) use login::{LoginArgs, LogoutArgs, log_in, log_out};
 use super::node_api::NodeClient;
 use super::{Failure, exit, print_line, runtime};
 use crate::output::OutputArgs;
-use muster_api::access::{AccountPage, Caller, CheckAccess, EndLogins, GetCaller};
-use muster_base::escape;
+use muster_api::access::{AccountPage, Caller, CheckAccess, GetCaller};
 use muster_server::permissions::{ApiPermission, apis};
 use serde_json::json;
 
@@ -62,15 +62,13 @@ pub(super) enum Command {
     ///
     /// Their ephemeral instances are removed. Connections with a valid login stay open.
     Disconnect(disconnect::DisconnectArgs),
+    /// List who is logged in through OIDC or LDAP, with the provider's identifier of each person
+    Logins(logins::ListArgs),
     /// End all logins of a person from OIDC or LDAP, on every member
     ///
-    /// The person can log in again unless you also disable them at the provider.
-    Logout {
-        /// oidc:NAME or ldap:NAME
-        account: String,
-        #[command(flatten)]
-        server: NodeClient,
-    },
+    /// It prints the logins that it ends. If it knows of none, it warns, and still ends any with exactly this name. The
+    /// person can log in again unless you also disable them at the provider.
+    Logout(logins::EndArgs),
     /// Try each step of a login at an identity provider, and show the one that fails
     Test {
         #[command(subcommand)]
@@ -137,10 +135,8 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 return Ok(code);
             }
             Command::Permissions { text, output } => list_permissions(&text.unwrap_or_default(), output)?,
-            Command::Logout { account, server } => {
-                server.call(&EndLogins { username: account.clone() }).await?;
-                print_line(&format!("{}: logged out everywhere", escape::line(&account)));
-            }
+            Command::Logins(list) => list.run().await?,
+            Command::Logout(end) => end.run().await?,
             Command::Test { command } => return command.run().await,
             Command::User { command } => command.run().await?,
             Command::Role { command } => command.run().await?,

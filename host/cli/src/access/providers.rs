@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(90);
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// Connect and bind to the LDAP directory, and look up a person's groups and roles
+    /// Connect and bind to the LDAP directory, and read its bases or look up a person's groups and roles
     Ldap {
         /// Name to look up
         user: Option<String>,

@@ -2,6 +2,7 @@
 //! unprotected by accident. Handlers then check the specific service or configuration.
 
 mod command;
+mod known_login;
 mod lockout;
 mod login;
 mod permission;
@@ -12,11 +13,12 @@ mod resource_pattern;
 mod resource_ref;
 
 pub use command::AccessCommand;
+pub use known_login::{KnownLogin, logins_of};
 pub use lockout::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, MissingPermission};
 pub use login::{Credential, Login, LoginEnded};
 pub use permission::{Actions, InvalidPermission, Permission, PermissionSet};
 pub use principal::{Account, AnonymousAccess, Grant, Principal};
-pub use provider::{Identity, MAX_GROUP_CHARS, Provider, is_group, is_same_person};
+pub use provider::{Identity, MAX_GROUP_CHARS, Provider, account_by_id, is_group, is_same_person};
 pub use record::{ADMINISTRATOR, AccessKey, AccessRow, ApiKey, AuthPolicy, RedactedString, Role, User};
 pub use resource_ref::ResourceRef;
 

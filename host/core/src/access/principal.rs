@@ -2,7 +2,8 @@
 
 use super::lockout::{Lockout, MissingPermission};
 use super::{
-    AccessRequirement, Action, Credential, Login, Permission, PermissionSet, ResourceKind, ResourceRef,
+    AccessRequirement, Action, Credential, Identity, Login, Permission, PermissionSet, ResourceKind,
+    ResourceRef,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -120,12 +121,21 @@ impl Principal {
         self.account.as_ref().map(|account| &*account.name)
     }
 
+    fn identity(&self) -> Option<&Identity> {
+        match &self.login.as_ref()?.credential {
+            Credential::Provider(identity) => Some(identity),
+            _ => None,
+        }
+    }
+
+    /// Returns the provider's identifier of the person, if it is known.
+    pub fn person_id(&self) -> Option<&str> {
+        self.identity()?.id.as_deref()
+    }
+
     /// Returns the groups through which a provider's account has its roles.
     pub fn groups(&self) -> &[String] {
-        match self.login.as_ref().map(|login| &login.credential) {
-            Some(Credential::Provider(identity)) => &identity.groups,
-            _ => &[],
-        }
+        self.identity().map_or(&[], |identity| identity.groups.as_slice())
     }
 
     /// Returns the account's roles.

@@ -66,13 +66,26 @@ pub fn is_group(name: &str) -> bool {
     Provider::of_group(name).is_some()
 }
 
-/// Returns whether two accounts are taken for one person: `dana`, `oidc:dana` and `ldap:Dana` are.
+/// Returns whether the names of two accounts are taken for one person's: `dana`, `oidc:dana@corp.example` and
+/// `ldap:Dana` are. Local users are distinct from each other.
 pub fn is_same_person(one: &str, other: &str) -> bool {
     let person = |account| Provider::of_account(account).map(|(_, name)| name);
+    let plain = |name: &str| without_domain(name).to_lowercase();
     match (person(one), person(other)) {
         (None, None) => one == other,
-        (first, second) => first.unwrap_or(one).to_lowercase() == second.unwrap_or(other).to_lowercase(),
+        (first, second) => plain(first.unwrap_or(one)) == plain(second.unwrap_or(other)),
     }
+}
+
+/// Returns `dana` for `dana@corp.example` and for `CORP\dana`.
+pub(super) fn without_domain(name: &str) -> &str {
+    let name = name.rsplit_once('\\').map_or(name, |(_, name)| name);
+    name.split_once('@').map(|(name, _)| name).filter(|name| !name.is_empty()).unwrap_or(name)
+}
+
+/// Returns `account` with the person's identifier in place of the name.
+pub fn account_by_id(account: &str, id: &str) -> Option<String> {
+    Provider::of_account(account)?.0.account(id)
 }
 
 /// A person who has logged in at a provider. It is carried by tokens, and never stored.
@@ -80,6 +93,9 @@ pub fn is_same_person(one: &str, other: &str) -> bool {
 pub struct Identity {
     /// The result of [`Provider::account`].
     pub account: String,
+    /// The provider's identifier, which a rename does not change. Tokens of release 0.4.0 have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
     /// The user rows whose roles the person has: groups, and the user that Nacos had for an LDAP login.
     pub groups: Vec<String>,
     /// When the provider was asked, since the Unix epoch.
@@ -111,6 +127,8 @@ mod tests {
             ("dana", "dana", true),
             ("dana", "oidc:dana", true),
             ("ldap:dana", "oidc:Dana", true),
+            ("ldap:dana", "oidc:dana@corp.example", true),
+            ("dana@corp.example", r"oidc:CORP\dana", true),
             ("dana", "Dana", false),
             ("oidc:dana", "oidc:lee", false),
             ("key:dana", "oidc:dana", false),

@@ -97,6 +97,7 @@ impl Store {
                 | Command::ForgetBases(_)
                 | Command::RecordItems(_)
         ) || matches!(command, Command::Migration { change, .. } if change.is_routine())
+            || matches!(command, Command::Access(command) if command.is_bookkeeping())
         {
             return None;
         }
@@ -129,6 +130,7 @@ impl Store {
         note: &'a str,
     ) -> BoxFuture<'a, Result<(), ProposeError>> {
         Box::pin(async move {
+            context.wrote.store(true, Ordering::Relaxed);
             let entry = AuditEntry { note: note.into(), ..context.entry() };
             match self.propose(Command::Audited(Box::new(AuditedCommand { entry, command: None }))).await {
                 Ok(_) | Err(ProposeError::Unstorable { .. }) => Ok(()),

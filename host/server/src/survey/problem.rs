@@ -32,6 +32,7 @@ impl Impact {
             | Code::ConfigStale
             | Code::ReloadFailed
             | Code::ProviderUnavailable
+            | Code::GroupAmbiguous
             | Code::CertificateExpiring
             | Code::SecretsExposed
             // It becomes `PluginFailing` if it lasts.

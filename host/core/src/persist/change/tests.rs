@@ -25,7 +25,14 @@ fn run(rows: &mut MemoryRows, command: ChangeCommand) -> Reply {
 
 fn propose(rows: &mut MemoryRows, id: &str, edits: Vec<ConfigEdit>, forget: &[&str]) {
     let forget = forget.iter().map(|id| RowKey::ProposedChange((*id).into())).collect();
-    let command = ChangeCommand::Propose { id: id.into(), edits, bytes: 0, replaces: Vec::new(), forget };
+    let command = ChangeCommand::Propose {
+        id: id.into(),
+        author_id: None,
+        edits,
+        bytes: 0,
+        replaces: Vec::new(),
+        forget,
+    };
     assert_eq!(run(rows, command), Reply::Done);
 }
 

@@ -212,7 +212,17 @@ fn secrets(name: &str, status: &StatusReport) -> [Option<Problem>; 2] {
     [missing, exposed]
 }
 
-fn provider(member: &str, ProviderStatus { name, error }: &ProviderStatus) -> Option<Problem> {
+fn provider(
+    member: &str,
+    ProviderStatus { name, error, ambiguous_groups }: &ProviderStatus,
+) -> Option<Problem> {
+    if !ambiguous_groups.is_empty() {
+        let detail = format!("names of several groups grant nothing: {}", ambiguous_groups.join(", "));
+        let advice = "assign their roles to the group's DN, and take them from the short name";
+        let problem =
+            Problem::of_member(Code::GroupAmbiguous, member, format!("on {member}, {detail}"), advice);
+        return Some(problem.with_detail(Some(&detail)));
+    }
     let title = if name == "ldap" { "LDAP directory" } else { "OIDC provider" };
     let detail = format!("the {title} is unavailable: {}", error.as_ref()?);
     let advice =

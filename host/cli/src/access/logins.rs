@@ -1,0 +1,69 @@
+//! `muster access logins` and `muster access logout`.
+
+use crate::node_api::NodeClient;
+use crate::output::{OutputArgs, date, rows};
+use crate::{Failure, eprint_line, print_line};
+use muster_api::access::{EndLogins, EndedLogins, ListLogins, ProviderLogin};
+use muster_base::escape;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct ListArgs {
+    /// Show only the person with this name or identifier
+    name: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    server: NodeClient,
+}
+
+impl ListArgs {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let logins = self.server.call(&ListLogins { username: self.name }).await?;
+        if self.output.print(&logins.json)? {
+            return Ok(());
+        }
+        if logins.data.is_empty() {
+            print_line("No login is known. Those that a member of release 0.4.0 has handled are not listed.");
+        } else {
+            let row = |login: ProviderLogin| {
+                vec![login.account, login.id, login.aliases.join(", "), date(login.at)]
+            };
+            rows(
+                ["ACCOUNT", "IDENTIFIER", "OTHER NAMES", "LOGGED IN"],
+                logins.escaped()?.into_iter().map(row),
+            );
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct EndArgs {
+    /// oidc: or ldap:, followed by the person's name or identifier
+    account: String,
+    #[command(flatten)]
+    server: NodeClient,
+}
+
+impl EndArgs {
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let ended = self.server.call(&EndLogins { username: self.account.clone(), list: Some(true) }).await?;
+        let account = escape::line(&self.account);
+        match ended.escaped()? {
+            EndedLogins::Listed(logins) if !logins.is_empty() => {
+                for ProviderLogin { account, id, .. } in logins {
+                    print_line(&format!("{account} ({id}): logged out everywhere"));
+                }
+            }
+            EndedLogins::Listed(_) => eprint_line(&format!(
+                "warning: no login of {account} is known. Any with exactly this name has ended, but the person may be \
+                 logged in under another: see `muster access logins`."
+            )),
+            EndedLogins::Confirmed(_) => eprint_line(&format!(
+                "warning: this node runs an older release, so the logins of {account} are not known. Any with exactly \
+                 this name has ended."
+            )),
+        }
+        Ok(())
+    }
+}
