@@ -48,6 +48,8 @@ test('a member of a group signs in at the provider, once the group has a role', 
     await expect(page.getByRole('heading', { name: 'Sign in' })).toBeVisible();
 
     await page.goto(`${node.url}#/services?q=a+b`);
+    const button = page.getByRole('link', { name: 'Sign in with SSO' });
+    await expect(button).toHaveAttribute('href', /prompt=true/);
     await signInAtProvider();
     await expect(page).toHaveURL(`${node.url}#/services?q=a+b`);
     await page.getByRole('button', { name: 'oidc:dana' }).click();
@@ -58,6 +60,7 @@ test('a member of a group signs in at the provider, once the group has a role', 
 
     await context.clearCookies();
     await page.reload();
+    await expect(button).not.toHaveAttribute('href', /prompt/);
     await signInAtProvider();
     await expect(page.getByRole('button', { name: 'oidc:dana' })).toBeVisible();
     await page.goto('about:blank');

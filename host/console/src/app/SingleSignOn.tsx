@@ -1,4 +1,5 @@
 import type { JSX } from 'preact';
+import { hasSignedOut } from '../api/login';
 import { useSession } from '../api/session';
 import { Button, type ButtonProps } from '../ui/Button';
 import { t } from './text';
@@ -17,8 +18,10 @@ export function SingleSignOn({
   const { oidcLoginUrl } = useSession();
   if (!oidcLoginUrl) return null;
   const canReturn = /^#\/[!-~]*$/.test(next) && next.length <= MAX_NEXT_LENGTH;
+  // Otherwise the provider's own session would sign the same person in again.
+  const query = new URLSearchParams({ ...(canReturn && { next }), ...(hasSignedOut() && { prompt: 'true' }) });
   return (
-    <Button variant={variant} href={canReturn ? `${oidcLoginUrl}?${new URLSearchParams({ next })}` : oidcLoginUrl}>
+    <Button variant={variant} href={`${oidcLoginUrl}?${query}`}>
       {t.singleSignOn}
     </Button>
   );

@@ -1,4 +1,5 @@
 import { ApiError, call } from '../api/client';
+import { setSignedOut } from '../api/login';
 import { queryClient, SESSION } from '../api/query';
 import type { Session } from '../api/session';
 import { t } from './text';
@@ -21,5 +22,6 @@ export async function signOut(): Promise<void> {
   await call('delete', SESSION, {});
   // Drafts and loaded data must not outlast the login.
   sessionStorage.clear();
+  setSignedOut();
   location.reload();
 }

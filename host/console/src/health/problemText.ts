@@ -125,6 +125,10 @@ export const namedProblems = {
     (n) => `${n} cannot use an identity provider`,
     (n) => `${n} 无法使用身份提供方`,
   ),
+  'group-ambiguous': sentence(
+    (n) => `${n} ignores a name that several groups have`,
+    (n) => `${n} 忽略了多个用户组共用的名称`,
+  ),
   'member-list-differs': sentence(
     (n) => `${n} has a different member list`,
     (n) => `${n} 的节点列表与其他节点不一致`,

@@ -20,6 +20,7 @@ const KINDS: Choice[] = [
   { id: 'audit', label: pageTitles.activity },
   { id: 'node', label: text.node },
   { id: 'backups', label: text.backups },
+  { id: 'migration', label: text.migration },
 ];
 /** The choice for an ID that is typed. No ID has a space. */
 const OTHER = ' other';

@@ -54,8 +54,8 @@ export const text = {
   addGroup: tr('Add group', '添加用户组'),
   provider: tr('Identity provider', '身份提供方'),
   groupNameHint: tr(
-    'Exactly as the provider sends it, including case.',
-    '须与身份提供方返回的名称完全一致，区分大小写。',
+    'The full path, such as /platform, or the DN. A short name may also match another group.',
+    '完整路径（如 /platform）或 DN。短名称可能同时匹配其他用户组。',
   ),
   groupRoleHint: tr(
     'Its members get this role. A new name creates the role.',
@@ -101,6 +101,7 @@ export const text = {
   both: tr('Services and configs', '服务和配置'),
   node: tr('Node settings and metrics', '节点设置和指标'),
   backups: tr('Backups', '备份'),
+  migration: tr('Migration (API keys only)', '迁移（仅限 API 密钥）'),
   wildcards: tr('* matches anything.', '* 匹配任意内容。'),
 
   createKey: tr('Create API key', '新建 API 密钥'),
