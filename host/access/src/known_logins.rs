@@ -17,13 +17,10 @@ use muster_settings::MAX_TOKEN_TTL;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
-use tokio::sync::{Mutex, mpsc};
 use tokio_util::sync::CancellationToken;
 
 /// Maximum number of records. Beyond it, those that expire first are removed.
 const MAX_LOGINS: usize = 10_000;
-/// Maximum number of records that wait to be written. A further person is recorded at a later login.
-const MAX_UNWRITTEN: usize = 1_024;
 /// Maximum number of other names of one person.
 const MAX_ALIASES: usize = 8;
 /// Time for which a record covers further logins.
@@ -31,19 +28,6 @@ const RECORD_INTERVAL: Millis = Millis::from_secs(3_600);
 /// A token is issued at most this long after the provider was asked.
 const ISSUE_DELAY: Millis = Millis::from_secs(600);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
-
-/// The records that wait to be written, each with the address of its login.
-pub(crate) struct UnwrittenLogins {
-    sender: mpsc::Sender<(KnownLogin, IpAddr)>,
-    receiver: Mutex<mpsc::Receiver<(KnownLogin, IpAddr)>>,
-}
-
-impl UnwrittenLogins {
-    pub(crate) fn new() -> Self {
-        let (sender, receiver) = mpsc::channel(MAX_UNWRITTEN);
-        Self { sender, receiver: receiver.into() }
-    }
-}
 
 impl AccessControl {
     /// Records a login, unless a recent record covers it.

@@ -24,6 +24,7 @@ mod sessions;
 mod subject;
 mod throttle;
 mod tokens;
+mod unwritten_logins;
 mod users;
 
 pub use accounts::AccountIndex;
@@ -100,7 +101,7 @@ struct AccessControlInner {
     tokens: tokens::TokenCache,
     identities: identities::IdentityCache,
     directory_logins: directory_logins::DirectoryLogins,
-    unwritten_logins: known_logins::UnwrittenLogins,
+    unwritten_logins: unwritten_logins::UnwrittenLogins,
     /// Whether the node started with data, which an earlier release may have written.
     started_with_data: AtomicBool,
     /// Key with which the local CLI signs requests.

@@ -2,12 +2,12 @@
 
 use super::directory_logins::DirectoryLogins;
 use super::identities::IdentityCache;
-use super::known_logins::UnwrittenLogins;
 use super::monitor::LoginMonitor;
 use super::nacos_tokens::changed_password_epoch;
 use super::passwords::PasswordError;
 use super::renewals::{Renewal, Renewals, identity_epoch};
 use super::subject::Subject;
+use super::unwritten_logins::UnwrittenLogins;
 use super::{
     AccessControl, AccessControlInner, AccessOptions, AccountIndex, DEFAULT_ADMIN, LoginThrottle,
     PasswordVerifier, files, tokens,
