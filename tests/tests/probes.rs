@@ -22,9 +22,6 @@ use tokio::net::TcpSocket;
 
 const LANGUAGES: [&str; 5] = ["C", "GO", "JAVASCRIPT", "PYTHON", "RUST"];
 
-/// Languages whose components import only Muster interfaces.
-const WITHOUT_WASI: [&str; 3] = ["C", "JAVASCRIPT", "PYTHON"];
-
 /// Covers installing all tools and building all probes, which usually takes a quarter of this.
 const BUILD_TIMEOUT: Duration = Duration::from_secs(900);
 
@@ -318,7 +315,7 @@ fn component_imports_match_the_documentation() {
         let imports = plugin["inspection"]["imports"].as_array().cloned().unwrap_or_default();
         let wasi =
             imports.iter().filter(|import| import.as_str().is_some_and(|name| name.starts_with("wasi:")));
-        assert_eq!(wasi.count() == 0, WITHOUT_WASI.contains(&language), "{language}: {imports:?}");
+        assert_eq!(wasi.count() == 0, language == "C", "{language}: {imports:?}");
         assert!(
             imports
                 .iter()

@@ -3,10 +3,13 @@
 // of its type. So either goes into the log, with its line, and from there into the error that the node and `muster plugin run` show.
 
 import host from "muster:plugin/host";
+import { $await, enter } from "./web.js";
 import * as plugin from "./probe.js";
 
 // Calls on the way to a mistake that are named.
 const MOST_PLACES = 4;
+// Frames of web.js are left out, so more are needed.
+Error.stackTraceLimit = 32;
 
 // Types of the WIT: each says what is wrong with a value of that name, and nothing when it fits. The value itself, which may hold a
 // secret, is not told.
@@ -64,7 +67,8 @@ function telling(name, functions) {
 function watched(of, call, given) {
   let answer;
   try {
-    answer = call(...given);
+    enter(given);
+    answer = $await(call(...given));
   } catch (error) {
     const wrong = fault(error?.payload ?? error, "what is thrown");
     if (wrong) tell(error instanceof Error ? `${places(error)}: ${named(error)}` : `${start(of, call)}: ${wrong}`);
@@ -86,7 +90,7 @@ function named(error) {
 
 // Where it was thrown and who called that, the last one first.
 function places({ stack }) {
-  const found = [...stack.matchAll(/at (\S+) \(\/?([^()]+:\d+:\d+)\)/g)].filter(([, , place]) => !place.startsWith("last_words.js"));
+  const found = [...stack.matchAll(/at (\S+) \(\/?([^()]+:\d+:\d+)\)/g)].filter(([, , place]) => !/^(last_words|web)\.js/.test(place));
   return found.slice(0, MOST_PLACES).map(([, of, place]) => `${place}, in ${of}`).join(", called from ");
 }
 

@@ -70,7 +70,7 @@ function ask(line, timeout) {
   }
   const answer = [];
   try {
-    if (line !== "") connection.write(bytes(`${line}\r\n`));
+    if (line !== "") connection.write(new TextEncoder().encode(`${line}\r\n`));
     while (answer.length < MAX_ANSWER && !answer.includes(NEWLINE)) {
       const part = connection.read(MAX_ANSWER - answer.length);
       if (part.length === 0) break;
@@ -108,10 +108,6 @@ function notConnected(error) {
 function broken(error) {
   if (error.tag === "denied") return verdict("inconclusive", "line.denied", "not allowed to go on");
   return verdict("failed", "line.broken", "the connection broke");
-}
-
-function bytes(text) {
-  return Uint8Array.from(text, (letter) => letter.charCodeAt(0));
 }
 
 // Up to the end of the line; what is not printable ASCII becomes `?`.

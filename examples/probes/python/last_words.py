@@ -1,6 +1,9 @@
 """Says what went wrong, and in which line. Without it an exception that is no result of the WIT ends a call without a word, and so
 does a value that is not of its type, whether it is answered or given to the host."""
 
+import encodings.idna  # noqa: F401 - socket loads it at its first use, when there are no files
+import os
+import random
 from types import FunctionType
 from typing import Union, get_args, get_origin
 
@@ -10,6 +13,10 @@ from wit_world.imports import host, types
 
 # Calls on the way to a mistake that are named.
 MOST_PLACES = 4
+
+# Each instance begins with random.seed(), which would draw 2,496 bytes, each of them a step in a trace.
+_seed = random.seed
+random.seed = lambda a=None, version=2: _seed(os.urandom(8) if a is None else a, version)
 
 
 def telling(interface):
@@ -34,7 +41,8 @@ def _telling(method, kind):
                 _tell(f"{_places(error)}: TypeError: {wrong}")
             raise
         except Exception as error:
-            _tell(f"{_places(error)}: {type(error).__name__}: {error}")
+            hint = "; import it at the top level" if isinstance(error, ModuleNotFoundError) else ""
+            _tell(f"{_places(error)}: {type(error).__name__}: {error}{hint}")
             raise
         if wrong := misfit(answer, kind, "answer"):
             code = method.__code__

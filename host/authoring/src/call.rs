@@ -287,9 +287,10 @@ pub(super) fn as_text(report: &TestCallReport) -> String {
         count(cost.connections.into(), "connection"),
         count(cost.traffic, "byte")
     ));
-    let steps = &report.trace.steps;
+    // Some runtimes read clocks and random bytes hundreds of times.
+    let steps: Vec<_> = report.trace.steps.iter().filter(|step| !step.call.starts_with("wasi.")).collect();
     lines.push(format!("{:<9} {}", "calls", steps.len()));
-    lines.extend(steps.iter().map(step_line));
+    lines.extend(steps.into_iter().map(step_line));
     lines.join("\n")
 }
 

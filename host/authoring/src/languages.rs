@@ -135,7 +135,7 @@ pub(super) const GO: LanguageTemplate = LanguageTemplate {
     title: "Go",
     id: "go",
     prerequisites: "Go (it downloads the required version) and cargo",
-    build: files!("examples/probes/go": "build", "go.mod"),
+    build: files!("examples/probes/go": "build", "go.mod", "network/network.go"),
     readme: include_str!("../../../examples/probes/go/README.md"),
     uses_tool: true,
     probe: files!("examples/probes/go":
@@ -159,7 +159,7 @@ pub(super) const JAVASCRIPT: LanguageTemplate = LanguageTemplate {
     title: "JavaScript",
     id: "javascript",
     prerequisites: "Node.js 18 or later with npm",
-    build: files!("examples/probes/javascript": "build", "last_words.js", "package-lock.json", "package.json"),
+    build: files!("examples/probes/javascript": "build", "last_words.js", "package-lock.json", "package.json", "unasync.js", "web.js"),
     readme: include_str!("../../../examples/probes/javascript/README.md"),
     uses_tool: false,
     probe: files!("examples/probes/javascript": "plugin.toml", "probe.js"),
@@ -221,7 +221,9 @@ impl LanguageTemplate {
         let built = |(path, text): &EmbeddedFile| {
             ((*path).to_owned(), self.substitute(&self.adapt_to_kind(text, kind_template), name))
         };
-        files.extend(self.build.iter().map(built));
+        let is_used =
+            |(path, _): &&EmbeddedFile| kind != PluginKind::PushFilter || !path.starts_with("network/");
+        files.extend(self.build.iter().filter(is_used).map(built));
         if kind != PluginKind::HealthCheck {
             let manifest = kind_template.rust.manifest.to_owned() + self.limits;
             files.push(("plugin.toml".into(), self.substitute(&manifest, name)));

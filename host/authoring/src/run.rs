@@ -52,7 +52,8 @@ pub(super) fn run(run: &PluginRunArgs) -> Result<u8, Failure> {
 }
 
 pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
-    let (loaded, report) = runtime()?.block_on(record.call.record())?;
+    let runtime = runtime()?;
+    let (loaded, report) = runtime.block_on(record.call.record())?;
     if !loaded.is_replayable() {
         let plugin = loaded.name().to_owned();
         return Err(Failure::failed(format!(
@@ -70,9 +71,13 @@ pub(super) fn record(record: &RecordArgs) -> Result<u8, Failure> {
     if !report.trace.header.withheld.is_empty() {
         let keys = report.trace.header.withheld.join(", ");
         print_line(&format!(
-            "{:<9} {keys}: the trace contains neither the secret nor the data sent",
+            "{:<9} {keys}: the trace contains neither the secret nor the data sent, and tokens in responses are masked",
             "withheld"
         ));
+        let replayed = runtime.block_on(loaded.host.replay(loaded.name(), &report.trace));
+        if let Some(diverged) = replayed.map_err(Failure::failed)?.diverged {
+            print_line(&format!("{:<9} the trace does not replay without them: {diverged}", "warning"));
+        }
     }
     Ok(code(&report.outcome))
 }

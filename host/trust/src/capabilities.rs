@@ -345,9 +345,7 @@ fn is_inert(import: &str) -> bool {
     matches!(
         import,
         "muster:plugin/types" | "muster:plugin/host" | "muster:plugin/candidates" | "muster:plugin/question"
-    ) || (import.starts_with("wasi:")
-        && !import.starts_with("wasi:sockets/")
-        && !import.starts_with("wasi:http/"))
+    ) || (import.starts_with("wasi:") && !import.starts_with("wasi:http/"))
 }
 
 /// Returns whether the manifest grants `import`. Mirrors `host/wasm/src/sandbox/linker.rs`.
@@ -363,7 +361,7 @@ fn is_granted(manifest: &PluginManifest, import: &str) -> bool {
         (_, PluginKind::MemberLookup | PluginKind::EventHook) if is_http => !grants.fetch.is_empty(),
         ("muster:plugin/files", PluginKind::MemberLookup) => !grants.files.is_empty(),
         ("muster:plugin/names", PluginKind::MemberLookup) => !grants.names.is_empty(),
-        (import, _) => import.starts_with("wasi:sockets/") && grants.wasi_sockets,
+        _ => false,
     }
 }
 

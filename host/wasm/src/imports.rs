@@ -12,5 +12,6 @@ pub(crate) mod question;
 pub(crate) mod tls;
 pub(crate) mod udp;
 pub(crate) mod wasi_http;
+mod wasi_names;
 
 impl crate::bindings::since_v0_1_6::types::Host for crate::sandbox::guest_state::GuestState {}

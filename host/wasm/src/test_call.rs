@@ -47,7 +47,7 @@ pub struct TestCallReport {
     /// Trace of the call. For a replay, of the new run.
     pub trace: CallTrace,
     /// The result as a node would count it. It differs from the end of the trace if a health check failed after
-    /// a denial.
+    /// a denial, or if it has a token, which the trace masks.
     pub outcome: TraceEnd,
     /// Wall-clock time of the call, excluding the wait for a permit.
     pub took: Duration,
@@ -315,11 +315,13 @@ impl<T: FnOnce(Vec<String>) -> TraceTape + Clone> TestCallSetup<'_, T> {
         };
         let end_json = serde_json::to_string(&end).unwrap_or_default();
         let leaks_secret = tape.contains_secret(&end_json) || tape.logged_secret();
-        let (steps, divergence) = tape.finish(matches!(end, TraceEnd::Answer(_)));
+        let (mut steps, divergence) = tape.finish(matches!(end, TraceEnd::Answer(_)));
         let diverged = divergence.or_else(|| end_divergence(&steps, self.expected?, &end));
-        let end = if leaks_secret { redact_end(tape, &end_json, end) } else { end };
+        let outcome = if leaks_secret { redact_end(tape, &end_json, end) } else { end };
+        let mut end = outcome.clone();
+        tape.mask_tokens(&mut steps, &mut end);
         TestCallReport {
-            outcome: end.clone(),
+            outcome,
             trace: CallTrace { header, steps, end },
             took: report.took,
             cost: report.cost,

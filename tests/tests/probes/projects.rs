@@ -4,6 +4,7 @@
 use super::plugin_dir;
 use muster_tests::lines::{LineScript, LineTarget};
 use muster_tests::process::{Process, build_dir, wait_for_line};
+use muster_tests::target::HttpTarget;
 use muster_tests::{Config, Node, encode};
 use std::path::Path;
 use std::process::Command;
@@ -171,7 +172,7 @@ fn line_of_comment(source: &str, comment: &str) -> String {
     (line.expect("a line with this comment") + 1).to_string()
 }
 
-/// Asserts that each error names its line in the author's file, although the runtime has no stderr.
+/// Asserts that each error names its line in the author's file. Returns the project's parent directory.
 #[track_caller]
 fn assert_errors_name_their_line(
     language: &str,
@@ -179,7 +180,7 @@ fn assert_errors_name_their_line(
     original: &str,
     lines: &str,
     cases: ErrorCases<'_>,
-) {
+) -> TempDir {
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let text = build_patched_project(dir.path(), language, source, original, lines);
     for (case, message) in cases {
@@ -189,13 +190,89 @@ fn assert_errors_name_their_line(
         let message = message.replace("LINE", &line_of_comment(&text, case));
         assert!(!success && error.contains(&message), "{case}: no {message:?} in {output}");
     }
+    dir
+}
+
+/// Runs the project `own` with this `send` setting, and asserts that the output has `expected`.
+#[track_caller]
+fn assert_run_shows(dir: &Path, port: u16, send: &str, expected: &str) {
+    let run = format!("muster plugin run own --target 127.0.0.1:{port} --settings '{{\"send\":\"{send}\"}}'");
+    let (_, output) = run_as_author(dir, &run);
+    assert!(output.contains(expected) && !output.contains("wasi."), "{send}: no {expected:?} in {output}");
+}
+
+fn http_target(body: &str) -> HttpTarget {
+    let target = HttpTarget::open(200);
+    target.set_body(body);
+    target
 }
 
 #[test]
-fn python_errors_include_the_source_line() {
+fn go_uses_net_http_and_explains_net_dial() {
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
+    let source = r#"package export_muster_plugin_checker
+import ("fmt"; "io"; "net"; "net/http")
+func get(target Target, send string) string {
+    address := fmt.Sprint(target.Address, ":", target.Port)
+    if send == "dial" { net.Dial("tcp", address) }
+    response, err := http.Get("http://" + address)
+    if err != nil { return err.Error() }
+    body, _ := io.ReadAll(response.Body)
+    return string(body)
+}"#;
+    let script = format!(
+        r#"muster plugin new own --kind health-check --lang go
+           cd own/export_muster_plugin_checker
+           echo '{source}' >get.go
+           sed -i 's/Check(_ Target/Check(target Target/; s/:= ask(.*/:= get(target, told["send"]), (*Verdict)(nil); _ = timeout/' checker.go
+           muster plugin build .."#
+    );
+    let (success, output) = run_as_author(dir.path(), &script);
+    assert!(success, "{output}");
+    let target = http_target("+PONG by HTTP");
+    assert_run_shows(dir.path(), target.port, "get", "answer = +PONG by HTTP");
+    assert_run_shows(dir.path(), 1, "get", "Connection refused");
+    assert_run_shows(dir.path(), target.port, "dial", "net.Dial and http.Transport have no sockets");
+}
+
+#[test]
+fn javascript_logs_in_with_fetch_and_its_trace_has_no_token() {
+    let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
+    let lines = r#"about.describe = () => ({ name: "own", version: "0.1.0", summary: "logs in", settings: [setting("password", { tag: "secret" }, null, "")] });
+export const checker = {
+  async check({ address, port }, settings) {
+    const base = `http://${address}:${port}`;
+    const { pass } = await (await fetch(new URL("/login", base), { method: "POST", body: new Map(settings).get("password") })).json();
+    const [{ state }] = await Promise.all([fetch(`${base}/health`, { headers: { authorization: pass } }).then((got) => got.json())]);
+    console.log("checked at", Date.now());
+    return verdict("passed", "", state);
+  },
+  unused(_target, settings) {
+"#;
+    let original = "export const checker = {\n  check(_target, settings) {\n";
+    build_patched_project(dir.path(), "javascript", "probe.js", original, lines);
+    let target = http_target(r#"{"pass":"opensesame","state":"grün"}"#);
+    let script = format!(
+        r#"muster plugin record own --target 127.0.0.1:{} --settings '{{"password":"hunter2"}}' --out login.trace
+           muster plugin replay own login.trace
+           cat login.trace"#,
+        target.port
+    );
+    let (success, output) = run_as_author(dir.path(), &script);
+    assert!(success && output.contains("message   grün") && output.contains("host.log"), "{output}");
+    assert!(!output.contains("opensesame") && !output.contains("hunter2"), "{output}");
+    assert!(target.requests()[1].headers.contains(&("authorization".into(), "opensesame".into())));
+}
+
+#[test]
+fn python_errors_include_the_source_line_and_urllib_needs_only_its_grant() {
     let original = "    def check(self, target, settings):\n        told = dict(settings)\n";
-    let lines = "    def check(self, target, settings):  # answered
+    let lines = "    from urllib import request
+    def check(self, target, settings):  # answered
         told = dict(settings)
+        if told['send'] == 'get':
+            with self.request.urlopen(f'http://{target.address}:{target.port}/') as response:
+                return Verdict(Outcome.PASSED, '', response.read().decode(), [])
         if told['send'] == 'typo':
             aks('')  # typo
         if told['send'] == 'given':
@@ -211,7 +288,13 @@ fn python_errors_include_the_source_line() {
         ("raised", "probe.py, line LINE, in check: TypeError: Err.value is str, not Fault_BadSettings"),
         ("answered", "probe.py, line LINE, check: TypeError: answer.outcome is str, not Outcome"),
     ];
-    assert_errors_name_their_line("python", "probe.py", original, lines, &cases);
+    let dir = assert_errors_name_their_line("python", "probe.py", original, lines, &cases);
+    let target = http_target("by urllib");
+    assert_run_shows(dir.path(), target.port, "get", "add to [grants] in the manifest: wasi-sockets = true");
+    let (success, output) =
+        run_as_author(dir.path(), "sed -i 's/^# wasi-sockets/wasi-sockets/' own/dist/own.toml");
+    assert!(success, "{output}");
+    assert_run_shows(dir.path(), target.port, "get", "message   by urllib");
 }
 
 #[test]
@@ -248,7 +331,7 @@ fn javascript_uses_udp_and_follows_a_later_wit() {
         r#"muster plugin new own --kind health-check --lang javascript
            cd own
            sed -i '1a import udp from "muster:plugin/udp";' probe.js
-           sed -i 's|^  check(_target, settings) {{|& const s = udp.open(); s.send(bytes("hi")); s[Symbol.dispose](); return verdict("passed", "", "");|' probe.js
+           sed -i 's|^  check(_target, settings) {{|& const s = udp.open(); s.send(new TextEncoder().encode("hi")); s[Symbol.dispose](); return verdict("passed", "", "");|' probe.js
            sed -i 's/^package muster:plugin@.*/package muster:plugin@0.1.99;/' wit/*.wit
            muster plugin build
            muster plugin run . --target {}"#,

@@ -5,7 +5,6 @@
 //! redacted.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
-use serde_json::Value;
 
 /// Redacts the secrets of one call. Deliberately not `Debug`.
 #[derive(Clone, Default)]
@@ -28,9 +27,9 @@ impl SecretRedactor {
         Self { patterns: Vec::new(), withhold }
     }
 
-    /// Returns the value to record for outgoing data.
-    pub(crate) fn mask_outgoing(&self, value: Value) -> Value {
-        if self.withhold { serde_json::json!({"withheld": true}) } else { value }
+    /// Returns whether outgoing data must be withheld.
+    pub(crate) const fn withholds(&self) -> bool {
+        self.withhold
     }
 
     /// Returns `text` with all secrets redacted.
@@ -101,7 +100,6 @@ fn base64_infix(bytes: &[u8], offset: usize) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
     use base64::engine::general_purpose::STANDARD;
-    use serde_json::json;
 
     #[test]
     fn secret_is_redacted_in_common_encodings() {
@@ -124,11 +122,7 @@ mod tests {
 
     #[test]
     fn outgoing_data_is_withheld_only_when_there_is_a_secret() {
-        assert_eq!(SecretRedactor::new([]).mask_outgoing(json!("x")), json!("x"));
-        assert_eq!(SecretRedactor::new([String::new()]).mask_outgoing(json!("x")), json!("x"));
-        assert_eq!(
-            SecretRedactor::new(["s".to_owned()]).mask_outgoing(json!("x")),
-            json!({"withheld": true})
-        );
+        assert!(!SecretRedactor::new([]).withholds() && !SecretRedactor::new([String::new()]).withholds());
+        assert!(SecretRedactor::new(["s".to_owned()]).withholds());
     }
 }

@@ -155,6 +155,15 @@ impl GuestState {
         }
     }
 
+    /// Records a denial unless the manifest grants WASI sockets. The WASI context then refuses them.
+    pub(crate) fn deny_ungranted_sockets(&mut self) {
+        match (&self.sockets, self.call.target()) {
+            (Some(_), _) => {}
+            (None, Some(_)) => self.call.deny(None, || "wasi-sockets = true".to_owned()),
+            (None, None) => self.call.forbid("only a health check can use sockets; use `fetch`".into()),
+        }
+    }
+
     /// Records a denied host, with the line that would allow it.
     pub(crate) fn deny_host(&mut self, missing: MissingRule, name: Option<&str>, address: SocketAddr) {
         let line = self.egress.policy.hint_line(missing, name, address.ip(), address.port());

@@ -17,9 +17,10 @@ use wasmtime_wasi::{
     sockets::{WasiSockets, WasiSocketsView as _},
 };
 
-/// WASI interfaces that every guest may import.
-const INERT_INTERFACES: [&str; 5] =
-    ["wasi:cli/", "wasi:io/", "wasi:clocks/", "wasi:random/", "wasi:filesystem/"];
+/// WASI interfaces that every guest may import. Some runtimes import sockets whether they use them or not, so
+/// that grant is checked when they are used.
+const INERT_INTERFACES: [&str; 6] =
+    ["wasi:cli/", "wasi:io/", "wasi:clocks/", "wasi:random/", "wasi:filesystem/", "wasi:sockets/"];
 
 /// Checks that `import` (such as `muster:plugin/dial@0.1.0`) is granted. The error says how to grant it.
 pub(crate) fn check_import(manifest: &PluginManifest, import: &str) -> Result<(), String> {
@@ -48,13 +49,6 @@ pub(crate) fn check_import(manifest: &PluginManifest, import: &str) -> Result<()
             require(!grants.names.is_empty(), "names = [\"the setting that holds the name\"]")
         }
         ("muster:plugin/candidates", PushFilter) => Ok(()),
-        (interface, HealthCheck) if interface.starts_with("wasi:sockets/") => {
-            if grants.wasi_sockets {
-                return Ok(());
-            }
-            Err("for TCP, add to [grants] in the manifest: wasi-sockets = true; for UDP, use the `udp` interface"
-                .to_owned())
-        }
         (interface, _) if INERT_INTERFACES.iter().any(|prefix| interface.starts_with(prefix)) => Ok(()),
         (_, kind) => Err(format!("it cannot be granted to {}", kind.with_article())),
     }
@@ -96,9 +90,7 @@ pub(crate) fn linker(engine: &Engine, manifest: &PluginManifest) -> wasmtime::Re
     if grants.dial || !grants.fetch.is_empty() {
         wasmtime_wasi_http::p2::add_only_http_to_linker_async(&mut linker)?;
     }
-    if grants.wasi_sockets {
-        sockets(&mut linker)?;
-    }
+    sockets(&mut linker)?;
     Ok(linker)
 }
 
@@ -139,13 +131,13 @@ fn sockets(linker: &mut Linker<GuestState>) -> wasmtime::Result<()> {
     let options = wasi::sockets::network::LinkOptions::default();
     wasi::sockets::network::add_to_linker::<_, WasiSockets>(linker, &options, GuestState::sockets)?;
     wasi::sockets::instance_network::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
-    // The WASI context refuses every name lookup and UDP socket, so any call of these two is a denial.
-    wasi::sockets::ip_name_lookup::add_to_linker::<_, WasiSockets>(linker, |state| {
-        state.call.forbid("wasi-sockets cannot resolve names".into());
+    wasi::sockets::ip_name_lookup::add_to_linker::<_, HasSelf<GuestState>>(linker, |state| state)?;
+    wasi::sockets::tcp_create_socket::add_to_linker::<_, WasiSockets>(linker, |state| {
+        state.deny_ungranted_sockets();
         state.sockets()
     })?;
-    wasi::sockets::tcp_create_socket::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
     wasi::sockets::tcp::add_to_linker::<_, WasiSockets>(linker, GuestState::sockets)?;
+    // The WASI context refuses every UDP socket.
     wasi::sockets::udp_create_socket::add_to_linker::<_, WasiSockets>(linker, |state| {
         state.call.forbid("wasi-sockets has no UDP; use the `udp` interface (`Net::udp` in Rust)".into());
         state.sockets()
@@ -167,8 +159,6 @@ mod tests {
         without_dial.grants.dial = false;
         let hint = check_import(&without_dial, "muster:plugin/dial@0.1.0").unwrap_err();
         assert!(hint.ends_with("dial = true"), "{hint}");
-        let hint = check_import(&without_dial, "wasi:sockets/tcp@0.2.6").unwrap_err();
-        assert!(hint.contains("wasi-sockets = true") && hint.ends_with("the `udp` interface"), "{hint}");
         let hint =
             check_import(&manifest(PluginKind::MemberLookup), "muster:plugin/files@0.1.0").unwrap_err();
         assert!(hint.contains("files = ["), "{hint}");

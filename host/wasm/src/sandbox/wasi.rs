@@ -26,7 +26,8 @@ pub(crate) fn wasi(
     nondeterminism: &NondeterminismFlag,
 ) -> (WasiCtx, Option<SocketPolicy>) {
     let mut builder = WasiCtxBuilder::new();
-    builder.stderr(stderr).max_random_size(MAX_RANDOM_BYTES);
+    // Only addresses get as far as the lookup; see `imports::wasi_names`.
+    builder.stderr(stderr).max_random_size(MAX_RANDOM_BYTES).allow_ip_name_lookup(true);
     if matches!(manifest.plugin.kind, PluginKind::PushFilter | PluginKind::ConfigValidator) {
         // These must be deterministic, because their results are cached or compared.
         builder

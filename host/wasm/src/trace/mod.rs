@@ -7,6 +7,7 @@
 mod effect;
 mod fault_injection;
 mod format;
+mod issued_tokens;
 pub(crate) mod json;
 mod record_replay;
 mod wasi;

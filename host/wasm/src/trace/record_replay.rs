@@ -1,12 +1,13 @@
 //! Intercepts a guest's host calls while a call is recorded or replayed.
 
-use super::format::TraceStep;
+use super::format::{TraceEnd, TraceStep};
+use super::issued_tokens::{self, SentData};
 use super::json::{TraceBytes, TraceValue};
 use crate::input::redaction::SecretRedactor;
 use parking_lot::{Mutex, MutexGuard};
 use rand::{RngCore, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 
 /// Maximum number of host calls per trace.
 const MAX_STEPS: usize = 20_000;
@@ -33,6 +34,8 @@ struct TapeState {
     connections: BTreeMap<u32, u32>,
     opened: u32,
     secrets: SecretRedactor,
+    /// What was withheld from the recording, to recognise tokens by.
+    sent: SentData,
     seed: u128,
     diverged: Option<ReplayDivergence>,
     /// Whether a secret was written to the log or standard error.
@@ -138,6 +141,7 @@ impl TraceTape {
             connections: BTreeMap::new(),
             opened: 0,
             secrets,
+            sent: Vec::new(),
             seed,
             diverged: None,
             logged_secret: false,
@@ -157,7 +161,17 @@ impl TraceTape {
     ) -> wasmtime::Result<HostCallSource<T>> {
         let mut state = self.lock();
         state.has_read |= matches!(call, "dial.read" | "udp.receive" | "fetch.send");
-        let input = input(&InputEncoder { secrets: &state.secrets, connections: &state.connections });
+        let encoder = InputEncoder {
+            secrets: &state.secrets,
+            connections: &state.connections,
+            withheld: RefCell::default(),
+        };
+        let (input, withheld) = (input(&encoder), encoder.withheld.into_inner());
+        let (index, is_request) =
+            (state.steps.len(), matches!(call, "dial.write" | "udp.send" | "fetch.send"));
+        if is_request && !withheld.is_empty() && state.mode == TapeMode::Record && index < MAX_STEPS {
+            state.sent.push((index, withheld));
+        }
         let replayed = match state.mode.clone() {
             TapeMode::Record => return Ok(HostCallSource::Live(state.begin(call, input))),
             TapeMode::Script | TapeMode::Simulate(_) if call.starts_with("wasi.") => {
@@ -227,6 +241,11 @@ impl TraceTape {
         (state.steps.clone(), state.diverged.clone())
     }
 
+    /// Masks the tokens that a server may have issued for a secret.
+    pub(crate) fn mask_tokens(&self, steps: &mut [TraceStep], end: &mut TraceEnd) {
+        issued_tokens::mask(&self.lock().sent, steps, end);
+    }
+
     /// Returns `text` with secrets redacted.
     pub(crate) fn redact_text(&self, text: &str) -> String {
         self.lock().secrets.redact_text(text)
@@ -257,17 +276,26 @@ impl TraceTape {
 pub(crate) struct InputEncoder<'a> {
     secrets: &'a SecretRedactor,
     connections: &'a BTreeMap<u32, u32>,
+    withheld: RefCell<Vec<u8>>,
 }
 
 impl InputEncoder<'_> {
     /// Encodes bytes from the guest, or withholds them if it has a secret.
     pub(crate) fn bytes(&self, bytes: &[u8]) -> Value {
-        self.secrets.mask_outgoing(TraceBytes(bytes.to_vec()).write())
+        self.withhold(|| bytes.to_vec()).unwrap_or_else(|| TraceBytes(bytes.to_vec()).write())
     }
 
     /// Encodes any other value, or withholds it if the guest has a secret.
     pub(crate) fn value(&self, value: impl Into<Value>) -> Value {
-        self.secrets.mask_outgoing(value.into())
+        let value = value.into();
+        self.withhold(|| value.to_string().into_bytes()).unwrap_or(value)
+    }
+
+    fn withhold(&self, data: impl FnOnce() -> Vec<u8>) -> Option<Value> {
+        self.secrets.withholds().then(|| {
+            self.withheld.borrow_mut().extend(data());
+            json!({"withheld": true})
+        })
     }
 
     /// Returns the number of a connection.
@@ -288,6 +316,11 @@ impl TapeState {
     fn next(&mut self, call: &str, input: &Value) -> wasmtime::Result<Value> {
         if self.diverged.is_some() {
             return Err(ReplayDiverged.into());
+        }
+        // A runtime reads clocks and random bytes when it starts, which a reused instance does not repeat.
+        let is_wasi = |call: &str| call.starts_with("wasi.");
+        while !is_wasi(call) && self.steps.get(self.position).is_some_and(|step| is_wasi(&step.call)) {
+            self.position += 1;
         }
         let Some(step) = self.steps.get(self.position) else {
             return Err(self.diverge(format_step(call, input), None));

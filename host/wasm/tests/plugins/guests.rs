@@ -392,11 +392,9 @@ guests! {
         }
     }
     dials_elsewhere {
-        async fn is_rejected_with_the_name_of_the_import(stage) {
-            let error = stage.load("dials_elsewhere", manifest()).await.unwrap_err();
-            let LoadError::NotGranted { import, hint, .. } = error else { panic!("{error}") };
-            assert!(import.starts_with("wasi:sockets/"), "{import}");
-            assert!(hint.contains("wasi-sockets = true"), "{hint}");
+        async fn is_denied_with_the_name_of_the_grant(stage) {
+            let verdict = run(&stage.check("dials_elsewhere").await, stage.silent, "").await.result.unwrap();
+            assert!(verdict.outcome == Outcome::Inconclusive && verdict.message.contains("wasi-sockets = true"), "{verdict:?}");
         }
         async fn reaches_nothing_but_the_target_when_sockets_are_granted(stage) {
             let check = stage.check_with("dials_elsewhere", |manifest| manifest.grants.wasi_sockets = true).await;

@@ -34,7 +34,7 @@ export const lookup = {
     if (status !== 200) throw failed(`status ${status}`);
     if (cut) throw failed("the list is too long");
     if (body.length > 0 && same(cookie, body)) return { tag: "unchanged", val: next };
-    const lines = text(body).split("\n").map((line) => line.trim());
+    const lines = new TextDecoder().decode(body).split("\n").map((line) => line.trim());
     const members = lines.filter((line) => line !== "" && !line.startsWith("#")).map(member);
     if (members.length === 0) throw failed("the list is empty");
     return { tag: "changed", val: { members, cookie: body.length <= MAX_COOKIE ? body : new Uint8Array(), nextMs: next } };
@@ -59,13 +59,6 @@ function ask(setting) {
 
 function same(cookie, body) {
   return cookie?.length === body.length && cookie.every((byte, index) => byte === body[index]);
-}
-
-// Piece by piece: a function takes only so many arguments.
-function text(bytes) {
-  let all = "";
-  for (let at = 0; at < bytes.length; at += 4096) all += String.fromCharCode(...bytes.slice(at, at + 4096));
-  return all;
 }
 
 function member(line) {
