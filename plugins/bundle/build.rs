@@ -135,6 +135,8 @@ fn compile(root: &Path, build_dir: &Path, plugins: &[PluginCrate]) -> Result<(),
     let home = env::var_os("CARGO_HOME").map(PathBuf::from);
     let home = home.or_else(|| Some(env::home_dir()?.join(".cargo"))).unwrap_or_default();
     cargo.env("CARGO_ENCODED_RUSTFLAGS", format!("--remap-path-prefix={}=cargo", home.display()));
+    // Without it, the interpreter's hash keys and so its digest would differ in every build.
+    cargo.env("CONST_RANDOM_SEED", "muster");
     let result = cargo.output()?;
     if result.status.success() {
         return Ok(());

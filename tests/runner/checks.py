@@ -17,6 +17,8 @@ def rustfmt() -> None:
 
 def clippy() -> None:
     run("cargo", "clippy", "--quiet", "--workspace", "--all-targets", "--locked", "--", "-D", "warnings")
+    # Its native build is empty.
+    run("cargo", "clippy", "--quiet", "-p", "muster-script-check", "--target", "wasm32-wasip2", "--", "-D", "warnings")
 
 
 def rustdoc() -> None:

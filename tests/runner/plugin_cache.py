@@ -12,14 +12,14 @@ from .commands import ENVIRONMENT, MUSTER, TARGET, CheckError
 CACHE = TARGET / "tmp" / "muster" / "plugin-cache"
 TIMEOUT_SECONDS = 10 * 60
 
-# With second opinions a node compiles all health checks before it is ready.
+# With second opinions a node compiles all health checks before it is ready, and SCRIPT if the settings use it.
 SETTINGS = """\
 filter = [{{ plugin = "same-cluster-first" }}, {{ plugin = "canary" }}, {{ plugin = "version-match" }}]
 validator = [{{ plugin = "json-schema" }}]
 node = {{ address = "127.0.0.1", data-dir = "data" }}
 http = {{ bind = "127.0.0.1:0" }}
 grpc = {{ enabled = false }}
-health = {{ second-opinions = 1, targets = ["loopback"] }}
+health = {{ second-opinions = 1, targets = ["loopback"], checks.s = {{ type = "SCRIPT", settings.script = "true" }} }}
 plugins = {{ cache-dir = {cache} }}
 """
 

@@ -184,6 +184,7 @@ EXTENDED = [
         tools=(
             *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap"),
             *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "kubernetes", "prometheus"),
+            "recipes",
         ),
         tests=("servers::*",),
     ),

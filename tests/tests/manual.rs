@@ -37,6 +37,7 @@ task_pages! {
     monitoring: "operations/monitoring.md",
     plugins: "operations/plugins.md",
     push_filters: "operations/push-filters.md",
+    script_checks: "operations/script-checks.md",
     security: "operations/security.md",
     service_discovery: "applications/service-discovery.md",
     services: "operations/services.md",
@@ -109,6 +110,7 @@ fn settings_examples_are_valid() {
     }
     files.write("bot-url", "http://127.0.0.1:9/robot/send");
     files.write("config.key", "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=");
+    files.write("probe.password", "a probe's password");
     files.write("bot-secret", "a signing secret");
     files.write(
         "muster.toml",

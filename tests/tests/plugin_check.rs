@@ -168,6 +168,7 @@ fn the_bundled_plugins_conform() {
         ("POSTGRES", "{}"),
         ("REDIS", "{}"),
         ("DNS", r#"{"name":"db.test"}"#),
+        ("SCRIPT", r#"{"script":"http_get(\"/\").status == 200"}"#),
         ("file", "{}"),
         ("address-server", "{}"),
         ("dns", r#"{"name":"muster.example"}"#),

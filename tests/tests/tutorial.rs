@@ -76,6 +76,7 @@ fn tutorial_works_from_an_empty_directory() {
     let environment = [("PORT", port.to_string()), ("MUSTER_HTTP__BIND", format!("127.0.0.1:{node}"))];
     let output = bash(dir.path(), &blocks().concat(), &environment);
     for line in [
+        r"< +PONG\r\n",
         "test result: ok. 3 passed",
         "muster:plugin/health-probe@0.1.6",
         "ping: conforms",

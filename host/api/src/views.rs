@@ -163,12 +163,20 @@ types! {
         pub check_port: Option<u16>,
         /// The service cluster's metadata as a JSON object, for the timeout that it sets.
         pub metadata: Option<String>,
+        /// Also run the check that is in effect, and compare the verdicts.
+        pub compare: Option<bool>,
     }
 
     pub struct CheckTest {
         /// If there are any, the check did not run.
         pub errors: Vec<CheckTestError>,
         pub result: Option<CheckTestResult>,
+        /// With `compare`: the result of the check in effect, unless the instance is not checked.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub current: Option<CheckTestResult>,
+        /// With `compare`: whether the outcome or a published fact would change. Release 0.4.0 does not compare.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub changes: Option<bool>,
     }
 
     #[schemars(extend("enum" = ["passed", "warning", "failed", "failed-now", "inconclusive"]))]

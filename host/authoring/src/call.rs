@@ -139,10 +139,9 @@ impl PluginCallArgs {
                     .ok_or_else(|| Failure::usage("a health check needs --target HOST:PORT"))?;
                 let (address, port) = self::parse_host_port(target)
                     .ok_or_else(|| Failure::usage("--target must be HOST:PORT"))?;
-                let resolved =
-                    muster_registry::probe::resolve_target(&address, port, deadline, None)
-                        .await
-                        .map_err(|verdict| Failure::failed(format!("{target}: {}", verdict.message)))?;
+                let resolved = muster_wasm::resolve_target(&address, port, deadline, None)
+                    .await
+                    .map_err(|verdict| Failure::failed(format!("{target}: {}", verdict.message)))?;
                 LiveCall::Check(CheckCall {
                     target: synthetic_target(&address, port),
                     address: resolved,

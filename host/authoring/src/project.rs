@@ -103,7 +103,11 @@ fn spawn_error(script: &Path, error: &io::Error) -> Failure {
 pub(super) fn compile_cache_dir(component: &Path) -> Option<PathBuf> {
     let dist = component.canonicalize().ok()?.parent()?.to_owned();
     let is_project = dist.ends_with("dist") && dist.parent()?.join(MANIFEST).is_file();
-    is_project.then(|| user_cache_dir(env_var("XDG_CACHE_HOME"), env_var("HOME"))).flatten()
+    is_project.then(user_cache).flatten()
+}
+
+pub(super) fn user_cache() -> Option<PathBuf> {
+    user_cache_dir(env_var("XDG_CACHE_HOME"), env_var("HOME"))
 }
 
 /// Follows the XDG base directory specification, which ignores relative paths.

@@ -1,11 +1,12 @@
 //! `muster probe run`: runs one probe from this machine.
 
-use super::arguments::{deadline, parse_host_port, parse_plugin_settings};
+use super::arguments::{deadline, parse_host_port, parse_plugin_settings, script_setting};
 use super::{Failure, exit, print_line, runtime};
 use crate::output::OutputArgs;
 use muster_authoring::load;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Outcome, Target, Verdict};
+use muster_rollout::plugins::SCRIPT_CHECK;
 use muster_settings::Settings;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::{CheckCall, CheckRun, HealthCheck, HostCall};
@@ -32,6 +33,9 @@ pub(super) struct ProbeRunArgs {
     /// Plugin settings, as in healthChecker
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
+    /// File with the script of a SCRIPT check, for which the output shows what was sent and received
+    #[arg(long, value_name = "FILE", value_parser = script_setting)]
+    script: Option<(String, String)>,
     /// Timeout for the probe
     #[arg(long, default_value = "3s", value_parser = deadline)]
     deadline: Duration,
@@ -45,7 +49,8 @@ pub(super) struct ProbeRunArgs {
 pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
     let (address, port) =
         parse_host_port(&run.target).ok_or_else(|| Failure::usage("--target must be HOST:PORT"))?;
-    let plugin_settings = parse_plugin_settings(&run.settings)?;
+    let mut plugin_settings = parse_plugin_settings(&run.settings)?;
+    plugin_settings.extend(run.script.clone());
     let secrets = match &run.config {
         None => SecretStore::default(),
         Some(file) => {
@@ -53,7 +58,7 @@ pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
             SecretStore::load(&settings.secrets).map_err(Failure::usage)?
         }
     };
-    let check_run = runtime()?.block_on(async {
+    let mut check_run = runtime()?.block_on(async {
         let (host, info) = load(&run.plugin).await?;
         let Some(check) = host.health_check(&info.name) else {
             return Err(Failure::usage(format!(
@@ -66,6 +71,10 @@ pub(super) fn run(Command::Run(run): Command) -> Result<u8, Failure> {
         let settings = secrets.resolve(&check.descriptor(), &plugin_settings).map_err(Failure::usage)?;
         Ok(probe_once(&check, &address, port, settings, run.deadline).await)
     })?;
+    if run.plugin != SCRIPT_CHECK {
+        // Another plugin may send a secret in a form that the host cannot redact.
+        check_run.trace.iter_mut().for_each(|call| (call.sent, call.received) = Default::default());
+    }
     print_line(&if run.output.is_structured() {
         run.output.format(&as_json(&check_run))
     } else {
@@ -80,7 +89,7 @@ async fn validate_settings(check: &HealthCheck, plugin_settings: &plugin::Settin
         return Ok(());
     }
     let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
-    Err(Failure::usage(format!("--settings: {}", lines.join("; "))))
+    Err(Failure::usage(format!("invalid settings: {}", lines.join("; "))))
 }
 
 async fn probe_once(
@@ -90,7 +99,7 @@ async fn probe_once(
     settings: plugin::Settings,
     deadline: Duration,
 ) -> CheckRun {
-    let resolved = match muster_registry::probe::resolve_target(address, port, deadline, None).await {
+    let resolved = match muster_wasm::resolve_target(address, port, deadline, None).await {
         Ok(resolved) => resolved,
         Err(verdict) => return CheckRun { result: Ok(verdict), took: Duration::ZERO, trace: Vec::new() },
     };
@@ -131,9 +140,29 @@ fn as_text(run: &CheckRun) -> String {
         lines.extend(titled("facts", facts.iter().map(|(key, value)| format!("{key} = {value}"))));
     }
     lines.push(format!("time      {}", millis(run.took)));
-    let call = |HostCall { call, detail, took }: &HostCall| format!("{:>10}  {call} {detail}", millis(*took));
-    lines.extend(titled("calls", run.trace.iter().map(call)));
+    lines.extend(titled("calls", run.trace.iter().flat_map(call_lines)));
     lines.join("\n")
+}
+
+/// Formats a host call, and below it the lines that it sent (`>`) and received (`<`).
+fn call_lines(HostCall { call, detail, took, sent, received }: &HostCall) -> Vec<String> {
+    let mut lines = vec![format!("{:>10}  {call} {detail}", millis(*took))];
+    for (mark, data) in [('>', sent), ('<', received)] {
+        let escape = |chunk: std::str::Utf8Chunk<'_>| {
+            let escape =
+                |c: char| if c.is_control() { [c as u8].escape_ascii().to_string() } else { c.into() };
+            chunk
+                .valid()
+                .chars()
+                .map(escape)
+                .chain([chunk.invalid().escape_ascii().to_string()])
+                .collect::<String>()
+        };
+        for line in data.split_inclusive(|byte| *byte == b'\n') {
+            lines.push(format!("{mark:>13} {}", line.utf8_chunks().map(escape).collect::<String>()));
+        }
+    }
+    lines
 }
 
 /// Prefixes the first line with `title` and indents the rest.
@@ -146,13 +175,17 @@ fn millis(took: Duration) -> String {
 }
 
 fn as_json(run: &CheckRun) -> Value {
-    let calls: Vec<Value> = run
-        .trace
-        .iter()
-        .map(
-            |call| json!({"call": call.call, "detail": call.detail, "ms": call.took.as_secs_f64() * 1_000.0}),
-        )
-        .collect();
+    let call = |call: &HostCall| {
+        let mut value =
+            json!({"call": call.call, "detail": call.detail, "ms": call.took.as_secs_f64() * 1_000.0});
+        for (key, data) in [("sent", &call.sent), ("received", &call.received)] {
+            if !data.is_empty() {
+                value[key] = String::from_utf8_lossy(data).into();
+            }
+        }
+        value
+    };
+    let calls: Vec<Value> = run.trace.iter().map(call).collect();
     let mut value = json!({"ms": run.took.as_secs_f64() * 1_000.0, "calls": calls});
     match &run.result {
         Ok(Verdict { outcome, code, message, facts }) => {

@@ -19,6 +19,11 @@ pub fn parse_host_port(text: &str) -> Option<(String, u16)> {
     (!address.is_empty()).then(|| (address.to_owned(), port))
 }
 
+/// Reads the file of `--script`, and returns it as a plugin setting.
+pub fn script_setting(file: &str) -> std::io::Result<(String, String)> {
+    Ok(("script".into(), std::fs::read_to_string(file)?))
+}
+
 /// Flattens a JSON object into plugin settings. Values other than strings become compact JSON.
 pub fn parse_plugin_settings(text: &str) -> Result<plugin::Settings, Failure> {
     let value: Value = serde_json::from_str(text)

@@ -10,6 +10,7 @@ use muster_api::naming::{
     PatchInstance, ReadConsistency, RegisterInstance, RegistrationParams, RemoveCheck, RemoveOverrides,
     ServiceSettingsParams, ServiceState, UpdateInstance, UpdateService, UpdateServiceCluster, ValidateCheck,
 };
+use muster_api::views::{CheckTest, TestCheck};
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
 use muster_core::service::{CheckerSettings, ClusterSettings};
@@ -233,6 +234,26 @@ impl ServiceClient<'_> {
                 "there is no service {name} in group {group} of namespace {namespace}; see `muster service list`"
             ))
         })
+    }
+
+    /// Has the node probe an instance with `check` and with the check in effect.
+    pub async fn compare_check(
+        &self,
+        instance: &InstanceState,
+        check: &ClusterSettings,
+    ) -> Result<CheckTest, RequestFailure> {
+        let request = TestCheck {
+            service: self.service(),
+            ip: instance.ip.clone(),
+            port: instance.port,
+            cluster_name: Some(instance.cluster_name.clone()),
+            health_checker: checker_json(&check.checker),
+            use_instance_port4_check: Some(check.use_instance_port),
+            check_port: Some(check.check_port),
+            metadata: Some(json!(check.metadata).to_string()),
+            compare: Some(true),
+        };
+        Ok(self.server.call(&request).await?.data)
     }
 
     /// Has the node validate a checker, and returns whether it equals the stored one.

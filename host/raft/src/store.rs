@@ -390,7 +390,10 @@ impl Store {
 
     /// Checks that every voter supports commands of `level`; one that does not would diverge. Waits for
     /// voters that have not reported yet.
-    async fn ensure_voters_support(&self, level: u32, timeout: Duration) -> Result<(), ProposeError> {
+    ///
+    /// # Errors
+    /// [`ProposeError::Unstorable`] names a member that does not, or may not.
+    pub async fn ensure_voters_support(&self, level: u32, timeout: Duration) -> Result<(), ProposeError> {
         let find_incompatible = || {
             let engine = self.0.engine.load();
             let metrics = engine.metrics.borrow();

@@ -37,8 +37,9 @@ impl CheckFailures {
     }
 }
 
-/// Returns whether the plugin could not be called or returned no verdict.
+/// Returns whether the plugin could not be called or returned no verdict, or a script did not finish.
 fn is_plugin_failure(verdict: &Verdict) -> bool {
     verdict.outcome == Outcome::Inconclusive
-        && (verdict.code.starts_with("plugin.") || &*verdict.code == "settings.secret")
+        && (verdict.code.starts_with("plugin.")
+            || matches!(&*verdict.code, "settings.secret" | "script.error"))
 }

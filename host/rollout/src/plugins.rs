@@ -193,11 +193,15 @@ pub fn host_options(settings: &settings::Settings) -> PluginHostOptions {
     }
 }
 
+/// The name of the bundled check that runs a script.
+pub const SCRIPT_CHECK: &str = "SCRIPT";
+
 /// Plugins that were bundled after users could already give their own plugins these names.
-const OVERRIDABLE: [(PluginKind, &str); 5] = [
+const OVERRIDABLE: [(PluginKind, &str); 6] = [
     (PluginKind::HealthCheck, "DNS"),
     (PluginKind::HealthCheck, "POSTGRES"),
     (PluginKind::HealthCheck, "REDIS"),
+    (PluginKind::HealthCheck, SCRIPT_CHECK),
     (PluginKind::MemberLookup, "kubernetes"),
     (PluginKind::EventHook, "webhook"),
 ];

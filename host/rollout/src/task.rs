@@ -61,12 +61,13 @@ pub struct RolloutContext {
 impl RolloutContext {
     /// Compiles the health checks that stored services use, so that their first probes do not wait. With second
     /// opinions it compiles all: a member that is asked for one may never have run the check, and must answer at once.
+    /// The interpreter alone takes longer than the rest together, so it always waits for a use.
     pub async fn compile_checks(&self, settings: &Settings) {
-        let names = if settings.health.uses_second_opinions {
-            self.plugins.names(PluginKind::HealthCheck).into_iter().collect()
-        } else {
-            crate::validation::checks_in_use(&*self.registry)
-        };
+        let mut names = crate::validation::checks_in_use(&*self.registry);
+        if settings.health.uses_second_opinions {
+            let all = self.plugins.names(PluginKind::HealthCheck);
+            names.extend(all.into_iter().filter(|name| name != plugins::SCRIPT_CHECK));
+        }
         for name in names {
             if let Some(version) = self.plugins.active(PluginKind::HealthCheck, &name)
                 && let Err(error) = version.compile().await

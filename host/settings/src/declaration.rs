@@ -56,7 +56,7 @@ pub fn load(path: &Path) -> Result<Vec<DeclaredService>, SettingsError> {
     Ok(parse(&path.display().to_string(), &super::read_text(path)?)?)
 }
 
-/// Parses declarations. `file` is used only in errors.
+/// Parses declarations. `file` is named in errors, and script files are relative to it.
 ///
 /// # Errors
 /// Returns all errors found.
@@ -70,7 +70,7 @@ pub fn parse(file: &str, text: &str) -> Result<Vec<DeclaredService>, SettingsPro
         .unwrap_or_else(|| DEFAULT_GROUP.into());
     let mut seen = BTreeSet::new();
     let services = root.list("service", |section| {
-        let service = service(section, &namespace, &group)?;
+        let service = service(section, &namespace, &group, Path::new(file))?;
         if !seen.insert(service.key.clone()) {
             section.problem("name", format!("{} is declared twice", service.key.name()));
         }
@@ -97,7 +97,12 @@ pub fn parse_address(text: &str) -> Option<(String, u16)> {
     host.filter(|host| validate::ip(host).is_ok()).map(|host| (host.to_owned(), port))
 }
 
-fn service(section: &mut SectionReader<'_>, namespace: &str, group: &str) -> Option<DeclaredService> {
+fn service(
+    section: &mut SectionReader<'_>,
+    namespace: &str,
+    group: &str,
+    file: &Path,
+) -> Option<DeclaredService> {
     if section.location_of("name").is_none() {
         section.problem("name", "is required");
     }
@@ -122,7 +127,7 @@ fn service(section: &mut SectionReader<'_>, namespace: &str, group: &str) -> Opt
     let mut checks = BTreeMap::new();
     section.list("check", |section| {
         let cluster = cluster(section);
-        if checks.insert(cluster.clone(), read_check(section)).is_some() {
+        if checks.insert(cluster.clone(), check(section, file)).is_some() {
             section.problem("cluster", format!("cluster {cluster} already has a check"));
         }
     });
@@ -139,6 +144,20 @@ fn service(section: &mut SectionReader<'_>, namespace: &str, group: &str) -> Opt
     let instances = instances.into_iter().flatten().collect();
     let key = ServiceKey::new(&namespace, &group, &service?);
     Some(DeclaredService { key, ephemeral, protect_threshold, metadata, checks, instances })
+}
+
+/// Reads a check, whose setting `script` may come from a file.
+fn check(section: &mut SectionReader<'_>, file: &Path) -> ClusterSettings {
+    let mut check = read_check(section);
+    let Some(name) = section.optional::<String>("script-file") else { return check };
+    let path = file.parent().unwrap_or(file).join(name);
+    match std::fs::read_to_string(&path).map(|script| check.checker.settings.insert("script".into(), script))
+    {
+        Ok(None) => {}
+        Ok(Some(_)) => section.problem("script-file", "is also set as settings.script"),
+        Err(error) => section.problem("script-file", format!("cannot read {}: {error}", path.display())),
+    }
+    check
 }
 
 fn instance(section: &mut SectionReader<'_>) -> Option<DeclaredInstance> {
@@ -255,6 +274,7 @@ weight = 2
             ("weight", "wieght", "f:12: service.instance.wieght: unknown key; did you mean"),
             ("[::1]:80", "::1:80", "f:11: service.instance.address: must be HOST:PORT"),
             ("[::1]:80", "http://a:80", "f:11: service.instance.address: must be HOST:PORT"),
+            ("port = 9000", "script-file = 'no.rhai'", "f:8: service.check.script-file: cannot read no.rhai"),
             ("\"shop\"", "1.10", "f:5: service.metadata.team: must be a string"),
             ("\"role\"", "\"a b\"", "f:4: service.facts: \"a b\" is not the name of a fact"),
             ("\"orders\"", "\"a b\"", "f:3: service.name: \"a b\" has characters"),

@@ -58,6 +58,7 @@ pub use muster_core::plugin::{
 };
 pub use net::proxy::{HttpProxy, InvalidProxy};
 pub use net::resolver::{ResolveError, resolve};
+pub use net::target::resolve_target;
 pub use policy::manifest::{
     FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,
     PluginManifest, PluginSection,

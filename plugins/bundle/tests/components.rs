@@ -21,6 +21,8 @@ const INERT_IMPORTS: [&str; 6] = [
 
 /// Every component is compiled on a cold start; a larger one would delay it noticeably.
 const MAX_COMPONENT_BYTES: usize = 400 << 10;
+/// The interpreter is compiled only once a check uses it.
+const MAX_SCRIPT_BYTES: usize = 2400 << 10;
 
 fn names(resolve: &Resolve, world: WorldId) -> (BTreeSet<String>, BTreeSet<String>) {
     let world = &resolve.worlds[world];
@@ -81,13 +83,14 @@ fn checks_import_only_the_network_interface_they_use() {
 #[test]
 fn all_plugins_are_bundled_and_within_the_size_limit() {
     let names: BTreeSet<_> = plugins().iter().map(|plugin| plugin.name).collect();
-    let checks = ["TCP", "HTTP", "MYSQL", "GRPC", "POSTGRES", "REDIS", "DNS"].into_iter();
+    let checks = ["TCP", "HTTP", "MYSQL", "GRPC", "POSTGRES", "REDIS", "DNS", "SCRIPT"].into_iter();
     let lookups = ["standalone", "file", "address-server", "dns", "kubernetes"];
     let filters = ["same-cluster-first", "canary", "version-match", "subset"];
     let expected = checks.chain(lookups).chain(filters).chain(["webhook", "json-schema"]).collect();
     assert_eq!(names, expected);
     for plugin in plugins() {
-        assert!(plugin.wasm.len() < MAX_COMPONENT_BYTES, "{} has {} bytes", plugin.name, plugin.wasm.len());
+        let limit = if plugin.name == "SCRIPT" { MAX_SCRIPT_BYTES } else { MAX_COMPONENT_BYTES };
+        assert!(plugin.wasm.len() < limit, "{} has {} bytes", plugin.name, plugin.wasm.len());
         assert!(plugin.manifest.contains(&format!("name = \"{}\"", plugin.name)));
     }
 }

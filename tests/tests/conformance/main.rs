@@ -70,6 +70,7 @@ mod query;
 mod relaxed_names;
 mod reload;
 mod route_permissions;
+mod script_checks;
 mod service;
 mod sessions;
 mod targets;

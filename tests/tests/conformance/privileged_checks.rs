@@ -16,6 +16,7 @@ fn privileged_checkers() -> Vec<Value> {
         json!({"type": "DNS", "name": "db.test"}),
         json!({"type": "REDIS", "user": "flush_all"}),
         json!({"type": "POSTGRES", "database": "shop"}),
+        json!({"type": "SCRIPT", "script": "true"}),
     ]
 }
 

@@ -27,7 +27,7 @@ fn node() -> &'static Node {
             .text("secrets", "redis", redis::PASSWORD)
             .text("secrets", "wrong", "Marked-Secret-wrong")
             .set("secrets", "ca", &format!("{{ file = {:?} }}", tls_files().path("ca.pem")));
-        for plugin in ["POSTGRES", "REDIS", "HTTP", "TCP"] {
+        for plugin in ["POSTGRES", "REDIS", "HTTP", "TCP", "SCRIPT"] {
             let secrets = r#"["postgres", "redis", "wrong", "ca"]"#;
             config = config.set(&format!("plugins.grants.{plugin}"), "secrets", secrets);
         }
@@ -99,7 +99,7 @@ pub(crate) fn with(mut checker: Value, settings: &Value) -> Value {
 /// A server that is started from a configuration file.
 pub(crate) struct ConfiguredServer {
     _process: Process,
-    _directory: TempDir,
+    pub(crate) directory: TempDir,
 }
 
 impl ConfiguredServer {
@@ -116,7 +116,7 @@ impl ConfiguredServer {
         eventually(Duration::from_secs(60), || {
             TcpStream::connect(("127.0.0.1", port)).map(drop).map_err(|_| process.log.text())
         });
-        Self { _process: process, _directory: directory }
+        Self { _process: process, directory }
     }
 }
 

@@ -70,6 +70,13 @@ fn logins_work_with_acl_users_and_tls() {
     {
         instance.wait_for(outcome, code);
     }
+    let login = r#"redis.send(`AUTH "${secret()}"` + "\r\n"); redis.read_line() == "+OK""#;
+    for connect in ["connect()", "connect_plain(); redis.start_tls()"] {
+        let script = format!("let redis = {connect}; {login}");
+        let settings =
+            json!({"script": script, "secret": "secret:redis", "tls": true, "tls-ca": "secret:ca"});
+        CheckedInstance::new(tls_port, &with(json!({"type": "SCRIPT"}), &settings)).wait_for("passed", "");
+    }
 }
 
 #[test]

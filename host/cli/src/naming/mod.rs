@@ -2,6 +2,7 @@
 
 pub(super) mod apply;
 mod drain;
+mod dry_run;
 pub(super) mod instance;
 mod scope;
 pub(super) mod service;

@@ -1,7 +1,7 @@
 //! `muster service`: manages services and their health checks.
 
 use super::scope::{NamingScopeArgs, ServiceArgs, pair};
-use super::watch;
+use super::{dry_run, watch};
 use crate::explain::{check_source, display_value, table};
 use crate::output::{OutputArgs, WatchFormat, rows};
 use crate::{Failure, eprint_line, exit, print_line, runtime};
@@ -10,6 +10,7 @@ use muster_api::naming::{
     ServiceState,
 };
 use muster_api::views::ListServiceSummaries;
+use muster_command::arguments::script_setting;
 use muster_command::service_client::{Request, format_pairs, or_dash};
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
@@ -112,6 +113,9 @@ pub(crate) struct CheckArgs {
     /// Settings of the plugin; write a password as secret:NAME
     #[arg(value_name = "KEY=VALUE", value_parser = pair)]
     settings: Vec<(String, String)>,
+    /// File with the script of a SCRIPT check
+    #[arg(long, value_name = "FILE", value_parser = script_setting)]
+    script: Option<(String, String)>,
     /// Service cluster
     #[arg(long, value_name = "NAME", default_value = DEFAULT_CLUSTER)]
     cluster: String,
@@ -119,8 +123,13 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     port: Option<u16>,
     /// Remove the check that was set, so that the named check of the settings or the default applies
-    #[arg(long, conflicts_with_all = ["kind", "settings", "port"])]
+    #[arg(long, conflicts_with_all = ["kind", "settings", "script", "port", "dry_run"])]
     reset: bool,
+    /// Probe up to 100 instances with this check and the current one, list the verdicts that differ, and save nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 fn fact_list(text: &str) -> Result<String, facts::InvalidFacts> {
@@ -249,7 +258,11 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
 fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
     let settings = check.health_checker.settings.iter();
     let settings = settings.filter(|(_, value)| !value.is_null() && **value != "");
-    let settings: Pairs = settings.map(|(key, value)| (key.clone(), display_value(value))).collect();
+    let show = |value: &Value| match value.as_str().map(|text| text.lines().count()) {
+        Some(lines @ 2..) => format!("({lines} lines)"),
+        _ => display_value(value),
+    };
+    let settings: Pairs = settings.map(|(key, value)| (key.clone(), show(value))).collect();
     vec![
         check.cluster_name.clone(),
         if ephemeral && check.source.kind == CheckSourceKind::Default { "heartbeats" } else { check.kind() }
@@ -299,24 +312,33 @@ async fn delete(service: &ServiceArgs) -> Result<(), Failure> {
 }
 
 async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
-    let CheckArgs { service, kind, settings, cluster, port, reset: _ } = arguments;
+    let CheckArgs { service, kind, settings, script, cluster, port, reset: _, dry_run, output } = arguments;
     let client = service.client().await?;
     let state = client.existing(client.current_state().await?)?;
     let request = match kind {
         Some(kind) => {
             let default = ClusterSettings::default();
             let check = ClusterSettings {
-                checker: CheckerSettings { kind: kind.clone(), settings: settings.iter().cloned().collect() },
+                checker: CheckerSettings {
+                    kind: kind.clone(),
+                    settings: settings.iter().chain(script).cloned().collect(),
+                },
                 check_port: port.unwrap_or(default.check_port),
                 use_instance_port: port.is_none(),
-                ..default
+                metadata: state.check(cluster).iter().flat_map(|current| &current.metadata).collect(),
             };
-            Request::set_check(&state, cluster, &check)
+            if *dry_run {
+                return dry_run::run(&client, &state, (cluster, &check), *output).await;
+            }
+            Request::replace_check(cluster, &check)
         }
         None => Request::remove_check(cluster),
     };
     client.send(&request).await?;
     let state = client.existing(client.state().await?)?;
+    if output.print(&json!(state.check(cluster)))? {
+        return Ok(());
+    }
     let check = state.check(cluster).filter(|check| check.source.kind != CheckSourceKind::Default);
     let check = check.map_or_else(
         || "the default check".to_owned(),

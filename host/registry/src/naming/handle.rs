@@ -428,6 +428,11 @@ impl NamingHandle {
         self.propose(Command::UpdateCluster { service, ephemeral, cluster, settings }).await
     }
 
+    /// Returns whether every voter is known to run a release with this command level.
+    pub(crate) async fn all_members_support(&self, level: u32) -> bool {
+        self.store.ensure_voters_support(level, Duration::from_secs(3)).await.is_ok()
+    }
+
     /// Removes the settings of a service cluster.
     pub async fn remove_cluster(&self, service: ServiceKey, cluster: String) -> Result<(), WriteError> {
         self.propose(Command::RemoveCluster { service, cluster }).await

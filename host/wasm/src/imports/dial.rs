@@ -154,6 +154,7 @@ impl HostConnection for GuestState {
         call.log_host_call("dial.read", started, || {
             describe_result(result.as_ref().map(|b| format!("{} bytes", b.len())))
         });
+        call.log_data(&[], result.as_deref().unwrap_or_default());
         call.end_host_call(&pending, started, || result.clone().map(TraceBytes));
         Ok(result)
     }
@@ -180,6 +181,7 @@ impl HostConnection for GuestState {
         call.log_host_call("dial.write", started, || {
             describe_result(result.as_ref().map(|()| format!("{} bytes", bytes.len())))
         });
+        call.log_data(&bytes, &[]);
         call.end_host_call(&pending, started, || result.clone());
         call.replay.record(|| PrefixCall::Write(bytes), result.is_ok());
         Ok(result)

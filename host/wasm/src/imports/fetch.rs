@@ -129,6 +129,7 @@ impl GuestState {
         };
         let summary = || format!("{} {}", one_line(&request.method, 16), one_line(&request.path, 256));
         let summary = self.call.trace.is_some().then(summary).unwrap_or_default();
+        let sent = self.call.trace.is_some().then(|| message(&request.headers, &request.body));
         let is_match = |cached: &PrefixCall| {
             matches!(cached, PrefixCall::Fetch(cached_request, cached_detail, cached_tls)
                 if *cached_detail == detail && *cached_tls == tls_options && is_same_request(cached_request, &request))
@@ -145,9 +146,19 @@ impl GuestState {
                 format!("{summary}: setting {:?} {}", problem.key, problem.message)
             }
         });
+        if let Some(sent) = sent {
+            let received = result.as_ref().map(|response| message(&response.headers, &response.body));
+            self.call.log_data(&sent, &received.unwrap_or_default());
+        }
         self.call.end_host_call(&pending, started, || result.clone());
         Ok(result)
     }
+}
+
+/// Returns headers and a body, for a person to read.
+fn message(headers: &[(String, String)], body: &[u8]) -> Vec<u8> {
+    let headers = headers.iter().flat_map(|(name, value)| format!("{name}: {value}\n").into_bytes());
+    headers.chain(body.iter().copied()).collect()
 }
 
 struct PreparedRequest {

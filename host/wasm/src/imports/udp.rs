@@ -60,6 +60,7 @@ impl HostSocket for GuestState {
         call.log_host_call("udp.send", started, || {
             describe_result(result.as_ref().map(|()| format!("{} bytes", datagram.len())))
         });
+        call.log_data(&datagram, &[]);
         call.end_host_call(&pending, started, || result.clone());
         Ok(result)
     }
@@ -83,6 +84,7 @@ impl HostSocket for GuestState {
         call.log_host_call("udp.receive", started, || {
             describe_result(result.as_ref().map(|datagram| format!("{} bytes", datagram.len())))
         });
+        call.log_data(&[], result.as_deref().unwrap_or_default());
         call.end_host_call(&pending, started, || result.clone().map(TraceBytes));
         Ok(result)
     }

@@ -6,4 +6,5 @@ pub(crate) mod dns;
 pub(crate) mod egress;
 pub(crate) mod proxy;
 pub(crate) mod resolver;
+pub(crate) mod target;
 pub(crate) mod tls;

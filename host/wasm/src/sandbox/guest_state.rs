@@ -1,6 +1,7 @@
 //! Store data: the guest's inert WASI context, its memory limiter and the state of the current call.
 
 use crate::clock_random::NondeterminismFlag;
+use crate::input::redaction::SecretRedactor;
 use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::CallSecrets;
 use crate::net::egress::MissingRule;
@@ -119,7 +120,7 @@ impl GuestState {
         if let Some(denial) = &denial {
             if let Some(trace) = &mut trace {
                 let detail = denial.to_string();
-                trace.push(HostCall { call: "refused", detail, took: Duration::ZERO });
+                trace.push(HostCall { call: "refused", detail, ..HostCall::default() });
             }
             let AccessDenial { section, file, line, .. } = denial;
             // Log once per instance, which serves many calls. The caller reports its own hints.
@@ -442,16 +443,34 @@ impl CallState {
         detail: impl FnOnce() -> String,
     ) {
         const MAX_LOGGED_CALLS: usize = 1000;
-        if let Some(trace) = &mut self.trace
-            && trace.len() < MAX_LOGGED_CALLS
-        {
-            trace.push(HostCall { call, detail: detail(), took: started.elapsed() });
+        if self.trace.as_ref().is_some_and(|trace| trace.len() < MAX_LOGGED_CALLS) {
+            let (took, detail) = (started.elapsed(), self.redactor().redact_text(&detail()));
+            self.trace.get_or_insert_default().push(HostCall { call, detail, took, ..HostCall::default() });
         }
+    }
+
+    /// Adds what was sent and received to the host call that was just logged.
+    pub(crate) fn log_data(&mut self, sent: &[u8], received: &[u8]) {
+        let redactor = self.trace.is_some().then(|| self.redactor());
+        if let Some((redactor, call)) = redactor.zip(self.trace.as_mut().and_then(|trace| trace.last_mut())) {
+            (call.sent, call.received) = (redactor.redact(sent), redactor.redact(received));
+        }
+    }
+
+    /// Returns a redactor for the secrets of a check, also as they are escaped in JSON.
+    fn redactor(&self) -> SecretRedactor {
+        let inputs = self.check_input.iter();
+        let secrets =
+            inputs.flat_map(|input| input.descriptor.secrets().filter_map(|key| input.settings.get(key)));
+        SecretRedactor::new(secrets.flat_map(|secret| {
+            let quoted = Value::from(secret.as_str()).to_string();
+            [secret.clone(), quoted[1..quoted.len() - 1].to_owned()]
+        }))
     }
 }
 
-/// Human-readable record of a host call. Never contains settings or written data.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Human-readable record of a host call, with the secrets of a check redacted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HostCall {
     /// Interface and function.
     pub call: &'static str,
@@ -459,4 +478,8 @@ pub struct HostCall {
     pub detail: String,
     /// Time that the guest waited.
     pub took: Duration,
+    /// The data sent. It may hold what a plugin derived from a secret, such as a password's hash.
+    pub sent: Vec<u8>,
+    /// The data received.
+    pub received: Vec<u8>,
 }

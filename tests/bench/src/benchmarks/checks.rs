@@ -27,7 +27,7 @@ struct Case {
     settings: &'static [(&'static str, &'static str)],
 }
 
-const CASES: [Case; 9] = [
+const CASES: [Case; 10] = [
     Case { plugin: "TCP", target: Protocol::Tcp, settings: &[] },
     Case { plugin: "HTTP", target: Protocol::Http, settings: &[] },
     Case { plugin: "GRPC", target: Protocol::Grpc, settings: &[] },
@@ -38,6 +38,11 @@ const CASES: [Case; 9] = [
     },
     Case { plugin: "HTTP", target: Protocol::Http, settings: &[("expect", "ok")] },
     Case { plugin: "HTTP", target: Protocol::Http, settings: &[("expect-regex", "^(ok|up)$")] },
+    Case {
+        plugin: "SCRIPT",
+        target: Protocol::Http,
+        settings: &[("script", r#"http_get("/").status == 200"#)],
+    },
     Case { plugin: "REDIS", target: Protocol::Redis, settings: &[] },
     Case { plugin: "POSTGRES", target: Protocol::Postgres, settings: &[] },
     Case { plugin: "DNS", target: Protocol::Dns, settings: &[("name", "db.test")] },

@@ -89,6 +89,14 @@ fn rolling_upgrade_from_the_previous_release() {
                 wait_all_up(cluster);
                 load.wait_converged(cluster);
                 assert_no_alarm(cluster);
+                // An old member could not run this check.
+                let checker = muster_tests::encode(r#"{"type":"SCRIPT","script":"true"}"#);
+                let validate =
+                    format!("/nacos/v3/admin/muster/check/validate?serviceName=s&healthChecker={checker}");
+                cluster
+                    .node(0)
+                    .post(validate)
+                    .has(if node < 2 { 400 } else { 200 }, if node < 2 { "upgrade all" } else { "stored" });
                 assert_eq!(publish_everywhere(cluster), PUBLISHES);
                 wait_history_len(cluster, PUBLISHES * (node + 2));
             }

@@ -11,6 +11,7 @@ use muster_api::naming::HealthChecker;
 use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, NO_CHECKER};
+use muster_rollout::plugins::SCRIPT_CHECK;
 use muster_wasm::PluginHost;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -23,6 +24,8 @@ const MYSQL_PASSWORD_KEY: &str = "pwd";
 const HEADERS: &str = "headers";
 /// Maximum size of a checker's JSON, which is passed to every probe.
 const MAX_CHECKER_BYTES: usize = 16 << 10;
+/// The command level of the first release that bundles the `SCRIPT` check.
+const SCRIPT_CHECK_LEVEL: u32 = 10;
 
 /// Why a checker was rejected.
 #[derive(Debug)]
@@ -76,6 +79,15 @@ pub(crate) async fn parse(
     };
     let stored = stored.filter(|stored| stored.kind == checker.kind).map(|stored| &stored.settings);
     checker_policy::authorize(call, &plugin, &checker.settings, stored).await?;
+    // An older member would store the check, and leave its share of the instances unchecked.
+    if checker.kind == SCRIPT_CHECK
+        && stored.is_none()
+        && !app.naming.all_members_support(SCRIPT_CHECK_LEVEL).await
+    {
+        let text = "health checker SCRIPT: a member runs a release before 0.5.0, or has not been reached yet; \
+                    upgrade all members first";
+        return Err(ApiError::illegal(text).into());
+    }
     let problems = plugin.validate(&checker.settings).await.map_err(|error| ApiError::internal(&error))?;
     if !problems.is_empty() {
         return Err(CheckerError::Settings { kind: checker.kind, problems });

@@ -9,8 +9,11 @@ use crate::http::forms;
 use crate::http::ops::checker::{self, CheckerError};
 use crate::http::ops::{instance, service};
 use crate::http::router::Table;
+use futures_util::future::{OptionFuture, join};
 use muster_api::views::{CheckTest, CheckTestError, CheckTestResult, TestCheck};
-use muster_core::plugin::SettingError;
+use muster_core::ServiceKey;
+use muster_core::instance::Instance;
+use muster_core::plugin::{PluginKind, SettingError};
 use muster_core::service::ClusterSettings;
 use muster_protocols::http::V3;
 use muster_protocols::route;
@@ -44,6 +47,35 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
         checker,
         metadata: service::cluster_metadata(call)?,
     };
+    if call.params.flag("compare", call.bool_syntax())? != Some(true) {
+        let result = Some(run(call, &key, &instance, settings).await?);
+        return Ok(CheckTest { errors: Vec::new(), result, current: None, changes: None });
+    }
+    let check =
+        call.app.published().check_rules().select(&key, &instance.cluster, snapshot.metadata.as_deref());
+    let is_checked =
+        if snapshot.ephemeral { check.covers_ephemeral() } else { !check.settings.checker.is_none() };
+    let current = OptionFuture::from(is_checked.then(|| run(call, &key, &instance, check.settings)));
+    let (result, current) = join(run(call, &key, &instance, settings), current).await;
+    let (result, current) = (result?, current.transpose()?);
+    let changes = current.as_ref().is_none_or(|current| {
+        current.outcome.0 != result.outcome.0
+            || check.facts.metadata.iter().any(|name| current.facts.get(name) != result.facts.get(name))
+    });
+    Ok(CheckTest { errors: Vec::new(), result: Some(result), current, changes: Some(changes) })
+}
+
+async fn run(
+    call: &Call<'_>,
+    key: &ServiceKey,
+    instance: &Instance,
+    settings: ClusterSettings,
+) -> Result<CheckTestResult, ApiError> {
+    if let Some(plugin) = call.app.plugins.active(PluginKind::HealthCheck, &settings.checker.kind) {
+        // The probe would time out meanwhile. It reports a failure to compile.
+        let _ = plugin.compile().await;
+    }
+    let (key, instance) = (key.clone(), instance.clone());
     let probe = call.app.naming.step(move |naming, _| naming.unsaved_probe(&key, &instance, settings));
     let (target, checker, timeout) = probe.await?;
     let port = target.port;
@@ -51,7 +83,7 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
     let report =
         report.ok_or_else(|| ApiError::unavailable(&"too many checks are being tested, try again later"))?;
     let verdict = report.verdict;
-    let result = CheckTestResult {
+    Ok(CheckTestResult {
         outcome: verdict.outcome.into(),
         code: verdict.code,
         message: verdict.message,
@@ -59,8 +91,7 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
         duration_millis: report.duration.0,
         port,
         member: call.app.members.address(),
-    };
-    Ok(CheckTest { errors: Vec::new(), result: Some(result) })
+    })
 }
 
 /// Returns an error that concerns no single setting.
@@ -71,5 +102,5 @@ fn whole(message: &str) -> SettingError {
 fn invalid(problems: &[SettingError]) -> CheckTest {
     let errors =
         problems.iter().cloned().map(|SettingError { key, message }| CheckTestError { key, message });
-    CheckTest { errors: errors.collect(), result: None }
+    CheckTest { errors: errors.collect(), result: None, current: None, changes: None }
 }

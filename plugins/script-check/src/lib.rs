@@ -1,0 +1,109 @@
+//! `SCRIPT`: a Rhai script in the settings talks to the instance and returns the verdict.
+#![cfg(target_family = "wasm")]
+
+mod http;
+mod limits;
+mod secrets;
+mod sockets;
+mod text;
+mod verdicts;
+
+use muster_sdk::health_check::*;
+use rhai::{AST, Dynamic, Engine, EvalAltResult, Map};
+use secrets::Secrets;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+/// Maximum number of parsed scripts that an instance keeps. When it is reached, all are dropped.
+const MAX_PARSED_SCRIPTS: usize = 256;
+
+type ScriptResult<T> = Result<T, Box<EvalAltResult>>;
+
+/// The state of the running probe, which the script's functions share.
+#[derive(Default)]
+struct Probe {
+    target: Option<Target>,
+    tls: Option<Tls>,
+    secrets: Secrets,
+    facts: BTreeMap<String, String>,
+}
+
+thread_local! {
+    static ENGINE: Engine = engine();
+    static PARSED: RefCell<BTreeMap<String, AST>> = RefCell::default();
+    static PROBE: RefCell<Probe> = RefCell::default();
+}
+
+/// Health check that runs a script.
+pub struct Script;
+
+impl HealthCheck for Script {
+    fn describe() -> Descriptor {
+        Descriptor::new("SCRIPT", env!("CARGO_PKG_VERSION"), "a script passes")
+            .setting(Setting::text("script", "Rhai script that returns the verdict").required())
+            .setting(Setting::secret("secret", "secret that the script sends with `secret()`"))
+            .with_tls()
+    }
+
+    fn validate(settings: &Settings) -> Vec<Problem> {
+        parse(settings.text("script")).err().into_iter().chain(Tls::of(settings).err()).collect()
+    }
+
+    fn check(target: &Target, settings: &Settings, _: &impl Net) -> Result<Verdict, Fault> {
+        let (script, tls) = (settings.text("script"), Tls::of(settings)?);
+        PARSED.with_borrow_mut(|parsed| {
+            if !parsed.contains_key(script) {
+                if parsed.len() >= MAX_PARSED_SCRIPTS {
+                    parsed.clear();
+                }
+                parsed.insert(script.to_owned(), parse(script)?);
+            }
+            let secrets = Secrets::new(settings.text("secret"));
+            PROBE.set(Probe { target: Some(target.clone()), tls, secrets, facts: BTreeMap::new() });
+            limits::reset();
+            let result = ENGINE.with(|engine| engine.eval_ast(&parsed[script]));
+            Ok(verdicts::conclude(result, PROBE.take()))
+        })
+    }
+}
+
+fn parse(script: &str) -> Result<AST, Problem> {
+    if script.trim().is_empty() {
+        return Err(Problem::new("script", "must not be empty"));
+    }
+    ENGINE.with(|engine| engine.compile(script)).map_err(|error| {
+        let line = error.position().line().unwrap_or_else(|| script.lines().count());
+        Problem::new("script", format!("line {line}: {}", error.err_type()))
+    })
+}
+
+fn engine() -> Engine {
+    let mut engine = Engine::new();
+    engine.set_strict_variables(true).disable_symbol("eval");
+    let print = |text: &str| log::debug(&PROBE.with_borrow(|probe| probe.secrets.redact_text(text)));
+    engine.on_print(print).on_debug(move |text, _, _| print(text)).register_fn("target", target);
+    for register in [limits::register, verdicts::register, http::register, sockets::register, text::register]
+    {
+        register(&mut engine);
+    }
+    engine
+}
+
+/// Returns the instance as a map. It is loaded only now, because the host caches less for a probe that reads it.
+fn target() -> Map {
+    let Some(target) = PROBE.with_borrow(|probe| probe.target.clone()) else { return Map::new() };
+    let metadata: Map =
+        target.metadata.iter().map(|(key, value)| (key.into(), value.as_str().into())).collect();
+    let fields: [(&str, Dynamic); 7] = [
+        ("address", target.address.as_str().into()),
+        ("port", i64::from(target.port).into()),
+        ("namespace", target.namespace.as_str().into()),
+        ("group", target.group.as_str().into()),
+        ("service", target.service.as_str().into()),
+        ("cluster", target.cluster.as_str().into()),
+        ("metadata", metadata.into()),
+    ];
+    fields.into_iter().map(|(key, value)| (key.into(), value)).collect()
+}
+
+muster_sdk::export_health_check!(Script);

@@ -1,0 +1,97 @@
+//! JSON, regular expressions and encodings.
+
+use crate::secrets::{self, conceal, reveal, reveal_text};
+use crate::{ScriptResult, verdicts};
+use base64::Engine as _;
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use regex_lite::Regex;
+use rhai::{Array, Blob, Dynamic, Engine, Map};
+use serde_json::Value;
+
+pub(crate) fn register(engine: &mut Engine) {
+    engine
+        .register_fn("secret", secrets::secret)
+        .register_fn("parse_json", |text: &str| parse_json(text.as_bytes()))
+        .register_fn("to_json", |map: Map| to_json(&map.into()))
+        .register_fn("to_json", |array: Array| to_json(&array.into()))
+        .register_fn("matches", |text: &str, pattern: &str| regex(pattern).map(|regex| regex.is_match(text)))
+        .register_fn("capture", capture)
+        .register_fn("base64", |data: Dynamic| {
+            encode(data, |bytes| base64::engine::general_purpose::STANDARD.encode(bytes))
+        })
+        .register_fn("url_encode", |data: Dynamic| {
+            encode(data, |bytes| percent_encode(bytes, NON_ALPHANUMERIC).to_string())
+        })
+        .register_fn("from_hex", |text: &str| -> ScriptResult<Blob> {
+            hex::decode(text.split_whitespace().collect::<String>())
+                .map_err(|error| format!("from_hex: {error}").into())
+        });
+}
+
+/// Returns the bytes of a string or blob.
+pub(crate) fn bytes(data: Dynamic) -> ScriptResult<Blob> {
+    if data.is_blob() { data.into_blob() } else { data.into_string().map(String::into_bytes) }
+        .map_err(|found| format!("expected a string or a blob, found {found}").into())
+}
+
+pub(crate) fn lossy(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
+}
+
+/// Encodes data. If it contains a secret, so does the result, and the script gets a placeholder.
+fn encode(data: Dynamic, encoding: fn(&[u8]) -> String) -> ScriptResult<String> {
+    let data = bytes(data)?;
+    let revealed = reveal(&data);
+    if revealed == data { Ok(encoding(&data)) } else { conceal(encoding(&revealed)) }
+}
+
+fn regex(pattern: &str) -> ScriptResult<Regex> {
+    Regex::new(pattern).map_err(|error| format!("invalid regular expression: {error}").into())
+}
+
+/// Returns the first group of the first match, the whole match if there is no group, or `()`.
+fn capture(text: &str, pattern: &str) -> ScriptResult<Dynamic> {
+    let found = regex(pattern)?.captures(text).and_then(|groups| groups.get(1).or(groups.get(0)));
+    Ok(found.map_or(Dynamic::UNIT, |found| found.as_str().into()))
+}
+
+/// Parses a response. If it is invalid, the target has failed.
+pub(crate) fn parse_json(bytes: &[u8]) -> ScriptResult<Dynamic> {
+    let invalid = |error| verdicts::bad_response(format!("the response is not JSON: {error}"));
+    serde_json::from_slice(bytes).map(from_value).map_err(invalid)
+}
+
+fn from_value(value: Value) -> Dynamic {
+    match value {
+        Value::Null => Dynamic::UNIT,
+        Value::Bool(value) => value.into(),
+        Value::Number(number) => {
+            number.as_i64().map_or_else(|| number.as_f64().unwrap_or(f64::NAN).into(), Dynamic::from)
+        }
+        Value::String(text) => text.into(),
+        Value::Array(items) => items.into_iter().map(from_value).collect::<Array>().into(),
+        Value::Object(fields) => {
+            fields.into_iter().map(|(key, value)| (key.into(), from_value(value))).collect::<Map>().into()
+        }
+    }
+}
+
+/// Serialises a value, with any secret in it properly escaped.
+pub(crate) fn to_json(value: &Dynamic) -> ScriptResult<String> {
+    let (plain, revealed) = (to_value(value, str::to_owned), to_value(value, reveal_text));
+    if plain == revealed { Ok(plain.to_string()) } else { conceal(revealed.to_string()) }
+}
+
+fn to_value(value: &Dynamic, text: fn(&str) -> String) -> Value {
+    if let Ok(map) = value.as_map_ref() {
+        return map.iter().map(|(key, value)| (key.to_string(), to_value(value, text))).collect();
+    }
+    if let Ok(items) = value.as_array_ref() {
+        return items.iter().map(|item| to_value(item, text)).collect();
+    }
+    (value.as_unit().map(Value::from))
+        .or_else(|_| value.as_bool().map(Value::from))
+        .or_else(|_| value.as_int().map(Value::from))
+        .or_else(|_| value.as_float().map(Value::from))
+        .unwrap_or_else(|_| text(&value.to_string()).into())
+}
