@@ -2,7 +2,7 @@
 //! manifest to `dist/`.
 
 use super::project::{MANIFEST, Toolchain, component_path, manifest, run_script, toolchain};
-use super::{Failure, carried_traces, first_manifest, load_component};
+use super::{Failure, first_manifest, load_component};
 use muster_command::{exit, print_line, runtime};
 use muster_wasm::ComponentInfo;
 use serde_json::Value;
@@ -42,23 +42,9 @@ pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
     }
     let (manifest, component) = (manifest(root)?, component_path(root)?);
     let wasm = fs::read(&built).map_err(|error| Failure::failed(format!("{}: {error}", built.display())))?;
-    let mut traces = carried_traces::read(root)?;
-    let write = |traces: &[_]| write_dist(root, &carried_traces::append(&wasm, traces), &component);
-    let mut inspection = write(&traces)?;
+    let inspection = write_dist(root, &wasm, &component)?;
     // Load it as a node would, to catch a wrong name or a missing grant.
-    let path = component.to_string_lossy();
-    let has_left_out = runtime()?.block_on(async {
-        let (host, ..) = load_component(&path).await?;
-        let version = host.active(manifest.plugin.kind, &manifest.plugin.name);
-        let version = version.ok_or_else(|| Failure::failed("the component was not loaded"))?;
-        Ok::<_, Failure>(carried_traces::retain_matching(&version, &mut traces).await)
-    })?;
-    if has_left_out {
-        inspection = write(&traces)?;
-    }
-    if !traces.is_empty() {
-        print_line(&format!("traces that later versions must match: {}", traces.len()));
-    }
+    runtime()?.block_on(async { load_component(&component.to_string_lossy()).await.map(drop) })?;
     print_line(&format!(
         "{}  {}  {} bytes\nsha256 {}\nnext: muster plugin check {}",
         component.display(),

@@ -1,15 +1,20 @@
 //! Events for trying an event hook.
 
 use super::Failure;
+use muster_core::Millis;
 use muster_core::events::EventKind;
 use muster_wasm::HookEvent;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
+fn now_ms() -> u64 {
+    u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
+}
+
 /// Returns `count` events that a reader can tell are tests.
 pub(super) fn samples(count: usize) -> Arc<[HookEvent]> {
-    let time_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX);
+    let time_ms = now_ms();
     let event = |number| HookEvent {
         id: format!("test-{time_ms}-{number}"),
         kind: "test".into(),
@@ -22,10 +27,7 @@ pub(super) fn samples(count: usize) -> Arc<[HookEvent]> {
 
 /// Returns a sample event of every kind that a node reports.
 pub(super) fn one_of_each_kind() -> Arc<[HookEvent]> {
-    let samples = samples(EventKind::ALL.len());
-    let with_kind =
-        |(event, kind): (&HookEvent, EventKind)| HookEvent { kind: kind.as_str().into(), ..event.clone() };
-    samples.iter().zip(EventKind::ALL).map(with_kind).collect()
+    HookEvent::examples(Millis(now_ms())).take(EventKind::ALL.len()).collect()
 }
 
 /// Reads a JSON array of events.

@@ -3,7 +3,6 @@
 mod bench;
 mod build;
 mod call;
-mod carried_traces;
 mod check;
 mod diff;
 mod embedded;

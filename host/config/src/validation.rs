@@ -34,11 +34,12 @@ pub trait ValidatorPlugins: Send + Sync {
     /// Returns whether an operator has quarantined the plugin.
     fn is_quarantined(&self, plugin: &str) -> bool;
 
-    /// Calls the plugin. An error describes the failure.
+    /// Calls the plugin. An error describes the failure. Nothing of an input that `is_secret` may be kept.
     fn inspect<'a>(
         &'a self,
         plugin: &'a str,
         input: &'a ValidatorInput,
+        is_secret: bool,
     ) -> BoxFuture<'a, Result<Vec<ValidatorFinding>, String>>;
 }
 
@@ -237,27 +238,29 @@ impl ConfigService {
         let is_rules = binding.has_rules_in(key);
         let mut input = self.stored_input(binding, key, context).await?;
         check_readable("the content", content, !metadata.encrypted_key.is_empty())?;
-        let has_secret_rules =
-            binding.rules.as_ref().is_some_and(|name| self.is_current_secret(&name.resolve(key)));
-        let is_secret = has_secret_rules || self.is_secret(key, metadata).await?;
+        let is_secret = self.has_secret_rules(binding, key) || self.is_secret(key, metadata).await?;
         let is_revealed = context.reveal_to.is_some_and(|caller| may_read_rules(caller, binding, key));
         let shown = |message: String| if is_secret && !is_revealed { HIDDEN.to_owned() } else { message };
         let failed = |reason| NoVerdict::Failed(shown(reason));
         if is_rules {
             let input =
                 ValidatorInput { content: "".into(), previous: None, rules: Some(content.into()), ..input };
-            return plugins.inspect(&binding.plugin, &input).await.map(|_| Vec::new()).map_err(failed);
+            return plugins
+                .inspect(&binding.plugin, &input, is_secret)
+                .await
+                .map(|_| Vec::new())
+                .map_err(failed);
         }
         let stored = input.clone();
         (input.content, input.format) = (content.into(), metadata.kind.unwrap_or(stored.format));
-        let findings = plugins.inspect(&binding.plugin, &input).await.map_err(failed)?;
+        let findings = plugins.inspect(&binding.plugin, &input, is_secret).await.map_err(failed)?;
         let old_findings = if stored.previous.is_none() || !findings.iter().any(|finding| finding.is_error) {
             Vec::new()
         } else if (&input.content, input.format) == (&stored.content, stored.format) {
             findings.clone()
         } else {
             // If the stored content cannot be checked, every error is new.
-            plugins.inspect(&binding.plugin, &stored).await.unwrap_or_default()
+            plugins.inspect(&binding.plugin, &stored, is_secret).await.unwrap_or_default()
         };
         let existing = self.match_stored_errors((input, findings.clone()), (stored, old_findings)).await;
         let classify = |(finding, existing): (ValidatorFinding, bool)| {
@@ -318,6 +321,17 @@ impl ConfigService {
         })
     }
 
+    fn has_secret_rules(&self, binding: &ValidatorBinding, key: &ConfigKey) -> bool {
+        binding.rules.as_ref().is_some_and(|name| self.is_current_secret(&name.resolve(key)))
+    }
+
+    /// Returns whether `key`, or any rules that it is validated against, are a secret.
+    pub fn validates_secret(&self, key: &ConfigKey) -> bool {
+        let is_secret =
+            |binding: &ValidatorBinding| binding.covers(key) && self.has_secret_rules(binding, key);
+        self.is_current_secret(key) || self.validator_bindings().iter().any(is_secret)
+    }
+
     /// Returns calls of `plugin` for the most recently changed configurations that it checks. Secrets are left
     /// out, since the results of these calls are reported and logged.
     pub async fn validator_samples(&self, plugin: &str) -> Vec<ValidatorInput> {
@@ -330,11 +344,8 @@ impl ConfigService {
         let mut candidates: Vec<_> = keys.map(|key| (std::cmp::Reverse(modified(&key)), key)).collect();
         candidates.sort_unstable();
         let (mut inputs, mut bytes) = (Vec::new(), 0);
-        for (_, key) in candidates.iter().filter(|(_, key)| !self.is_current_secret(key)) {
-            let has_plain_rules = |binding: &ValidatorBinding| {
-                binding.rules.as_ref().is_none_or(|name| !self.is_current_secret(&name.resolve(key)))
-            };
-            for binding in bindings.iter().filter(|binding| binding.covers(key) && has_plain_rules(binding)) {
+        for (_, key) in candidates.iter().filter(|(_, key)| !self.validates_secret(key)) {
+            for binding in bindings.iter().filter(|binding| binding.covers(key)) {
                 if let Ok(input @ ValidatorInput { previous: Some(_), .. }) =
                     self.stored_input(binding, key, &ValidationContext::default()).await
                 {

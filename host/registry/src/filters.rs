@@ -6,24 +6,22 @@
 mod binder;
 mod binding;
 mod cache;
-mod candidates;
-mod comparison;
 mod error;
 mod evaluate;
 mod explain;
 mod last_results;
 mod local;
-mod probation;
 mod retries;
+mod rollout;
 mod subscribers;
 
 pub use binder::FilterBinder;
 pub(crate) use binder::{BindError, to_filter_settings};
-pub(crate) use comparison::compare_versions;
 pub use error::FilterError;
 pub use evaluate::{FILTER_BATCH_SIZE, FilterOutcome, FilterResult};
 pub use explain::FilterExplanation;
 pub use local::LocalFilters;
+pub(crate) use rollout::current_calls;
 pub use subscribers::{LabelledNetwork, SubscriberInfo};
 
 use arc_swap::ArcSwap;
@@ -86,7 +84,7 @@ impl PushFilters {
         Ok(filters)
     }
 
-    /// Makes the previous version of a filter supervise one in probation. Only the first call has an effect.
+    /// Lets rollouts keep and supervise the calls of filters. Only the first call has an effect.
     pub fn follow_trials(&self, trials: ActiveTrials) {
         self.0.trials.get_or_init(|| trials);
     }

@@ -201,7 +201,7 @@ impl ProbeRunner {
             Ok(active) => active,
             Err(report) => return PendingProbe::finished(job.id, report),
         };
-        let Some(samples) = self.context.trials.samples(&job.checker.kind) else {
+        let Some(calls) = self.context.trials.calls(PluginKind::HealthCheck, &job.checker.kind) else {
             return PendingProbe::active_only(active, job);
         };
         let trial = self.context.trials.get(PluginKind::HealthCheck, &job.checker.kind).and_then(|state| {
@@ -212,10 +212,10 @@ impl ProbeRunner {
                 resolve(&mut self.trial_settings, &self.context.secrets, &check.descriptor(), &job.checker)
                     .ok()?;
             let other = CheckVersion { check, settings, targets: active.targets.clone() };
-            let route = state.route(&job, || self.context.plugins.has_spare_capacity());
-            Some(Trial { state, other, route })
+            let shadow = state.shadow_permit(&job, || self.context.plugins.has_spare_capacity());
+            Some(Trial { state, other, shadow })
         });
-        ObservedProbe { job, active, samples, trial }.start()
+        ObservedProbe { job, active, plugins: self.context.plugins.clone(), calls, trial }.start()
     }
 }
 

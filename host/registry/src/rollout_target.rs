@@ -1,17 +1,16 @@
 //! Connects plugin rollouts to the services, push filters and member lookup of this node.
 
-use crate::filters::{FilterBinder, compare_versions, to_filter_settings};
+use crate::filters::{FilterBinder, current_calls, to_filter_settings};
 use crate::lookup::ActiveLookup;
 use crate::naming::{NamingError, PublishedServices};
 use futures_util::future::BoxFuture;
 use muster_core::health::CheckRules;
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
-use muster_core::plugin::PluginKind;
-use muster_core::rollout::Comparison;
+use muster_core::plugin::{PluginKind, Settings};
 use muster_protocols::grpc::GrpcServer;
-use muster_rollout::RolloutRegistry;
 use muster_rollout::plugins::PluginIdentity;
-use muster_wasm::PluginVersion;
+use muster_rollout::{CallInput, RolloutRegistry};
+use muster_wasm::LookupCall;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -78,19 +77,11 @@ impl RolloutRegistry for RolloutTarget {
         Box::pin(self.binder.push_filtered_lists(plugin))
     }
 
-    fn compare_filters<'a>(
-        &'a self,
-        candidate: &'a PluginVersion,
-        active: &'a PluginVersion,
-    ) -> BoxFuture<'a, Result<Comparison, String>> {
-        Box::pin(compare_versions(candidate, active, &self.binder, &self.grpc))
+    fn filter_calls<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Vec<(Settings, CallInput)>> {
+        Box::pin(current_calls(name, &self.binder, &self.grpc))
     }
 
-    fn compare_lookups<'a>(
-        &'a self,
-        candidate: &'a PluginVersion,
-        active: &'a PluginVersion,
-    ) -> BoxFuture<'a, Result<Comparison, String>> {
-        Box::pin(self.lookup.compare_versions(candidate, active))
+    fn lookup_call(&self, name: &str) -> Option<LookupCall> {
+        self.lookup.call(name)
     }
 }

@@ -1,11 +1,13 @@
 //! Rollout state of one plugin: its candidate, preparation steps and statistics.
 
+use crate::call_log::CallLog;
 use crate::history::{HistoryEvent, RolloutHistory};
 use crate::package::VersionOrigin;
 use crate::status::{CandidateView, RollbackRecord};
 use crate::trial::VersionTrial;
 use muster_core::Millis;
 use muster_core::naming::ProbedTargets;
+use muster_core::plugin::Outcome;
 use muster_core::rollout::{
     Comparison, Difference, PluginDigests, PluginOp, Review, Rollout, RolloutDecisions, RolloutStage,
     RolloutStats, merge_differences,
@@ -83,6 +85,8 @@ pub(crate) struct LocalCandidate {
     pub(crate) tests: (u64, u64),
     /// The targets of a health check on this node, at its validation.
     pub(crate) targets: Option<ProbedTargets>,
+    /// The real calls of a validator.
+    pub(crate) validations: Option<Arc<CallLog>>,
     /// Whether no reachable member has its files.
     pub(crate) files_missing: bool,
     pub(crate) rollout: Rollout,
@@ -103,7 +107,12 @@ impl LocalCandidate {
     pub(crate) fn stats(&self) -> RolloutStats {
         let calls = self.trial.as_ref().map(|trial| trial.stats()).unwrap_or_default();
         let probe_cycle = self.targets.as_ref().map(|targets| targets.max_interval);
-        RolloutStats { test_cases: self.tests.0, test_differences: self.tests.1, probe_cycle, ..calls }
+        let has_no_refusal =
+            |log: &Arc<CallLog>| log.all().iter().all(|call| call.kind.outcome != Outcome::Failed);
+        let awaits_refusal =
+            !self.decisions.accepts_differences() && self.validations.iter().any(has_no_refusal);
+        let (test_cases, test_differences) = self.tests;
+        RolloutStats { test_cases, test_differences, probe_cycle, awaits_refusal, ..calls }
     }
 
     /// Returns the decisions about it, including those that follow from its scope.

@@ -10,7 +10,7 @@ use muster_base::atomic_file::{self, DEFAULT_MODE, Fsync};
 use muster_core::Millis;
 use muster_core::audit::AuditActor;
 use muster_core::plugin::PluginKind;
-use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage, RolloutStats};
+use muster_core::rollout::{Comparison, PluginDigests, RollbackReason, RolloutStage, RolloutStats};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -43,14 +43,12 @@ pub(crate) enum HistoryEvent {
     CaughtUp,
     /// An operator requested this action.
     Requested(AuditActor, OperatorAction),
-    /// Passed validation, with the number of cases on which it was compared with the active version.
-    Validated(u64),
+    /// Passed validation, with its comparison if there is an active version.
+    Validated(Option<Comparison>),
     Shadow,
-    /// Entered canary with this share in permille, and the statistics of the previous stage.
-    Canary(u16, RolloutStats),
     Paused,
-    /// Ready on this node.
-    Ready,
+    /// Ready on this node, with the statistics of shadow.
+    Ready(RolloutStats),
     /// Activated, replacing the given version.
     Activated(Option<String>),
     /// Passed probation with this number of calls on this node.
@@ -156,6 +154,13 @@ impl RolloutHistory {
         self.0.iter().any(|item| item.digests == *digests)
     }
 
+    /// Returns whether the version's rollout has begun, and not ended.
+    pub(crate) fn is_unfinished(&self, digests: &PluginDigests) -> bool {
+        let is_end =
+            |entry: &HistoryEntry| ["activated", "loaded", "switched", "rolled-back"].contains(&&*entry.code);
+        self.0.iter().any(|item| item.digests == *digests && !item.entries.iter().any(is_end))
+    }
+
     pub(crate) fn set_version_name(&mut self, digests: &PluginDigests, version: String) {
         if let Some(history) = Arc::make_mut(&mut self.0).iter_mut().find(|item| item.digests == *digests) {
             history.version = Some(version);
@@ -214,37 +219,26 @@ impl HistoryEntry {
                 plain("caught-up", "activated by the other members while this one was offline")
             }
             HistoryEvent::Requested(actor, action) => by(action.names(), &actor),
-            HistoryEvent::Validated(cases) => {
-                let tests = if cases == 0 {
-                    String::new()
-                } else {
-                    format!("; compared on {}", count(cases, "test case"))
-                };
-                entry(
-                    "validated",
-                    Values { cases: Some(cases), ..none },
-                    &format!("validated: accepts all settings in use{tests}"),
-                )
+            HistoryEvent::Validated(comparison) => {
+                let Comparison { cases, real_cases, unseen, .. } = comparison.unwrap_or_default();
+                let mut text = "validated: accepts all settings in use".to_owned();
+                if cases > 0 {
+                    text +=
+                        &format!("; compared on {}, {real_cases} of them real", count(cases, "test case"));
+                }
+                let reason = (!unseen.is_empty()).then(|| format!("not seen: {}", unseen.join(", ")));
+                text.extend(reason.as_ref().map(|_| "; "));
+                let values = Values { cases: Some(cases), ..none };
+                Self { reason: reason.unwrap_or_default(), ..entry("validated", values, &text) }
             }
             HistoryEvent::Shadow => {
                 plain("shadow", "shadow: runs alongside the active version, which decides")
             }
-            HistoryEvent::Canary(share, stats) => {
-                let share = f64::from(share) / 10.0;
-                let (agreed, disagreed) = (Some(stats.agreed), Some(stats.disagreed));
-                let values = Values { share: Some(share / 100.0), agreed, disagreed, ..none };
-                let mut comparison = describe_comparison(stats);
-                if stats.awaited_targets > 0 {
-                    comparison += &format!("{} not compared; ", count(stats.awaited_targets, "target"));
-                }
-                entry(
-                    "canary",
-                    values,
-                    &format!("canary: {comparison}checks {share} % of the targets, at least one"),
-                )
-            }
             HistoryEvent::Paused => plain("paused", "paused: differs from the active version"),
-            HistoryEvent::Ready => plain("ready", "ready on this member; activates once ready on all"),
+            HistoryEvent::Ready(stats) => {
+                let values = Values { agreed: Some(stats.agreed), disagreed: Some(stats.disagreed), ..none };
+                entry("ready", values, &format!("ready on this member{}", describe_shadow(stats)))
+            }
             HistoryEvent::Activated(Some(previous)) => {
                 let text = format!("active, replacing {previous}");
                 entry("activated", Values { version: Some(previous), ..none }, &text)
@@ -293,7 +287,6 @@ const fn describe_stage(stage: RolloutStage) -> &'static str {
         RolloutStage::Verified => "during compilation",
         RolloutStage::Compiled | RolloutStage::Validated => "during validation",
         RolloutStage::Shadow => "in shadow",
-        RolloutStage::Canary => "in canary",
         RolloutStage::Paused => "while paused",
         RolloutStage::Ready => "while waiting for activation",
         RolloutStage::Probation => "during probation",
@@ -316,13 +309,17 @@ fn describe_actor(actor: &AuditActor) -> String {
     }
 }
 
-fn describe_comparison(stats: RolloutStats) -> String {
-    match (stats.compared(), stats.disagreed) {
+fn describe_shadow(stats: RolloutStats) -> String {
+    let compared = match (stats.compared(), stats.disagreed) {
         (0, _) => String::new(),
-        (compared, 0) => format!("agreed with the active version {compared} times; "),
+        (compared, 0) => format!("; agreed with the active version {compared} times"),
         (compared, disagreed) => {
-            format!("disagreed with the active version {disagreed} of {compared} times; ")
+            format!("; disagreed with the active version {disagreed} of {compared} times")
         }
+    };
+    match stats.awaited_targets {
+        0 => compared,
+        targets => format!("{compared}; {} not compared", count(targets, "target")),
     }
 }
 
@@ -400,10 +397,16 @@ mod tests {
             node: 2,
             reason: "trapped in 1 of 3 calls (x.py, line 3: NameError)".into(),
         };
+        let unseen = vec!["a real target that fails".to_owned()];
         for event in [
-            HistoryEvent::Validated(7),
+            HistoryEvent::Validated(Some(Comparison {
+                cases: 7,
+                real_cases: 2,
+                unseen,
+                differences: vec![],
+            })),
             HistoryEvent::Shadow,
-            HistoryEvent::Canary(55, stats),
+            HistoryEvent::Ready(stats),
             HistoryEvent::Activated(Some(version_label(Some("1.0.0"), None))),
             HistoryEvent::Failed(RolloutStage::Probation, reason, None),
         ] {
@@ -413,9 +416,10 @@ mod tests {
             entry_texts(&history, "one"),
             [
                 "installed by dana at 10.0.0.9",
-                "validated: accepts all settings in use; compared on 7 test cases",
+                "validated: accepts all settings in use; compared on 7 test cases, 2 of them real; \
+                 not seen: a real target that fails",
                 "shadow: runs alongside the active version, which decides",
-                "canary: disagreed with the active version 1 of 21 times; checks 5.5 % of the targets, at least one",
+                "ready on this member; disagreed with the active version 1 of 21 times",
                 "active, replacing 1.0.0 (bundled)",
                 "rolled back: member 10.0.0.2:8848: trapped in 1 of 3 calls (x.py, line 3: NameError)",
             ]

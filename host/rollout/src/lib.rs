@@ -16,14 +16,21 @@
 //!   backups.
 //! - `desired_state`: the replicated state of each plugin.
 //! - `registry`: the interfaces to the service registry and the configuration centre.
-//! - `samples`: recorded probes, on which a health check's next version is tested.
-//! - `preparation`, `validation`: fetch, compile and validate a candidate, and compare it with the active version.
-//! - `candidate`, `trial`: the state of a candidate, and its calls in shadow, canary and probation.
+//! - `call_result`, `call_input`: the effect of a call, and an input that any version can be given, for all kinds.
+//! - `call_log`: the real calls that a node keeps.
+//! - `cases`, `comparison`: the inputs for a candidate, and its comparison with the active version on them.
+//! - `preparation`, `validation`: fetch, compile and validate a candidate.
+//! - `candidate`, `trial`: the state of a candidate, and its live calls in shadow and probation.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
 //! - `history`, `status`, `report`: the status shown to operators, and its form in the API.
 
 mod backup;
+mod call_input;
+mod call_log;
+mod call_result;
 mod candidate;
+mod cases;
+mod comparison;
 pub mod desired_state;
 mod directory_watcher;
 mod error;
@@ -35,7 +42,6 @@ pub mod plugins;
 mod preparation;
 mod registry;
 mod report;
-mod samples;
 mod selection;
 mod status;
 mod task;
@@ -44,15 +50,17 @@ mod validation;
 mod version_store;
 
 pub use backup::{PluginBackupError, PluginRestore};
+pub use call_input::CallInput;
+pub use call_log::{CallClaim, CallLog};
+pub use call_result::CallResult;
 pub use error::RolloutError;
 pub use file_transfer::{FETCH_FILE, PluginChunkRequest, PluginFileChunk};
 pub use handle::{RolloutHandle, RolloutInbox, RolloutRequest};
 pub use package::PluginPackage;
 pub use registry::{RolloutConfigs, RolloutRegistry};
 pub use report::{PLUGIN_VERSIONS, VersionReporter, VersionsRequest};
-pub use samples::{ProbeSample, ProbeSamples, SampleKey};
 pub use selection::{PluginSelection, SkippedFile};
 pub use status::{CandidateView, MembersView, RollbackRecord, RolloutView};
 pub use task::RolloutContext;
-pub use trial::{ActiveTrials, ProbeRoute, TrialCall, TrialInput, VersionTrial};
+pub use trial::{ActiveTrials, TrialCall, VersionTrial};
 pub use version_store::{PluginFiles, PluginStore};

@@ -1,10 +1,12 @@
 //! The slow steps that prepare a candidate outside the rollout task: fetch, verify, compile and validate.
 
+use crate::cases;
+use crate::comparison::{Comparer, test_first_check};
 use crate::file_transfer::{FetchError, fetch};
 use crate::package::{PluginPackage, VersionOrigin, verify};
 use crate::plugins::{PluginIdentity, PluginStoreError};
 use crate::registry::RolloutRegistry;
-use crate::validation::{PluginUsers, VersionFiles};
+use crate::validation::PluginUsers;
 use crate::version_store::PluginStore;
 use futures_util::future::BoxFuture;
 use muster_cluster::MemberLinks;
@@ -25,8 +27,8 @@ pub(crate) enum PreparationStep {
     /// Also stores the package if it came from another member.
     Verify(Arc<PluginPackage>, TrustPolicy, VersionOrigin, Option<PluginStore>),
     Compile(Arc<PluginPackage>),
-    /// The candidate, the active version, the plugin's users and the files of both versions.
-    Validate(PluginVersion, Option<PluginVersion>, PluginUsers, Box<VersionFiles>),
+    /// The candidate, the active version and the plugin's users.
+    Validate(PluginVersion, Option<PluginVersion>, PluginUsers),
     /// Only validates the settings, for a version that the cluster has activated already.
     CatchUp(PluginVersion, PluginUsers),
     /// Finds out whether a version has passed its probation on another member.
@@ -65,22 +67,26 @@ impl PreparationStep {
                 let prepared = host.prepare(component.wasm, component.manifest).await;
                 prepared.map(StepOutput::Compiled).map_err(|error| format_error_chain(&error))
             }
-            Self::Validate(version, active, users, files) => {
+            Self::Validate(version, active, users) => {
                 users.validate_settings(&version, &secrets).await?;
-                if let Some(active) = &active {
-                    // A bundled version may never have been called, and waiting for it is no difference.
-                    active.compile().await.map_err(|error| error.to_string())?;
-                }
-                let mut comparison = users.compare(&version, active.as_ref(), &secrets, registry).await?;
-                files.compare_traces(&version, &mut comparison).await?;
-                let (has_trial, descriptor) = (users.has_instances && active.is_some(), version.descriptor());
+                let Some(active) = &active else {
+                    if version.health_check().is_some() {
+                        test_first_check(&version, &secrets).await?;
+                    }
+                    return Ok(StepOutput::Validated(None, None));
+                };
+                // A bundled version may never have been called, and waiting for it is no difference.
+                active.compile().await.map_err(|error| error.to_string())?;
+                let cases = cases::collect([active, &version], &users, registry, &secrets).await;
+                let comparer = Comparer { active, candidate: &version, secrets: &secrets };
+                let (comparison, name) = (comparer.compare(cases).await?, version.descriptor().name.clone());
                 let targets =
-                    if has_trial { Some(registry.probed_targets(&descriptor.name).await) } else { None };
-                Ok(StepOutput::Validated(has_trial, comparison, targets))
+                    if users.has_instances { Some(registry.probed_targets(&name).await) } else { None };
+                Ok(StepOutput::Validated(Some(comparison), targets))
             }
             Self::CatchUp(version, users) => {
                 users.validate_settings(&version, &secrets).await?;
-                Ok(StepOutput::Validated(false, Comparison::default(), None))
+                Ok(StepOutput::Validated(None, None))
             }
             Self::AskMembers(ask) => Ok(StepOutput::PassedElsewhere(ask().await)),
         }
@@ -119,8 +125,8 @@ pub(crate) enum StepOutput {
     Fetched(Option<Arc<PluginPackage>>),
     Verified(Arc<PluginPackage>),
     Compiled(PluginVersion),
-    /// Whether the candidate can be compared on real targets, the result of its tests, and this node's targets.
-    Validated(bool, Comparison, Option<ProbedTargets>),
+    /// The comparison with the active version, and this node's targets if the candidate goes through shadow.
+    Validated(Option<Comparison>, Option<ProbedTargets>),
     PassedElsewhere(bool),
 }
 

@@ -1,18 +1,22 @@
 //! The interface between a rollout and the users of plugins: the service registry and the configuration centre.
 
+use crate::call_input::CallInput;
 use crate::plugins::PluginIdentity;
 use futures_util::future::BoxFuture;
-use muster_core::config::ValidatorInput;
+use muster_core::config::{ConfigKey, ValidatorInput};
 use muster_core::health::CheckRules;
 use muster_core::naming::{ProbedTargets, ServiceSnapshot};
-use muster_core::rollout::Comparison;
-use muster_wasm::PluginVersion;
+use muster_core::plugin::Settings;
+use muster_wasm::LookupCall;
 use std::sync::Arc;
 
 /// The configurations that validators check.
 pub trait RolloutConfigs: Send + Sync {
     /// Returns calls of the validator `name` for a sample of the stored configurations that it is bound to.
     fn validator_inputs<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Vec<ValidatorInput>>;
+
+    /// Returns whether a configuration, or the rules that it is validated against, are a secret now.
+    fn is_secret(&self, key: &ConfigKey) -> bool;
 }
 
 /// The services and push filters that use plugins.
@@ -41,18 +45,9 @@ pub trait RolloutRegistry: Send + Sync {
     /// Sends the lists that `plugin` filters to their subscribers again, or polls it if it is the lookup.
     fn push_filtered_lists<'a>(&'a self, plugin: &'a PluginIdentity) -> BoxFuture<'a, ()>;
 
-    /// Compares the instances that two versions of a filter select for this node's subscribers. Returns an
-    /// error if the candidate fails where the active version does not.
-    fn compare_filters<'a>(
-        &'a self,
-        candidate: &'a PluginVersion,
-        active: &'a PluginVersion,
-    ) -> BoxFuture<'a, Result<Comparison, String>>;
+    /// Returns the calls that the filter `name` gets for this node's subscribers, with their unresolved settings.
+    fn filter_calls<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Vec<(Settings, CallInput)>>;
 
-    /// Like [`RolloutRegistry::compare_filters`], for the members that two versions of a lookup find.
-    fn compare_lookups<'a>(
-        &'a self,
-        candidate: &'a PluginVersion,
-        active: &'a PluginVersion,
-    ) -> BoxFuture<'a, Result<Comparison, String>>;
+    /// Returns the call of the lookup in use, with its secrets unresolved, if it is the plugin `name`.
+    fn lookup_call(&self, name: &str) -> Option<LookupCall>;
 }

@@ -112,13 +112,11 @@ impl VersionReporter {
                 }),
             }
         }
-        let samples = info
-            .filter(|_| kind == PluginKind::HealthCheck)
-            .and_then(|_| self.rollouts.trials().samples(name));
-        let samples = samples.map(|samples| samples.all()).unwrap_or_default();
-        let recorded = samples
-            .iter()
-            .map(|sample| api::RecordedProbeVerdict { outcome: sample.outcome, code: sample.code.clone() });
+        let calls = self.rollouts.trials().calls(kind, name).map(|calls| calls.all()).unwrap_or_default();
+        let recorded = calls.iter().map(|call| api::RecordedProbeVerdict {
+            outcome: call.kind.outcome,
+            code: call.kind.code.clone(),
+        });
         PluginVersions {
             kind: kind.world().into(),
             name: name.into(),
@@ -152,11 +150,7 @@ impl VersionReporter {
     fn rollout(&self, view: &RolloutView, candidate: &CandidateView) -> api::Rollout {
         let (stage, stats) = (candidate.rollout.stage(), candidate.stats);
         let (limits, now) = (candidate.rollout.limits(), self.clock.now());
-        let share = match stage {
-            RolloutStage::Shadow => Some(limits.shadow_share),
-            RolloutStage::Canary => Some(limits.canary_share),
-            _ => None,
-        };
+        let share = (stage == RolloutStage::Shadow).then_some(limits.shadow_share);
         let names = |ids: &[u64]| ids.iter().map(|id| self.member_name(*id)).collect();
         let members = view.members.as_ref().map(|members| api::RolloutMembers {
             ready: names(&members.ready),
@@ -183,7 +177,7 @@ impl VersionReporter {
                 mismatches: fraction(limits.max_mismatches),
                 faults: fraction(limits.max_faults),
                 slowdown: limits.max_slowdown,
-                canary_share: fraction(limits.canary_share),
+                canary_share: 0.0,
                 probation_millis: limits.probation.0,
             }),
             tests: Some(api::RolloutTests { cases: stats.test_cases, differences: stats.test_differences }),
@@ -235,7 +229,6 @@ fn candidate_version(candidate: &CandidateView) -> Option<api::PluginVersion> {
     let state = match candidate.rollout.stage() {
         RolloutStage::Probation => return None,
         RolloutStage::Shadow => PluginVersionState::Shadow,
-        RolloutStage::Canary => PluginVersionState::Canary,
         RolloutStage::Paused => PluginVersionState::Paused,
         stage if stage.is_preparing() => PluginVersionState::Preparing,
         _ => PluginVersionState::Ready,

@@ -84,13 +84,13 @@ impl CandidateView {
 
     /// Returns the least time until the candidate can become active, or until its probation ends.
     pub(crate) fn remaining(&self, now: Millis) -> Option<Millis> {
-        let (limits, stage) = (self.rollout.limits(), self.rollout.stage());
         let time = self.rollout.min_duration(self.decisions);
         let left = time.0.saturating_sub(now.since(self.rollout.entered_at()).0);
-        match stage {
-            RolloutStage::Shadow => Some(Millis(left.saturating_add(limits.canary_time.0))),
-            RolloutStage::Canary => Some(Millis(left)),
-            RolloutStage::Probation if self.stats.responses > 0 => Some(Millis(left)),
+        match self.rollout.stage() {
+            RolloutStage::Shadow => Some(Millis(left)),
+            RolloutStage::Probation if self.stats.responses > 0 && !self.stats.awaits_refusal => {
+                Some(Millis(left))
+            }
             _ => None,
         }
     }
@@ -113,29 +113,28 @@ impl CandidateView {
             RolloutStage::Paused => {
                 ("decision", format!("a decision: `muster plugin accept {name}` continues"))
             }
+            _ if self.rollout.ready().is_some() && !members.is_empty() => {
+                ("members", format!("member {}", members.join(", ")))
+            }
             RolloutStage::Shadow if self.stats.responses > 0 && count == 0 => {
                 ("active-verdict", hint("a verdict of the active version to compare with"))
             }
-            RolloutStage::Shadow | RolloutStage::Canary | RolloutStage::Probation if is_prolonged => {
+            RolloutStage::Shadow | RolloutStage::Probation if is_prolonged => {
                 ("runs", "more calls, because the versions have not always behaved alike".to_owned())
             }
             RolloutStage::Shadow if count >= runs && self.rollout.awaits_targets(now, &self.stats) => {
                 ("runs", "a comparison on every target".to_owned())
             }
-            RolloutStage::Shadow | RolloutStage::Canary => {
-                let unit = if stage == RolloutStage::Shadow { "comparisons" } else { "checks" };
-                let runs = format!("{} of {runs} {unit}, at least {seconds} s", count.min(runs));
-                if self.rollout.is_stalled(now) {
+            RolloutStage::Shadow => {
+                let runs = format!("{} of {runs} comparisons, at least {seconds} s", count.min(runs));
+                if self.rollout.is_stalled(now) || self.rollout.ready().is_some() {
                     ("probes", hint(&format!("{runs}, but no target is being checked")))
                 } else {
                     ("runs", runs)
                 }
             }
-            RolloutStage::Ready if !members.is_empty() => {
-                ("members", format!("member {}", members.join(", ")))
-            }
-            RolloutStage::Ready if self.rollout.ready() == Some(false) => {
-                ("probes", hint("a check that both versions complete, on any member"))
+            RolloutStage::Probation if self.stats.awaits_refusal => {
+                ("calls", "a configuration with errors; the version is active meanwhile".to_owned())
             }
             RolloutStage::Probation if count == 0 => {
                 let call = match kind {

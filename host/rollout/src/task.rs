@@ -26,7 +26,7 @@ use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, Settings};
 use muster_trust::TrustPolicy;
 use muster_wasm::{PluginHost, PluginVersion};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -110,7 +110,7 @@ impl RolloutHandle {
             pending_steps: Vec::new(),
             proposals: Vec::new(),
             proposing: BTreeSet::new(),
-            last_installed: None,
+            installers: VecDeque::new(),
             history_directory: settings.node.data_dir.join(STORE_DIRECTORY),
             serial: 0,
         };
@@ -121,6 +121,7 @@ impl RolloutHandle {
             let (mut steps, mut finished_proposals) = (FuturesUnordered::new(), FuturesUnordered::new());
             let mut ticks = tokio::time::interval(SCAN_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            task.restore_calls().await;
             task.resume().await;
             let mut observations = tokio::time::interval(OBSERVE_INTERVAL);
             observations.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -142,8 +143,14 @@ impl RolloutHandle {
                     Some(command) = commands.recv() => task.handle_command(command).await,
                     () = desired.changed() => task.reconcile_all().await,
                     _ = observations.tick(), if needs_observation => task.observe().await,
-                    _ = ticks.tick(), if task.watcher.is_some() => task.scan_directory().await,
-                    () = stop.cancelled() => return Ok(()),
+                    _ = ticks.tick() => {
+                        task.scan_directory().await;
+                        task.save_calls().await;
+                    }
+                    () = stop.cancelled() => {
+                        task.save_calls().await;
+                        return Ok(());
+                    }
                 }
             }
         });
@@ -166,8 +173,8 @@ pub(crate) struct RolloutTask {
     pub(crate) proposals: Vec<RolloutProposal>,
     /// Plugins with an automatic proposal in flight.
     pub(crate) proposing: BTreeSet<PluginIdentity>,
-    /// The version that an operator installed last, until its rollout starts.
-    pub(crate) last_installed: Option<(PluginDigests, AuditActor)>,
+    /// The versions that operators have installed, until their rollouts start.
+    pub(crate) installers: VecDeque<(PluginDigests, AuditActor)>,
     pub(crate) history_directory: PathBuf,
     serial: u64,
 }
@@ -197,8 +204,7 @@ impl RolloutTask {
             self.resume_probation(&identity).await;
             let Some(digests) = entry.candidate else { continue };
             if !self.is_local(&identity) || entry.directory_file.as_ref() != Some(&digests) {
-                // Cluster rollouts are resumed below.
-                self.store.entry(&identity, entry.origin).candidate = None;
+                // Cluster rollouts are resumed below. Until then the entry keeps their files.
                 continue;
             }
             match self.store.package(&digests) {
@@ -259,20 +265,9 @@ impl RolloutTask {
         }
     }
 
-    /// Makes probes collect samples for every health check that is likely to get a new version.
-    fn record_upgradable_checks(&self) {
-        let installed =
-            self.store.all().filter(|(_, entry)| entry.active.is_some()).map(|(identity, _)| identity);
-        let replaceable = self.bundled.iter().filter(|_| self.replace_bundled);
-        for (_, name) in installed.chain(replaceable).filter(|(kind, _)| *kind == PluginKind::HealthCheck) {
-            self.shared.0.trials.collect_samples(name);
-        }
-    }
-
     pub(crate) fn publish(&self) {
         let mut all: BTreeSet<&PluginIdentity> = self.plugins.keys().collect();
         all.extend(self.store.all().map(|(identity, _)| identity));
-        self.record_upgradable_checks();
         let voter_set = self.voter_set();
         let empty = PluginRollouts::default();
         let view = |identity: &PluginIdentity| {
@@ -295,7 +290,7 @@ impl RolloutTask {
     }
 }
 
-mod announce;
+mod calls;
 pub(crate) mod cluster;
 pub(crate) mod commands;
 mod directory;

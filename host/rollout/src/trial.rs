@@ -4,59 +4,58 @@
 mod hooks;
 mod probation;
 mod probes;
-mod validators;
 
-pub use probation::TrialInput;
-pub use probes::ProbeRoute;
-
+use crate::call_log::CallLog;
+use crate::call_result::failure_text;
 use crate::plugins::PluginIdentity;
-use crate::samples::ProbeSamples;
 use arc_swap::ArcSwap;
 use muster_core::naming::TargetId;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{
-    CallEffect, CallFailure, Difference, Evidence, Finding, ObservedCall, RolloutLimits, RolloutStage,
-    RolloutStats, fingerprint, merge_differences,
+    CallEffect, CallFailure, Difference, Evidence, Finding, ObservedCall, RolloutLimits, RolloutStats,
+    fingerprint, merge_differences,
 };
 use muster_wasm::{PluginError, PluginMeter, PluginVersion};
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-type TrialList = Vec<(PluginIdentity, Arc<VersionTrial>)>;
+type ByPlugin<T> = Vec<(PluginIdentity, Arc<T>)>;
 
-/// The running trials, and the samples of the health checks that can be upgraded. Only the rollout task writes.
+/// The running trials, and the real calls of the plugins that can be upgraded. Only the rollout task writes.
 #[derive(Clone, Debug, Default)]
 pub struct ActiveTrials {
-    trials: Arc<ArcSwap<TrialList>>,
-    samples: Arc<ArcSwap<BTreeMap<String, Arc<ProbeSamples>>>>,
+    trials: Arc<ArcSwap<ByPlugin<VersionTrial>>>,
+    pub(crate) logs: Arc<ArcSwap<ByPlugin<CallLog>>>,
+}
+
+fn find<T>(all: &ArcSwap<ByPlugin<T>>, kind: PluginKind, name: &str) -> Option<Arc<T>> {
+    all.load()
+        .iter()
+        .find(|(identity, _)| identity.0 == kind && identity.1 == name)
+        .map(|(_, item)| item.clone())
 }
 
 impl ActiveTrials {
     /// Returns the trial of a plugin. Only health checks have one before their probation.
     pub fn get(&self, kind: PluginKind, name: &str) -> Option<Arc<VersionTrial>> {
-        let trials = self.trials.load();
-        trials
-            .iter()
-            .find(|(identity, _)| identity.0 == kind && identity.1 == name)
-            .map(|(_, trial)| trial.clone())
+        find(&self.trials, kind, name)
     }
 
-    /// Returns the samples of a health check, or `None` if it cannot be upgraded.
-    pub fn samples(&self, name: &str) -> Option<Arc<ProbeSamples>> {
-        self.samples.load().get(name).cloned()
+    /// Returns the real calls of a plugin, or `None` if it is not expected to get a new version.
+    pub fn calls(&self, kind: PluginKind, name: &str) -> Option<Arc<CallLog>> {
+        find(&self.logs, kind, name)
     }
 
-    /// Returns the samples of a health check, and starts collecting them if necessary.
-    pub(crate) fn collect_samples(&self, name: &str) -> Arc<ProbeSamples> {
-        self.samples(name).unwrap_or_else(|| {
-            let mut all = BTreeMap::clone(&self.samples.load());
-            let samples = all.entry(name.to_owned()).or_default().clone();
-            self.samples.store(Arc::new(all));
-            samples
+    /// Returns the real calls of a plugin, and starts keeping them if necessary.
+    pub(crate) fn keep_calls(&self, identity: &PluginIdentity) -> Arc<CallLog> {
+        self.calls(identity.0, &identity.1).unwrap_or_else(|| {
+            let (mut all, log) = (Vec::clone(&self.logs.load()), Arc::<CallLog>::default());
+            all.push((identity.clone(), log.clone()));
+            self.logs.store(Arc::new(all));
+            log
         })
     }
 
@@ -89,8 +88,9 @@ impl TrialCall<'_> {
 }
 
 /// Returns `None` if the error says nothing about the version.
-const fn call_failure(error: &PluginError) -> Option<CallFailure> {
+fn call_failure(error: &PluginError) -> Option<CallFailure> {
     Some(match error {
+        _ if error.is_over_own_limit() => CallFailure::Fault,
         PluginError::Overloaded { .. } | PluginError::Disabled { .. } | PluginError::Stopped { .. } => {
             return None;
         }
@@ -113,13 +113,13 @@ struct TrialRecord {
     last_failure: Mutex<Option<String>>,
 }
 
-/// The trial of one candidate in one stage.
+/// The trial of one candidate, before its activation or in probation.
 pub struct VersionTrial {
     /// The version that is being rolled out.
     pub candidate: PluginVersion,
     /// The version that it replaces.
     pub baseline: PluginVersion,
-    stage: RolloutStage,
+    is_probation: bool,
     record: Arc<TrialRecord>,
     probes: probes::ProbeSampler,
     /// Whether an operator has accepted the candidate's differences.
@@ -130,15 +130,15 @@ pub struct VersionTrial {
 
 impl std::fmt::Debug for VersionTrial {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("VersionTrial").field("stage", &self.stage).finish_non_exhaustive()
+        f.debug_struct("VersionTrial").field("is_probation", &self.is_probation).finish_non_exhaustive()
     }
 }
 
 impl VersionTrial {
-    /// Starts a stage. It continues the record of the `earlier` one, or else begins one for `targets`.
+    /// Starts a trial. It continues the record of the `earlier` one, or else begins one for `targets`.
     pub(crate) fn new(
         [baseline, candidate]: [PluginVersion; 2],
-        stage: RolloutStage,
+        is_probation: bool,
         limits: &RolloutLimits,
         earlier: Option<&Self>,
         targets: &[TargetId],
@@ -151,11 +151,11 @@ impl VersionTrial {
             last_failure: Mutex::default(),
         };
         let record = earlier.map_or_else(|| Arc::new(new_record()), |earlier| earlier.record.clone());
-        lock(&record.evidence).begin_stage();
+        record.evidence.lock().begin_probation();
         Self {
             candidate,
             baseline,
-            stage,
+            is_probation,
             record,
             probes: probes::ProbeSampler::new(limits),
             is_accepted: AtomicBool::new(false),
@@ -164,13 +164,13 @@ impl VersionTrial {
     }
 
     /// Returns whether the candidate is the active version.
-    pub fn is_probation(&self) -> bool {
-        self.stage == RolloutStage::Probation
+    pub const fn is_probation(&self) -> bool {
+        self.is_probation
     }
 
     /// Returns whether the previous version takes over a call of the active one that ended with `error`. An
     /// operator's quarantine covers both.
-    pub fn needs_fallback(&self, error: &PluginError) -> bool {
+    pub const fn needs_fallback(&self, error: &PluginError) -> bool {
         self.is_probation() && !matches!(error, PluginError::Disabled { .. })
     }
 
@@ -190,7 +190,7 @@ impl VersionTrial {
                 self.record.baseline_latency.record_call(elapsed);
             }
             (Err(error), Some(_)) if !matches!(error, PluginError::Quarantined { .. }) => {
-                *lock(&self.record.last_failure) = Some(error.to_string());
+                *self.record.last_failure.lock() = Some(failure_text(&self.candidate, error));
             }
             _ => {}
         }
@@ -223,7 +223,7 @@ impl VersionTrial {
 
     /// Returns the latest failure that the baseline did not share.
     pub(crate) fn last_failure(&self) -> Option<String> {
-        lock(&self.record.last_failure).clone()
+        self.record.last_failure.lock().clone()
     }
 
     fn is_accepted(&self) -> bool {
@@ -231,10 +231,6 @@ impl VersionTrial {
     }
 
     fn evidence(&self) -> MutexGuard<'_, Evidence> {
-        lock(&self.record.evidence)
+        self.record.evidence.lock()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }

@@ -1,22 +1,11 @@
 //! Validates a candidate against the plugin's current users and their settings.
 
-mod checks;
-mod configs;
-mod hooks;
-mod traces;
-
-#[cfg(test)]
-pub(crate) use checks::simulated_target;
-pub(crate) use configs::{error_paths, verdict_difference};
-pub(crate) use hooks::compare_deliveries;
-pub(crate) use traces::VersionFiles;
-
+use crate::call_log::KeptCall;
+use crate::plugins::PluginIdentity;
 use crate::registry::{RolloutConfigs, RolloutRegistry};
-use crate::samples::ProbeSample;
 use muster_core::health::CheckRules;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::plugin::{PluginKind, Settings};
-use muster_core::rollout::Comparison;
 use muster_core::service::CheckerSettings;
 use muster_settings as settings;
 use muster_settings::plugin_secrets::{SecretError, SecretStore};
@@ -24,63 +13,65 @@ use muster_wasm::PluginVersion;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The distinct settings that a plugin is used with, each with one of its users.
-#[derive(Default)]
+/// The users of a plugin.
 pub(crate) struct PluginUsers {
-    settings: BTreeMap<Settings, String>,
-    /// Whether the plugin checks any instances.
+    /// The distinct settings that it is used with, each with one of its users.
+    pub(crate) settings: BTreeMap<Settings, String>,
+    /// Whether it checks any instances.
     pub(crate) has_instances: bool,
-    /// Recorded probes of a health check.
-    pub(crate) samples: Vec<Arc<ProbeSample>>,
-    /// The configurations that a validator checks.
-    pub(crate) configs: Option<Arc<dyn RolloutConfigs>>,
+    /// The hooks that deliver through it.
+    pub(crate) hooks: Vec<settings::HookSettings>,
+    /// Its real calls.
+    pub(crate) calls: Vec<Arc<KeptCall>>,
+    /// The configurations that validators check.
+    pub(crate) configs: Arc<dyn RolloutConfigs>,
 }
 
 impl PluginUsers {
-    /// Collects the users of a plugin from the registered services and the settings file.
+    pub(crate) fn new(calls: Vec<Arc<KeptCall>>, configs: Arc<dyn RolloutConfigs>) -> Self {
+        Self { settings: BTreeMap::new(), has_instances: false, hooks: Vec::new(), calls, configs }
+    }
+
+    /// Adds the users of a plugin from the registered services and the settings file.
     pub(crate) fn collect(
-        kind: PluginKind,
-        name: &str,
+        &mut self,
+        (kind, name): &PluginIdentity,
         registry: &dyn RolloutRegistry,
-        filters: &[settings::FilterSettings],
         lookup: &settings::LookupSettings,
-        settings::Settings { hooks, validators, .. }: &settings::Settings,
-    ) -> Self {
+        settings::Settings { hooks, validators, filters, .. }: &settings::Settings,
+    ) {
+        let mut add = |plugin: &String, settings: &Settings, user: &str| {
+            self.settings.extend((plugin == name).then(|| (settings.clone(), user.to_owned())));
+        };
         match kind {
-            PluginKind::HealthCheck => Self::collect_for_check(name, registry),
+            PluginKind::HealthCheck => self.collect_checks(name, registry),
             PluginKind::EventHook => {
-                let used = hooks.iter().filter(|hook| hook.plugin == name);
-                let settings = used.map(|hook| (hook.settings.clone(), format!("hook {}", hook.name)));
-                Self { settings: settings.collect(), ..Self::default() }
+                hooks
+                    .iter()
+                    .for_each(|hook| add(&hook.plugin, &hook.settings, &format!("hook {}", hook.name)));
+                self.hooks.extend(hooks.iter().filter(|hook| hook.plugin == *name).cloned());
             }
             PluginKind::ConfigValidator => {
-                let used = validators.iter().filter(|binding| binding.plugin == name);
-                let settings =
-                    used.map(|binding| (Settings::clone(&binding.settings), "a [[validator]]".to_owned()));
-                Self { settings: settings.collect(), ..Self::default() }
+                validators
+                    .iter()
+                    .for_each(|binding| add(&binding.plugin, &binding.settings, "a [[validator]]"));
             }
-            PluginKind::MemberLookup => {
-                let used = lookup.kind == name;
-                let settings = used.then(|| (lookup.settings.clone(), "lookup.settings".to_owned()));
-                Self { settings: settings.into_iter().collect(), ..Self::default() }
-            }
+            PluginKind::MemberLookup => add(&lookup.kind, &lookup.settings, "lookup.settings"),
             PluginKind::PushFilter => {
-                let used = filters.iter().filter(|filter| filter.plugin == name);
-                let settings =
-                    used.map(|filter| (filter.settings.clone(), "a filter that is in use".to_owned()));
-                Self { settings: settings.collect(), ..Self::default() }
+                for filter in filters.iter().chain(&registry.cluster_filters()) {
+                    add(&filter.plugin, &filter.settings, "a filter that is in use");
+                }
             }
         }
     }
 
-    fn collect_for_check(name: &str, registry: &dyn RolloutRegistry) -> Self {
-        let (mut users, rules) = (Self::default(), registry.check_rules());
+    fn collect_checks(&mut self, name: &str, registry: &dyn RolloutRegistry) {
+        let rules = registry.check_rules();
         // Also unused ones: the node would not start with a version that rejects them.
         for (check_name, check) in
             rules.checks().iter().filter(|(_, check)| check.settings.checker.kind == name)
         {
-            users
-                .settings
+            self.settings
                 .insert(check.settings.checker.settings.clone(), format!("health.checks.{check_name}"));
         }
         for service in registry.services() {
@@ -91,53 +82,11 @@ impl PluginUsers {
             let mut visit = |cluster: &str, checker: &CheckerSettings, has_instances: bool| {
                 if checker.kind == name {
                     let user = || format!("cluster {cluster} of service {}", snapshot.key);
-                    users.settings.entry(checker.settings.clone()).or_insert_with(user);
-                    users.has_instances |= has_instances;
+                    self.settings.entry(checker.settings.clone()).or_insert_with(user);
+                    self.has_instances |= has_instances;
                 }
             };
             for_each_checker(snapshot, &rules, &mut visit);
-        }
-        users
-    }
-
-    /// Gives the candidate and the active version the same inputs.
-    ///
-    /// # Errors
-    /// Returns a description if the candidate malfunctions.
-    pub(crate) async fn compare(
-        &self,
-        candidate: &PluginVersion,
-        active: Option<&PluginVersion>,
-        secrets: &SecretStore,
-        registry: &dyn RolloutRegistry,
-    ) -> Result<Comparison, String> {
-        if let Some(check) = candidate.health_check() {
-            let active = active.and_then(PluginVersion::health_check);
-            return match active.filter(|active| active.is_replayable() && check.is_replayable()) {
-                Some(active) => checks::compare_checks(&check, &active, &self.samples, secrets).await,
-                None => checks::test_alone(&check).await.map(|()| Comparison::default()),
-            };
-        }
-        if let Some((stored, active)) = self.configs.as_ref().zip(active) {
-            let inputs = stored.validator_inputs(&candidate.descriptor().name).await;
-            return configs::compare_validators([active, candidate], inputs).await;
-        }
-        match (candidate.manifest().plugin.kind, active) {
-            (PluginKind::PushFilter, Some(active)) => registry.compare_filters(candidate, active).await,
-            (PluginKind::MemberLookup, Some(active)) => registry.compare_lookups(candidate, active).await,
-            (PluginKind::EventHook, Some(active)) => {
-                let (versions, mut comparison) = ([active, candidate], Comparison::default());
-                for (settings, user) in &self.settings {
-                    let resolved = versions
-                        .map(|version| secrets.resolve(&version.descriptor(), settings).map(Arc::new));
-                    // The active version may not accept the settings, and then delivers nothing.
-                    if let [Ok(before), Ok(after)] = resolved {
-                        hooks::compare_hooks(user, versions, [before, after], &mut comparison).await?;
-                    }
-                }
-                Ok(comparison)
-            }
-            _ => Ok(Comparison::default()),
         }
     }
 

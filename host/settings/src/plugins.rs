@@ -201,13 +201,14 @@ impl FromSetting for Vec<HostRule> {
 /// `[plugins.rollout]`.
 fn rollout(section: &mut SectionReader<'_>) -> RolloutLimits {
     let default = RolloutLimits::default();
+    // The canary stage of earlier releases is gone, but their files still start.
+    share(section, "canary-share", 0);
+    section.get("canary-runs", 0_u64);
+    time(section, "canary-time", Millis(0));
     RolloutLimits {
         shadow_share: share(section, "shadow-share", default.shadow_share),
         shadow_runs: section.get("shadow-runs", default.shadow_runs),
         shadow_time: time(section, "shadow-time", default.shadow_time),
-        canary_share: share(section, "canary-share", default.canary_share),
-        canary_runs: section.get("canary-runs", default.canary_runs),
-        canary_time: time(section, "canary-time", default.canary_time),
         max_mismatches: share(section, "mismatches", default.max_mismatches),
         max_faults: share(section, "faults", default.max_faults),
         max_slowdown: section.get("slowdown", default.max_slowdown),

@@ -3,6 +3,9 @@
 use muster_core::plugin::PluginKind;
 use std::time::Duration;
 
+/// The text of [`PluginError::Overloaded`] when the limit in the plugin's own manifest is reached.
+pub(crate) const OWN_LIMIT_REACHED: &str = "the plugin's limit of in-flight calls is reached";
+
 /// Error starting the plugin host.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
@@ -244,6 +247,11 @@ impl PluginError {
             Self::EndpointTimedOut { .. } => "plugin.endpoint-timed-out",
             Self::Stopped { .. } => "plugin.stopped",
         }
+    }
+
+    /// Returns whether the call was refused for a limit of this version rather than of the node.
+    pub fn is_over_own_limit(&self) -> bool {
+        matches!(self, Self::Overloaded { text, .. } if text == OWN_LIMIT_REACHED)
     }
 
     /// All values of [`Self::code`], for metrics that enumerate them.

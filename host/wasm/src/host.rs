@@ -22,7 +22,6 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use muster_core::plugin::{Descriptor, PluginKind};
 use parking_lot::Mutex;
-use rustix::process::setpriority_process;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
@@ -36,9 +35,6 @@ use tokio::{
     time::Instant,
 };
 
-/// Niceness of the thread that compiles a replacement version. On Linux niceness is per thread, from -20 to
-/// 19, default 0.
-const BACKGROUND_NICENESS: i32 = 10;
 /// Maximum number of plugins loaded concurrently. Cached code loads in milliseconds, and a starting node
 /// serves no clients yet.
 const MAX_CONCURRENT_LOADS: usize = 4;
@@ -194,21 +190,18 @@ impl PluginHost {
         let loading = async move {
             Ok::<_, LoadError>(match manifest.plugin.kind {
                 PluginKind::HealthCheck => {
-                    PluginVersion::check(inner.load(&inner.checks, wasm, manifest, known).await?, inner)
+                    PluginVersion::check(inner.load(wasm, manifest, known).await?, inner)
                 }
                 PluginKind::MemberLookup => {
-                    PluginVersion::lookup(inner.load(&inner.lookups, wasm, manifest, known).await?, inner)
+                    PluginVersion::lookup(inner.load(wasm, manifest, known).await?, inner)
                 }
                 PluginKind::PushFilter => {
-                    PluginVersion::filter(inner.load(&inner.filters, wasm, manifest, known).await?, inner)
+                    PluginVersion::filter(inner.load(wasm, manifest, known).await?, inner)
                 }
-                PluginKind::EventHook => {
-                    PluginVersion::hook(inner.load(&inner.hooks, wasm, manifest, known).await?, inner)
+                PluginKind::EventHook => PluginVersion::hook(inner.load(wasm, manifest, known).await?, inner),
+                PluginKind::ConfigValidator => {
+                    PluginVersion::validator(inner.load(wasm, manifest, known).await?, inner)
                 }
-                PluginKind::ConfigValidator => PluginVersion::validator(
-                    inner.load(&inner.validators, wasm, manifest, known).await?,
-                    inner,
-                ),
             })
         };
         self.0.handle.spawn(loading).await.map_err(|_| LoadError::Stopped)?
@@ -306,7 +299,6 @@ impl HostInner {
     /// Verifies a component. Unless its descriptor is `known`, also compiles it and asks it for one.
     async fn load<W: PluginWorld>(
         self: &Arc<Self>,
-        registry: &PluginRegistry<W>,
         wasm: Bytes,
         manifest: PluginManifest,
         known: Option<Descriptor>,
@@ -314,11 +306,9 @@ impl HostInner {
         // The semaphore is never closed.
         let permit = self.loading.acquire().await;
         let inner = Arc::clone(self);
-        let in_background = slot(registry, &manifest.plugin.name).is_some();
         let plugin = run_on_new_thread(move || {
             let inspection = loader::verify_component(&wasm, &manifest)?;
-            let compiler =
-                inner.compiler::<W>(wasm, manifest.clone(), inspection.sha256.clone(), in_background);
+            let compiler = inner.compiler::<W>(wasm, manifest.clone(), inspection.sha256.clone());
             Ok(LoadedPlugin::<W>::new(
                 Arc::clone(&inner.shared),
                 manifest,
@@ -338,22 +328,17 @@ impl HostInner {
         loader::finish(plugin, descriptor).map(Arc::new)
     }
 
-    /// Returns the function that compiles a component; at low priority if another version is serving.
+    /// Returns the function that compiles a component.
     fn compiler<W: PluginWorld>(
         self: &Arc<Self>,
         wasm: Bytes,
         manifest: PluginManifest,
         digest: String,
-        in_background: bool,
     ) -> Compiler<W::Pre> {
         // The host owns its plugins.
         let host = Arc::downgrade(self);
         Box::new(move || {
             let host = host.upgrade().ok_or(LoadError::Stopped)?;
-            if in_background {
-                // If this is not permitted, compilation just runs at normal priority.
-                let _ = setpriority_process(None, BACKGROUND_NICENESS);
-            }
             let code = loader::compile::<W>(&host.shared, host.cache.as_ref(), &wasm, &manifest, &digest)?;
             if let Some(cache) = &host.cache {
                 let in_use = || host.list().into_iter().map(|info| info.inspection.sha256).collect();

@@ -22,6 +22,7 @@
 //! - `runtime/`: engine, code cache, loading, calls, circuit breaker, metrics
 //! - `kinds/`: health checks, member lookups, push filters and event hooks
 //! - `version`, `host`: handles to specific versions; the public entry point
+//! - `recording`: the responses that one version got, given to another in a rollout
 //! - `test_call`: a single recorded or replayed call, for plugin authors
 
 mod bindings;
@@ -33,6 +34,7 @@ mod input;
 mod kinds;
 mod net;
 mod policy;
+mod recording;
 mod runtime;
 mod sandbox;
 mod sanitize;
@@ -43,11 +45,12 @@ mod version;
 pub use error::{FaultKind, HostError, LoadError, PluginError};
 pub use host::{PluginHost, PluginHostOptions};
 pub use input::candidates::{Candidate, CandidateColumn, Candidates, FilterSubscriber, SubscriberReads};
+pub use input::instance_list::SnapshotCandidates;
 pub use input::requests::{
     CheckCall, FilterCall, HookCall, HookEvent, LookupCall, LookupFiles, LookupNames, ThisNode,
 };
 pub use kinds::event_hook::{Delivery, EventHook};
-pub use kinds::health_check::{CheckRun, FaultInjectionError, HealthCheck, RecordedProbe};
+pub use kinds::health_check::{CheckRun, HealthCheck};
 pub use kinds::member_lookup::MemberLookup;
 pub use kinds::push_filter::PushFilter;
 pub use kinds::simulated_receiver::{SimulatedDelivery, SimulatedReceiver};
@@ -63,10 +66,8 @@ pub use policy::manifest::{
     FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,
     PluginManifest, PluginSection,
 };
+pub use recording::{RecordedCall, Recording};
 pub use runtime::call::CallCost;
-pub use runtime::carried_traces::{
-    MAX_CARRIED_TRACE_BYTES, MAX_CARRIED_TRACES, append_trace, carried_traces,
-};
 pub use runtime::engine::MAX_POOL;
 pub use runtime::inspect::{ComponentInfo, MAX_COMPONENT_BYTES, inspect};
 pub use runtime::metrics::{PluginCounters, PluginMeter};

@@ -160,24 +160,6 @@ impl PluginHost {
 }
 
 impl PluginVersion {
-    /// Returns how this version ends a trace that any version recorded. If it makes other host calls, it still gets the
-    /// recorded responses in their order.
-    ///
-    /// # Errors
-    /// Returns [`TestCallError`] if the call cannot be made.
-    pub fn replay<'a>(&'a self, trace: &'a CallTrace) -> BoxFuture<'a, Result<TraceEnd, TestCallError>> {
-        Box::pin(async move {
-            let report = self.replay_exactly(trace, None).await?;
-            if report.diverged.is_none() {
-                return Ok(report.trace.end);
-            }
-            // Searching for one of these would skip responses.
-            let is_incidental = |call: &str| call.starts_with("wasi.") || call.starts_with("host.");
-            let steps = trace.steps.iter().filter(|step| !is_incidental(&step.call)).cloned().collect();
-            Ok(self.replay_leniently(trace, steps).await?.trace.end)
-        })
-    }
-
     async fn replay_exactly(
         &self,
         trace: &CallTrace,

@@ -176,7 +176,8 @@ impl PluginVersion {
         })
     }
 
-    /// Passes a batch of events to this version, but sends nothing. The call is not counted.
+    /// Passes a batch of events to this version, but sends nothing. The call is not counted. With `reuse`, it
+    /// shares an instance with other such calls.
     ///
     /// # Errors
     /// See [`Self::deliver`].
@@ -184,10 +185,11 @@ impl PluginVersion {
         &self,
         call: HookCall,
         receiver: SimulatedReceiver,
+        reuse: bool,
     ) -> BoxFuture<'_, Result<SimulatedDelivery, PluginError>> {
         Box::pin(async move {
             let AnyPlugin::Hook(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
-            self.run(async move { simulated_receiver::deliver(&plugin, &call, receiver).await }).await
+            self.run(async move { simulated_receiver::deliver(&plugin, &call, receiver, reuse).await }).await
         })
     }
 
@@ -206,7 +208,7 @@ impl PluginVersion {
     }
 
     /// Runs a call on the guest threads.
-    async fn run<T: Send + 'static>(
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         call: impl Future<Output = Result<T, PluginError>> + Send + 'static,
     ) -> Result<T, PluginError> {

@@ -1,10 +1,12 @@
 //! Posts the events to the secret `url`, and puts that secret into the reason for a rejection.
 //!
 //! The variant `mutant` has the defect `mutate-NAME.` that the summary of an event names, or for `service.down` the URL.
+//! Every variant sends a nonce if the URL asks for one.
 
 #![cfg(target_family = "wasm")]
 
 use muster_sdk::event_hook::*;
+use std::hash::{BuildHasher, RandomState};
 
 struct Guest;
 
@@ -33,7 +35,17 @@ impl EventHook for Guest {
                 Some(text.split_once("mutate-")?.1.split_once('.')?.0)
             });
         let mut request = Request::post("?sign=1", events.iter().map(line).collect::<String>());
+        if settings.text("url").contains("nonce") {
+            request.headers.push(("x-nonce".into(), RandomState::new().hash_one(0).to_string()));
+        }
         match mutation.unwrap_or_default() {
+            "outage" if events[0].field("healthy") == Some("0") => return Ok(Delivery::Delivered),
+            "long-batch" if events.len() > 100 => request.body.truncate(1_000),
+            "bad-gateway" => {
+                let result = endpoints.fetch("url", &request);
+                let is_lost = result.as_ref().is_ok_and(|response| response.status == 502);
+                return Ok(if is_lost { Delivery::Delivered } else { Delivery::of(&result) });
+            }
             "body" => request.body.push(b'!'),
             "path" => request.path.push('!'),
             "method" => request.method = "PUT".into(),

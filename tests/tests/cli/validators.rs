@@ -4,6 +4,7 @@ use super::config::{config, config_ok};
 use super::config_archives::write_archive;
 use muster_test_guests::component;
 use muster_tests::approval::{RELEASE, approve, author_and_approver, propose, with_rule};
+use muster_tests::encryption::with_keys;
 use muster_tests::grpc::{self, Grpc};
 use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
@@ -254,8 +255,12 @@ fn has_state(state: &str) -> impl Fn(&Value) -> bool {
 }
 
 fn start_with_guest() -> Node {
+    start_with_guest_and(Config::new())
+}
+
+fn start_with_guest_and(config: Config) -> Node {
     let binding = "[[validator]]\nplugin = \"guest\"\ndata-id = \"*.txt\"\nmode = \"refuse\"\n";
-    let config = Config::new().text("plugins", "unsigned", "warn").append(binding);
+    let config = config.text("plugins", "unsigned", "warn").append(binding);
     let node = Node::with(config.text("plugins.rollout", "latency-tolerance", "60s"));
     publish(&node, "a.txt", "a").has(400, "the plugin is not installed");
     install(&node, "forbids", has_state("active"));
@@ -304,12 +309,35 @@ fn a_new_version_is_compared_on_stored_configurations() {
 }
 
 #[test]
-fn a_version_in_probation_is_not_trusted_with_another_verdict() {
-    let node = start_with_guest();
+fn a_refusal_ends_or_fails_probation_and_is_kept_across_a_restart_unless_it_is_a_secret() {
+    let config = with_keys(Config::new(), &[1]).text("plugins.rollout", "probation", "100ms");
+    let mut node = start_with_guest_and(config);
+    let wait = |node: &Node, condition: &dyn Fn(&Value) -> bool| {
+        eventually(DEADLINE, || {
+            let plugin = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0].take();
+            ensure(condition(&plugin), || format!("{plugin:#}")).map(|()| plugin.to_string())
+        })
+    };
     install(&node, "forbids:lenient", |plugin| plugin["rollout"]["stage"] == "probation");
+    publish(&node, "a.txt", "fine").data();
+    let waiting =
+        wait(&node, &|plugin| plugin["rollout"]["answers"] == 1 && plugin["rollout"]["waiting"] == "calls");
+    assert!(
+        waiting.contains("not seen: a real content that is valid, a real content with errors"),
+        "{waiting}"
+    );
+    assert_eq!(publish(&node, "cipher-a.txt", "forbidden plain text").status, 400);
+    assert!(!wait(&node, &has_state("paused")).contains("plain text"));
+    plugin_command(&node, &["rollback", "guest"]);
+
     publish(&node, "a.txt", "forbidden").has(400, "is forbidden");
-    eventually(DEADLINE, || {
-        let plugin = node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0].take();
-        ensure(has_state("paused")(&plugin), || format!("{plugin:#}"))
-    });
+    node.stop();
+    let calls = std::fs::read_to_string(node.data().join("plugins/calls.json")).expect("stored calls");
+    assert!(calls.contains("forbidden") && !calls.contains("plain text"), "{calls}");
+    node.start_again();
+    let paused = install(&node, "forbids:lenient", has_state("paused")).to_string();
+    assert!(
+        paused.contains("a.txt in namespace public (in an earlier call) would get another verdict"),
+        "{paused}"
+    );
 }

@@ -6,6 +6,7 @@
 use crate::list_rollouts::wait_writable;
 use crate::lookup::{member_config, unused_address, wait_members};
 use muster_test_guests::component;
+use muster_tests::lines::{LineScript, LineTarget};
 use muster_tests::node::binary;
 use muster_tests::observe::{listed_members, ports};
 use muster_tests::target::HttpTarget;
@@ -44,7 +45,6 @@ impl Site {
             .text("plugins", "directory", &directory.path().to_string_lossy())
             .text("plugins", "unsigned", "warn")
             .text("plugins.rollout", "shadow-time", "200ms")
-            .text("plugins.rollout", "canary-time", "200ms")
             .text("plugins.rollout", "latency-tolerance", "60s")
             .text("plugins.rollout", "probation", probation);
         Self {
@@ -187,29 +187,32 @@ fn unchanged_check_goes_live_with_a_flapping_target() {
 }
 
 #[test]
-fn later_versions_must_match_the_traces_of_the_active_one() {
-    let target = json!({"address": "127.0.0.1", "port": 1, "namespace": "", "group": "", "service": "", "cluster": "",
-        "metadata": [["mutate", "failed"]]});
-    let header = json!({"muster-trace": 1, "scripted": true, "plugin": "guest", "version": "", "sha256": "",
-        "deadline-ms": 5000, "seed": "0", "question": {"check": target}});
-    let end = json!({"end": {"answer": {"outcome": "passed", "code": "", "message": "", "facts": [["role", "primary"]]}}});
-    let content = format!("\x11muster-trace:rare{header}\n{end}\n");
-    let [low, high, ..] = content.len().to_le_bytes();
-    let with_trace =
-        |guest| [&component(guest), &[0, low | 0x80, high << 1 | low >> 7][..], content.as_bytes()].concat();
-    let site = check_site(&with_trace("mutant"), 0, "1h");
-    for (wasm, change) in [
-        (with_trace("mutant:mutant"), "have another result"),
-        (component("mutant:mutant"), "have another result"),
-        (component("mutant"), "no longer be carried"),
-    ] {
-        let (_, status) = site.wait(&site.install(wasm), &["paused"]);
-        assert_eq!(
-            status["rollout"]["differences"][0]["description"],
-            format!("the trace rare would {change}")
-        );
-    }
-    site.wait(&site.install(with_trace("mutant")), &["active"]);
+fn check_whose_own_limit_refuses_calls_is_rolled_back() {
+    let mut site = check_site(&component("connects"), 0, "1h");
+    let target = LineTarget::open(LineScript::Greet(b"well".to_vec()));
+    site.node.stop();
+    site.node.start_again_with(site.config.clone().text("health", "timeout", "1s"));
+    let cluster =
+        format!("serviceName=db&clusterName=DEFAULT&checkPort={}&useInstancePort4Check=false", target.port);
+    site.node
+        .put(format!("/nacos/v1/ns/cluster?{cluster}&healthChecker={}", encode(r#"{"type":"guest"}"#)))
+        .ok();
+    (1..=30).for_each(|port| register(&site.node, &self::target(port), json!({})));
+    site.manifest += "in-flight = 1\n";
+    let (_, status) = site.wait(&site.install(component("subtly_wrong:slow")), &["failed"]);
+    assert!(status["failed"]["example"].to_string().contains("limit of in-flight calls"), "{status:#}");
+}
+
+#[test]
+fn check_with_its_own_sockets_meets_a_closed_port() {
+    let site = Site::start(
+        Config::new(),
+        &CHECK.replace("dial", "wasi-sockets = true\ndial"),
+        &component("connects"),
+        "1h",
+    );
+    let (_, status) = site.wait(&site.install(component("subtly_wrong:always")), &["paused"]);
+    assert_eq!(status["rollout"]["differences"][0]["fault"], "refuses");
 }
 
 #[test]
@@ -224,6 +227,8 @@ fn filter_that_is_wrong_for_one_service_in_a_hundred_is_stopped_before_a_client_
         register(&site.node, &instance(73, 3), json!({"zone": "b", "mutate": mutation}));
         assert_eq!(ports(&site.node, "s73"), [1, 2], "{mutation}");
     };
+    // The node keeps this call, and none with a mutation, whose results are of the same kind.
+    mutate("");
     for mutation in ["one-less", "other", "all", "none", "trap", "fault", "invalid"] {
         for is_late in [false, true] {
             site.assert_stopped("prefers_zone:mutant", mutation, is_late, || mutate(mutation));
@@ -256,13 +261,14 @@ fn wrong_lookup_is_stopped_before_it_changes_the_members() {
             ensure(members.contains(other), || format!("{mutation}: {members:?}"))
         });
     };
+    mutate("nothing");
     // The defects show in calls that have a cookie. Probation compares those, but may not see the source change.
     let late = ["address", "port", "metadata", "one-less", "one-more", "frozen", "empty", "trap", "fault"];
     for (mutation, is_late) in late.map(|mutation| (mutation, true)).into_iter().chain([("frozen", false)]) {
         site.assert_stopped("fetches_members:mutant", mutation, is_late, || mutate(mutation));
         mutate("nothing");
     }
-    wait_members(&site.node, &[&own, &others[1]], TIMEOUT);
+    wait_members(&site.node, &[&own, &others[0]], TIMEOUT);
 }
 
 fn hook_settings(url: &str) -> String {
@@ -294,12 +300,14 @@ fn wrong_hook_is_stopped_before_a_receiver_sees_it() {
         Site::start(Config::new().append(&hook_settings(&receiver.url())), HOOK, &component("posts"), "1h");
     let mutations =
         ["body", "path", "method", "header", "swallow", "twice", "rejects", "retries", "trap", "fault"];
+    // The node keeps this batch, and no later one of the same kind.
+    assert_delivered(&site, &receiver, "plain");
     for mutation in mutations {
         site.assert_stopped("posts:mutant", mutation, true, || {
             assert_delivered(&site, &receiver, &format!("mutate-{mutation}."))
         });
     }
-    for mutation in mutations {
+    for mutation in ["header", "rejects", "trap", "outage", "long-batch", "bad-gateway"] {
         // From the first call, for one kind of event.
         let url = format!("{}/mutate-{mutation}.", receiver.url());
         let settings = site.config.clone().append(&hook_settings(&url).replace("ops", "other"));
@@ -313,7 +321,7 @@ fn wrong_hook_is_stopped_before_a_receiver_sees_it() {
 fn hook_stays_in_probation_until_it_has_delivered_and_loses_no_event() {
     let receiver = Receiver::start();
     let mut site = Site::start(
-        Config::new().append(&hook_settings(&receiver.url())),
+        Config::new().append(&hook_settings(&format!("{}/nonce", receiver.url()))),
         HOOK,
         &component("posts"),
         "100ms",
@@ -336,7 +344,9 @@ fn hook_stays_in_probation_until_it_has_delivered_and_loses_no_event() {
     let (_, status) = site.wait(&version, &["failed"]);
     assert!(status["failed"]["example"].to_string().contains("the previous version delivered"), "{status:#}");
 
-    site.wait(&site.install(component("posts:mutant")), &["active"]);
+    // The node has kept that batch.
+    site.wait(&site.install(component("posts:mutant")), &["paused"]);
+    site.wait(&site.install(component("posts")), &["active"]);
     assert_delivered(&site, &receiver, "plain");
     eventually(TIMEOUT, || {
         ensure(site.status().to_string().contains("passed probation after 1 call"), || {

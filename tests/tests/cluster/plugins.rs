@@ -36,16 +36,13 @@ fn fast_rollout(config: Config) -> Config {
     {
         config = config.text("health", key, value);
     }
+    // The settings of the former canary stage are still accepted.
     for (key, value) in [("shadow-runs", "5"), ("canary-runs", "5"), ("canary-share", "1.0")] {
         config = config.set("plugins.rollout", key, value);
     }
-    for (key, value) in [
-        ("shadow-time", "200ms"),
-        ("canary-time", "200ms"),
-        ("stall-timeout", "2s"),
-        ("probation", "1s"),
-        ("latency-tolerance", "10s"),
-    ] {
+    for (key, value) in
+        [("shadow-time", "200ms"), ("stall-timeout", "2s"), ("probation", "1s"), ("latency-tolerance", "10s")]
+    {
         config = config.text("plugins.rollout", key, value);
     }
     config

@@ -78,15 +78,10 @@ fn settings(config: Config, probation: &str) -> Config {
     {
         config = config.text("health", key, value);
     }
-    for (key, value) in [
-        ("shadow-time", "300ms"),
-        ("canary-time", "300ms"),
-        ("stall-timeout", "3s"),
-        ("latency-tolerance", "60s"),
-    ] {
+    for (key, value) in [("shadow-time", "300ms"), ("stall-timeout", "3s"), ("latency-tolerance", "60s")] {
         config = config.text("plugins.rollout", key, value);
     }
-    for (key, value) in [("shadow-runs", "8"), ("canary-runs", "8"), ("shadow-share", "1.0")] {
+    for (key, value) in [("shadow-runs", "8"), ("shadow-share", "1.0")] {
         config = config.set("plugins.rollout", key, value);
     }
     config.text("plugins.rollout", "probation", probation)
@@ -428,7 +423,7 @@ fn pause_of_a_local_file_survives_a_restart_and_ends_with_a_promotion() {
 #[test]
 fn command_line_shows_the_differences_and_the_command_that_accepts_them() {
     let (directory, servers) = (TempDir::new().expect("a temporary directory"), [Redis::start(REPLICA)]);
-    // With one probe in three seconds, the canary would take minutes without extra comparisons.
+    // With one probe in three seconds, shadow would take minutes without extra comparisons.
     let config = settings(Config::new(), "500ms").text("health", "min-interval", "3s").text(
         "health",
         "max-interval",
@@ -436,7 +431,7 @@ fn command_line_shows_the_differences_and_the_command_that_accepts_them() {
     );
     let node = Node::with(config.text("plugins.rollout", "stall-timeout", "1h").set(
         "plugins.rollout",
-        "canary-runs",
+        "shadow-runs",
         "30",
     ));
     let plugin = Plugin::new('a', [&node]);
@@ -476,4 +471,33 @@ fn command_line_shows_the_differences_and_the_command_that_accepts_them() {
     for text in ["promoted", "without further tests", "failed"] {
         assert!(!output.contains(text), "a refused command leaves no entry: {output}");
     }
+}
+
+#[test]
+fn restart_keeps_the_recorded_failures_and_every_paused_candidate() {
+    let (mut node, servers) = (Node::with(settings(Config::new(), "500ms")), [Redis::start(LOADING)]);
+    for letter in ['a', 'b'] {
+        let plugin = Plugin::new(letter, [&node]);
+        plugin.roll_out("fixed");
+        plugin.register(&servers);
+        plugin.wait_recorded(&[("failed", "error")]);
+    }
+    servers[0].set(MASTER);
+    node.stop();
+    node.start_again();
+    let wrong = ['a', 'b'].map(|letter| (letter, Plugin::new(letter, [&node]).install("passes-errors")));
+    let assert_paused = |node: &Node| {
+        for (letter, sha256) in &wrong {
+            let (outcome, status) = Plugin::new(*letter, [node]).outcome(sha256);
+            assert!(
+                outcome == "paused" && status["rollout"]["differences"][0]["recorded"] == true,
+                "{status:#}"
+            );
+            assert!(status["versions"][1]["story"][0]["code"] == "installed", "{status:#}");
+        }
+    };
+    assert_paused(&node);
+    node.stop();
+    node.start_again();
+    assert_paused(&node);
 }

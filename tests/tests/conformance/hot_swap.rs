@@ -54,12 +54,9 @@ fn config(dir: &Path) -> Config {
     {
         config = config.text("health", key, value);
     }
-    for (key, value) in [("shadow-runs", "20"), ("canary-runs", "10"), ("canary-share", "0.3")] {
-        config = config.set("plugins.rollout", key, value);
-    }
+    config = config.set("plugins.rollout", "shadow-runs", "20");
     for (key, value) in [
         ("shadow-time", "500ms"),
-        ("canary-time", "500ms"),
         ("stall-timeout", "120s"),
         ("probation", "1s"),
         ("latency-tolerance", "10s"),
@@ -225,36 +222,6 @@ fn slow_candidate_is_rolled_back() {
     watcher.assert_no_flips();
 }
 
-/// A failing verdict of the canary is confirmed with the active version.
-#[test]
-fn disagreeing_canary_pauses_without_health_transitions() {
-    let (dir, upload_dir) = (plugin_dir("does_nothing"), TempDir::new().expect("a temporary directory"));
-    // The candidate fails by timing out.
-    let mut config = config(dir.path()).text("health", "timeout", "4s");
-    // The shadow stage samples nothing.
-    for (key, value) in [("shadow-share", "0.0"), ("canary-share", "1.0")] {
-        config = config.set("plugins.rollout", key, value);
-    }
-    let (node, target) = (Node::with(config), healthy_target());
-    populate(&node, &target);
-    let (before, watcher) = (active_digest(&node), HealthWatcher::start(&node));
-    let file = write_guest(upload_dir.path(), "subtly_wrong:hangs");
-    assert!(plugin(&node, &["install", &file.to_string_lossy()]).0);
-    let wait = |pointer: &str, expected: &str| {
-        eventually(COMMAND_TIMEOUT, || {
-            let all = versions(&node);
-            ensure(all.pointer(pointer).is_some_and(|value| value == expected), || all.to_string())
-        });
-    };
-    wait("/rollout/stage", "shadow");
-    assert_eq!(metric(&node, "quarantined", "candidate", ""), 0.0, "it has a series of its own");
-    let (succeeded, output) = plugin(&node, &["rollout", "guest"]);
-    assert!(succeeded, "{output}");
-    wait("/rollout/stage", "paused");
-    assert_eq!(active_digest(&node), before);
-    watcher.assert_no_flips();
-}
-
 /// Faults caused by one service are isolated: a target that crashes every version does not block the rollout
 /// for other services.
 #[test]
@@ -299,30 +266,21 @@ fn service_that_crashes_both_versions_does_not_block_the_rollout() {
 /// A quarantined plugin must cause no health transitions in any version. Without an active version to compare
 /// with, the candidate's verdicts do not advance the rollout.
 #[test]
-fn canary_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
+fn candidate_of_a_quarantined_plugin_runs_but_its_verdicts_are_ignored() {
     let (dir, upload_dir) = (plugin_dir("counts_calls"), TempDir::new().expect("a temporary directory"));
-    let mut config = config(dir.path());
-    for (key, value) in [("shadow-runs", "1"), ("canary-share", "1.0"), ("canary-runs", "100000")] {
-        config = config.set("plugins.rollout", key, value);
-    }
+    let config = config(dir.path()).set("plugins.rollout", "shadow-runs", "1");
     let (node, target) = (Node::with(config), LineTarget::open(LineScript::Hang));
     set_checker(&node, SERVICE, target.port, r#"{"type":"guest"}"#);
     plugin_ok(&node, &["quarantine", "guest"]);
     register(&node);
     plugin_ok(&node, &["install", &write_guest(upload_dir.path(), "connects").to_string_lossy()]);
-    let wait_for_runs_in = |stage: &str| {
-        eventually(COMMAND_TIMEOUT, || {
-            let rollout = versions(&node)["rollout"].clone();
-            ensure(rollout["stage"] == stage && rollout["answers"].as_u64() > Some(50), || {
-                rollout.to_string()
-            })
-        });
-        assert_eq!(healthy_count(&node), 0, "{stage}");
-    };
-    wait_for_runs_in("shadow");
+    eventually(COMMAND_TIMEOUT, || {
+        let rollout = versions(&node)["rollout"].clone();
+        ensure(rollout["stage"] == "shadow" && rollout["answers"].as_u64() > Some(50), || rollout.to_string())
+    });
+    assert_eq!(healthy_count(&node), 0);
+    assert_eq!(metric(&node, "quarantined", "candidate", ""), 0.0, "it has a series of its own");
     plugin_ok(&node, &["rollout", "guest"]);
-    wait_for_runs_in("canary");
-    plugin_ok(&node, &["rollout", "guest", "--to", "active"]);
     eventually(COMMAND_TIMEOUT, || {
         ensure(healthy_count(&node) == usize::from(INSTANCES), || healthy_count(&node).to_string())
     });
@@ -366,7 +324,7 @@ fn good_candidate_rolls_out_survives_a_restart_and_can_be_rolled_back() {
         }
         ensure(all["versions"][0]["sha256"] != first && all["rollout"].is_null(), || format!("{all}"))
     });
-    for stage in ["shadow", "canary", "probation"] {
+    for stage in ["shadow", "probation"] {
         assert!(stages.iter().any(|seen| seen == stage), "{stage} is not among {stages:?}");
     }
     wait_checked_by(&node, "connects");

@@ -22,9 +22,9 @@ fn candidate_that_loses_members_is_stopped_before_use() {
     let versions = || node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data();
     let first = versions()[0]["versions"][0]["sha256"].clone();
     for (variant, reason) in [
-        ("nobody", "it finds no members, but the active version finds 1"),
+        ("nobody", "where the active version does not: it finds no members"),
         ("others", "127.0.0.77"),
-        ("breaks", "it fails where the active version finds members"),
+        ("breaks", "where the active version does not: guest: trapped"),
     ] {
         write_guest(variant);
         eventually(Duration::from_secs(60), || {

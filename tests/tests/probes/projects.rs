@@ -381,9 +381,6 @@ fn rollout_history_includes_the_source_line_of_a_trap() {
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let (original, lines) = ("    if (without) return without;\n", "    if (without) return without;\n");
     build_patched_project(dir.path(), "javascript", "probe.js", original, lines);
-    // A carried trace would pause the next version before it meets the target.
-    let (success, output) = run_as_author(dir.path(), "cd own; rm -r traces; muster plugin build");
-    assert!(success, "{output}");
     let plugins = dir.path().join("plugins");
     std::fs::create_dir(&plugins).expect("made");
     for file in ["own.wasm", "own.toml"] {
@@ -417,7 +414,7 @@ fn rollout_history_includes_the_source_line_of_a_trap() {
             |text: &str| history.lines().any(|line| line.contains(" UTC  ") && line.contains(text));
         assert!(has_entry("installed by an anonymous user at 127.0.0.1"), "{output}");
         // It crashes on a recorded probe, or in shadow if none has been recorded yet.
-        let has_crashed = has_entry("rolled back during validation: it crashes")
+        let has_crashed = has_entry("rolled back during validation: it fails for")
             || has_entry("rolled back in shadow: trapped in ");
         assert!(success && has_crashed && has_entry(&location), "no {location} in {output}");
     }

@@ -22,9 +22,9 @@ types! {
     }
 
     /// The values in the text of an entry, by its code. Commands of an operator: `user` and `from`.
-    /// `validated`: `cases`. `probation-passed` on this member: `calls`. `canary`: `share`, `agreed` and
-    /// `disagreed`. `activated` and `replaced`: the other `version`. `rolled-back`: `stage`, `reason`,
-    /// `message` and `member`.
+    /// `validated`: `cases`, and in `message` what was not seen. `probation-passed` on this member: `calls`.
+    /// `ready` after shadow, and `canary`: `agreed` and `disagreed`. `activated` and `replaced`: the other
+    /// `version`. `rolled-back`: `stage`, `reason`, `message` and `member`.
     // Nodes also store this type, in `stories.json`.
     #[derive(Default)]
     pub struct PluginHistoryValues {

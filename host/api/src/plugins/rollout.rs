@@ -17,21 +17,21 @@ pub(super) const STAGES: [&str; 10] = [
 ];
 
 types! {
-    /// Counts are those of this member: results in the current stage, failures in all.
+    /// Counts are those of this member: results before or in probation, failures throughout.
     #[derive(Default)]
     pub struct Rollout {
         /// `received`, `verified` and `compiled` name the last completed step. Only a health check with
-        /// targets has `shadow` and `canary`.
+        /// targets has `shadow`. Only members before 0.5.0 report `canary`.
         #[schemars(extend("enum" = STAGES))]
         pub stage: String,
         pub since: u64,
         pub sha256: String,
-        /// Of the probes in shadow, of the targets in canary.
+        /// Of the probes in shadow.
         pub share: Option<f64>,
         pub progress: Option<RolloutProgress>,
         /// The least time until activation, or until the end of probation.
         pub remaining_millis: Option<u64>,
-        /// Whether it goes through shadow and canary; false until it is validated.
+        /// Whether it goes through shadow; false until it is validated.
         #[serde(default)]
         pub has_trial: bool,
         #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -72,6 +72,7 @@ types! {
         pub mismatches: f64,
         pub faults: f64,
         pub slowdown: u16,
+        /// Zero since 0.5.0, which has no canary stage.
         pub canary_share: f64,
         pub probation_millis: u64,
     }

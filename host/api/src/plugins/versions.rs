@@ -62,7 +62,7 @@ types! {
         /// Other versions with a history, newest first.
         #[serde(default)]
         pub former: Vec<FormerPluginVersion>,
-        /// The probes that this member has recorded, on which the next version of a health check is tested.
+        /// The real calls that this member keeps, on which the next version is compared.
         #[serde(default)]
         pub recorded: Vec<RecordedProbeVerdict>,
         pub rollout: Option<Rollout>,

@@ -53,7 +53,7 @@ pub(crate) struct PluginNameArgs {
 pub(crate) struct PromoteArgs {
     #[command(flatten)]
     plugin: PluginNameArgs,
-    /// "next" promotes shadow to canary and canary to active; "active" activates immediately and accepts all differences
+    /// "next" ends the shadow stage; "active" activates immediately and accepts all differences
     #[arg(long, value_name = "STAGE", default_value = "next", value_parser = ["next", "active"])]
     to: String,
 }

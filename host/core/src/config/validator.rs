@@ -3,6 +3,7 @@
 use super::{ConfigKey, ConfigType, WildcardPattern};
 use crate::plugin::Settings;
 use crate::scope::Scope;
+use serde::{Deserialize, Serialize};
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -82,7 +83,7 @@ impl FromStr for RulesName {
 }
 
 /// Input of one call of a validator.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ValidatorInput {
     /// The configuration.
     pub key: ConfigKey,

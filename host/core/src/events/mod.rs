@@ -6,6 +6,7 @@
 mod coalesce;
 mod configs;
 mod event;
+mod examples;
 mod filter;
 mod history;
 mod kind;

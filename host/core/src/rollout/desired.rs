@@ -153,8 +153,9 @@ pub enum Promotion {
     /// Not promoted.
     #[default]
     None,
-    /// Past shadow.
-    Canary,
+    /// Past shadow. Earlier releases had a canary stage there.
+    #[serde(rename = "canary")]
+    PastShadow,
     /// Active.
     Active,
 }
@@ -522,7 +523,7 @@ mod tests {
     #[test]
     fn promotion_is_monotonic() {
         let promote = |to| PluginOp::Promote { serial: 1, to };
-        let row = after(&[install("one"), promote(Promotion::Active), promote(Promotion::Canary)]);
+        let row = after(&[install("one"), promote(Promotion::Active), promote(Promotion::PastShadow)]);
         assert_eq!(row.candidate.map(|candidate| candidate.promotion), Some(Promotion::Active));
     }
 

@@ -39,8 +39,8 @@ pub enum Difference {
     },
     /// The versions respond differently to a test case.
     Simulated {
-        /// For a simulated target: `refuses`, `unreachable`, `times-out`, `closes`, `noise` or `ipv6`. For any other
-        /// case: `KIND:NAME`.
+        /// For a simulated target: `refuses`, `unreachable`, `times-out`, `closes`, `noise`, `ipv6`, `host-name`,
+        /// `splits` or `changes`. For any other case: `KIND:NAME`.
         fault: String,
         /// For a simulated target, a phrase that completes "a target that". For any other case, the whole headline.
         description: String,
@@ -99,8 +99,12 @@ pub struct AddressList {
 pub struct Comparison {
     /// Number of inputs.
     pub cases: u64,
+    /// Number of those that are real calls.
+    pub real_cases: u64,
     /// The first differences.
     pub differences: Vec<Difference>,
+    /// What the versions were not compared on.
+    pub unseen: Vec<String>,
 }
 
 /// The differences of a plugin's newest version, and whether an operator has accepted them.
@@ -122,14 +126,6 @@ impl Review {
     /// Returns whether nothing was reported or decided.
     pub const fn is_empty(&self) -> bool {
         !self.accepted && self.differences.is_empty()
-    }
-}
-
-impl Comparison {
-    /// Counts one case.
-    pub fn record(&mut self, difference: Option<Difference>) {
-        self.cases += 1;
-        self.differences.extend(difference.filter(|_| self.differences.len() < MAX_DIFFERENCES));
     }
 }
 

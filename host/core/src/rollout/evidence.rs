@@ -101,8 +101,9 @@ pub struct Evidence {
     awaited: BTreeSet<u64>,
     /// Indexed by [`Anomaly`].
     tallies: [Tally; 3],
-    /// Changes of the baseline.
+    /// Changes of the baseline, and those of them that concern more than details.
     noise: u64,
+    main_noise: u64,
     pairs: u64,
     /// End of the latest call that began a streak of delays, in microseconds.
     last_delay_end: u64,
@@ -120,6 +121,7 @@ impl Evidence {
             awaited: targets.into_iter().collect(),
             tallies: Default::default(),
             noise: 0,
+            main_noise: 0,
             pairs: 0,
             last_delay_end: 0,
             counts: RolloutStats::default(),
@@ -128,8 +130,8 @@ impl Evidence {
         }
     }
 
-    /// Resets the counts that measure a stage's progress.
-    pub const fn begin_stage(&mut self) {
+    /// Resets the counts that measure progress.
+    pub const fn begin_probation(&mut self) {
         (self.counts.responses, self.counts.agreed, self.counts.disagreed) = (0, 0, 0);
     }
 
@@ -194,8 +196,10 @@ impl Evidence {
         baseline: ObservedCall,
         describe: impl FnOnce() -> Option<Difference>,
     ) -> Finding {
+        let is_main_change = record.baseline.main() != baseline.effect.main();
         let is_change = record.update_baseline(baseline.effect, candidate.effect);
         self.noise += u64::from(is_change);
+        self.main_noise += u64::from(is_main_change);
         self.pairs += 1;
         let streak = record.streak.take();
         let anomaly = match candidate.effect {
@@ -213,8 +217,10 @@ impl Evidence {
                 }
                 Anomaly::Failure
             }
-            effect if effect != baseline.effect => {
-                self.counts.disagreed += 1;
+            // Details that the baseline has just changed itself are not compared.
+            effect if effect != baseline.effect && (is_main_change || !is_change) => {
+                let is_evident = streak.is_some() || effect.main() != baseline.effect.main();
+                *(if is_evident { &mut self.counts.disagreed } else { &mut self.counts.agreed }) += 1;
                 Anomaly::Difference
             }
             CallEffect::Result { .. } => {
@@ -277,7 +283,8 @@ impl Evidence {
         let pairs = self.pairs.max(self.limits.shadow_runs);
         let exceeds =
             |count: u64, permille: u16| count.saturating_mul(1000) > pairs.saturating_mul(permille.into());
-        let excess = unconfirmed.saturating_sub(self.noise.saturating_mul(NOISE_WEIGHT));
+        let noise = if anomaly == Anomaly::Failure { self.main_noise } else { self.noise };
+        let excess = unconfirmed.saturating_sub(noise.saturating_mul(NOISE_WEIGHT));
         let excess = if exceeds(excess, max_unconfirmed) { excess } else { 0 };
         if exceeds(confirmed, max_confirmed) || excess >= PROVEN_EXCESS {
             Certainty::Proven

@@ -12,12 +12,6 @@ pub struct RolloutLimits {
     pub shadow_runs: u64,
     /// Minimum duration of shadow.
     pub shadow_time: Millis,
-    /// Share of targets in canary.
-    pub canary_share: u16,
-    /// Minimum number of verdicts in canary.
-    pub canary_runs: u64,
-    /// Minimum duration of canary.
-    pub canary_time: Millis,
     /// Maximum share of differences that neither repeat nor are explained by changing targets.
     pub max_mismatches: u16,
     /// Maximum share of failed calls.
@@ -38,9 +32,6 @@ impl Default for RolloutLimits {
             shadow_share: 500,
             shadow_runs: 50,
             shadow_time: Millis::from_secs(30),
-            canary_share: 100,
-            canary_runs: 50,
-            canary_time: Millis::from_secs(60),
             max_mismatches: 20,
             max_faults: 0,
             max_slowdown: 3,
@@ -55,7 +46,6 @@ impl RolloutLimits {
     /// Returns the minimum number of runs and the minimum duration of a stage.
     pub const fn requirements(&self, stage: RolloutStage) -> (u64, Millis) {
         match stage {
-            RolloutStage::Canary => (self.canary_runs, self.canary_time),
             RolloutStage::Probation => (1, self.probation),
             _ => (self.shadow_runs, self.shadow_time),
         }

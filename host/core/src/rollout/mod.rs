@@ -1,7 +1,7 @@
 //! State machine for the staged rollout of a plugin version.
 //!
 //! It takes statistics, outside decisions and the time, and returns the next step; the caller loads, calls and
-//! counts. A candidate goes through verified → compiled → validated → shadow → canary → ready → probation →
+//! counts. A candidate goes through verified → compiled → validated → shadow → ready → probation →
 //! active. One that malfunctions is rolled back. One that merely differs from the active version may be a fix,
 //! so it is paused until an operator decides.
 
@@ -27,7 +27,7 @@ pub use evidence::{Evidence, Finding, MAX_REPETITIONS};
 pub use limits::RolloutLimits;
 pub use reason::RollbackReason;
 pub use stats::{Certainty, RolloutStats};
-pub use verdict::share_position;
+pub use verdict::published_facts;
 
 use crate::time::Millis;
 
@@ -49,8 +49,6 @@ pub enum RolloutStage {
     Validated,
     /// It runs alongside the active version; its verdicts are only compared.
     Shadow,
-    /// Its verdicts are used for a share of the targets, where the active version agrees.
-    Canary,
     /// It differs from the active version, and stays in shadow until an operator decides.
     Paused,
     /// It passed locally and is waiting for the other members.
@@ -70,7 +68,6 @@ impl RolloutStage {
             Self::Compiled => "compiled",
             Self::Validated => "validated",
             Self::Shadow => "shadow",
-            Self::Canary => "canary",
             Self::Paused => "paused",
             Self::Ready => "ready",
             Self::Probation => "probation",
@@ -137,10 +134,10 @@ pub struct Rollout {
     limits: RolloutLimits,
     stage: RolloutStage,
     entered_at: Millis,
-    /// Whether it goes through shadow and canary.
+    /// Whether it goes through shadow.
     has_trial: bool,
-    /// Whether it became ready through actual calls or an operator's decision.
-    exercised: bool,
+    /// Whether shadow has run out of probes, so that this member defers to the others.
+    is_idle: bool,
     /// Time and count of the latest progress.
     last_progress: (Millis, u64),
     /// Time and count of the latest change in the number of awaited targets.
@@ -156,7 +153,7 @@ impl Rollout {
             stage,
             entered_at: now,
             has_trial: false,
-            exercised: false,
+            is_idle: false,
             last_progress: (now, 0),
             last_coverage: (now, 0),
         }
@@ -184,20 +181,23 @@ impl Rollout {
         &self.limits
     }
 
-    /// Returns whether the candidate goes through shadow and canary.
+    /// Returns whether the candidate goes through shadow.
     pub const fn has_trial(&self) -> bool {
         self.has_trial
     }
 
-    /// Returns whether shadow or canary is stalled for lack of probes.
+    /// Returns whether shadow is stalled for lack of probes.
     pub fn is_stalled(&self, now: Millis) -> bool {
-        matches!(self.stage, RolloutStage::Shadow | RolloutStage::Canary)
-            && now.since(self.last_progress.0) >= self.limits.stall_timeout
+        self.stage == RolloutStage::Shadow && now.since(self.last_progress.0) >= self.limits.stall_timeout
     }
 
-    /// Returns `Some` if the candidate is ready on this node, with whether it was exercised.
-    pub fn ready(&self) -> Option<bool> {
-        (self.stage == RolloutStage::Ready).then_some(self.exercised)
+    /// Returns `Some` if this node does not hold the candidate back, with whether it has passed here.
+    pub const fn ready(&self) -> Option<bool> {
+        match self.stage {
+            RolloutStage::Ready => Some(true),
+            RolloutStage::Shadow if self.is_idle => Some(false),
+            _ => None,
+        }
     }
 
     /// Records a completed preparation step: `Verified` or `Compiled`.
@@ -221,7 +221,7 @@ impl Rollout {
             stage if stage.is_preparing() => Err(PromoteError::NotValidated),
             RolloutStage::Probation | RolloutStage::Active => Err(PromoteError::AlreadyActive),
             RolloutStage::Paused if !to_active => Err(PromoteError::Paused),
-            RolloutStage::Validated | RolloutStage::Shadow if !to_active => Ok(Promotion::Canary),
+            RolloutStage::Validated | RolloutStage::Shadow if !to_active => Ok(Promotion::PastShadow),
             _ => Ok(Promotion::Active),
         }
     }
@@ -229,7 +229,7 @@ impl Rollout {
     /// Returns the count that the current stage needs to complete.
     pub const fn progress(&self, stats: &RolloutStats) -> u64 {
         match self.stage {
-            RolloutStage::Canary | RolloutStage::Probation => stats.responses,
+            RolloutStage::Probation => stats.responses,
             _ => stats.compared(),
         }
     }
@@ -259,10 +259,10 @@ impl Rollout {
             && self.progress(stats) < runs.saturating_mul(MAX_PROLONGATION)
     }
 
-    /// Returns how many more runs shadow or canary needs now. They are spread over three quarters of the stage, which
+    /// Returns how many more runs shadow needs now. They are spread over three quarters of the stage, which
     /// leaves room for the interval between probes.
     pub fn missing_runs(&self, now: Millis, stats: &RolloutStats, decisions: RolloutDecisions) -> u64 {
-        if !matches!(self.stage, RolloutStage::Shadow | RolloutStage::Canary) {
+        if self.stage != RolloutStage::Shadow {
             return 0;
         }
         let (runs, time) = (self.limits.requirements(self.stage).0, self.min_duration(decisions));
@@ -278,7 +278,7 @@ impl Rollout {
         stats: &RolloutStats,
         decisions: RolloutDecisions,
     ) -> Option<RolloutStep> {
-        use RolloutStage::{Active, Canary, Paused, Probation, Ready, Shadow, Validated};
+        use RolloutStage::{Active, Paused, Probation, Ready, Shadow, Validated};
         if self.stage.is_preparing() || self.stage == Active {
             return None;
         }
@@ -294,48 +294,39 @@ impl Rollout {
         }
         let has_elapsed = now.since(self.entered_at) >= self.min_duration(decisions);
         let has_runs = progress >= self.limits.requirements(self.stage).0;
+        let awaits_targets = self.awaits_targets(now, stats);
         let is_complete = has_elapsed
             && has_runs
             && !self.has_suspicion(stats, decisions)
-            && !self.awaits_targets(now, stats);
-        let is_unused = stats.probe_cycle == Some(Millis(0));
-        let is_idle = progress == 0
-            && (self.is_stalled(now) || (has_elapsed && is_unused))
-            && !self.awaits_targets(now, stats);
+            && !awaits_targets
+            && !stats.awaits_refusal;
+        let is_unused = has_elapsed && progress == 0 && stats.probe_cycle == Some(Millis(0));
+        self.is_idle = (is_unused || self.is_stalled(now)) && !awaits_targets;
+        let has_passed_elsewhere =
+            has_elapsed && decisions.passed_elsewhere && (stats.runs() == 0 || stats.awaits_refusal);
         let is_accepted = decisions.accepts_differences();
-        let is_promoted = decisions.promotion == Promotion::Active;
         let differs = !is_accepted
             && (decisions.paused || stats.differs == Certainty::Proven || stats.test_differences > 0);
         let next = match self.stage {
             // The caller restores the previous version, and makes this one a paused candidate.
             Probation if differs => return Some(RolloutStep::RollBack(RollbackReason::Mismatch)),
-            Probation if is_complete || (has_elapsed && stats.runs() == 0 && decisions.passed_elsewhere) => {
-                Active
-            }
+            Probation if is_complete || has_passed_elsewhere => Active,
             Probation => return None,
             _ if decisions.activated => Probation,
             Paused if !is_accepted => return None,
             _ if differs => Paused,
-            Ready if self.exercised => return None,
-            _ if is_promoted || !self.has_trial => Ready,
-            // It has targets after all, so test it as on any other member.
-            Ready if progress > 0 => Shadow,
-            Ready if is_accepted => Ready,
-            Validated => Shadow,
-            Paused => Canary,
-            Shadow if is_complete || decisions.promotion == Promotion::Canary => Canary,
-            Canary if is_complete => Ready,
-            // A member without targets defers to the others.
-            Shadow | Canary if is_idle => Ready,
+            Ready => return None,
+            _ if decisions.promotion != Promotion::None || !self.has_trial => Ready,
+            Validated | Paused => Shadow,
+            Shadow if is_complete || (self.is_idle && is_accepted) => Ready,
             _ => return None,
         };
-        self.exercised = self.stage != Shadow || is_accepted;
         self.enter(now, next);
         Some(RolloutStep::Enter(next))
     }
 
     const fn enter(&mut self, now: Millis, stage: RolloutStage) {
-        (self.stage, self.entered_at, self.last_progress) = (stage, now, (now, 0));
+        (self.stage, self.entered_at, self.last_progress, self.is_idle) = (stage, now, (now, 0), false);
     }
 }
 

@@ -1,6 +1,6 @@
 mod mutations;
 
-use super::RolloutStage::{Active, Canary, Paused, Probation, Ready, Shadow};
+use super::RolloutStage::{Active, Paused, Probation, Ready, Shadow};
 use super::*;
 use crate::ids::ServiceKey;
 use crate::plugin::{Outcome, Target, Verdict};
@@ -9,8 +9,6 @@ use std::collections::BTreeSet;
 const LIMITS: fn() -> RolloutLimits = || RolloutLimits {
     shadow_runs: 10,
     shadow_time: Millis(1_000),
-    canary_runs: 10,
-    canary_time: Millis(1_000),
     stall_timeout: Millis(5_000),
     probation: Millis(10_000),
     max_mismatches: 100,
@@ -41,7 +39,7 @@ fn validated(has_trial: bool) -> Rollout {
 
 /// Returns a rollout that entered `stage` at time 0.
 fn in_stage(stage: RolloutStage) -> Rollout {
-    Rollout { stage, exercised: true, ..validated(true) }
+    Rollout { stage, ..validated(true) }
 }
 
 fn good(responses: u64) -> RolloutStats {
@@ -59,9 +57,7 @@ fn a_good_candidate_goes_through_all_stages() {
         (0, 0, NONE, enter(Shadow)),
         (999, 50, NONE, None),
         (1_000, 9, NONE, None),
-        (1_100, 10, NONE, enter(Canary)),
-        (1_200, 99, NONE, None),
-        (2_100, 10, NONE, enter(Ready)),
+        (1_100, 10, NONE, enter(Ready)),
         (99_000, 10, NONE, None),
         (99_000, 10, ACTIVATED, enter(Probation)),
         (108_999, 500, ACTIVATED, None),
@@ -87,7 +83,7 @@ fn first_malfunction_rolls_back_in_every_stage_whatever_was_accepted() {
         (stats(0, 0, 1), RollbackReason::Faults { faults: 1, runs: 6 }),
         (stats(1, 1, 1), RollbackReason::Traps { traps: 1, runs: 8 }),
     ] {
-        for stage in [Shadow, Canary, Paused, Ready, Probation] {
+        for stage in [Shadow, Paused, Ready, Probation] {
             let step = in_stage(stage).advance(Millis(1), &stats, ACCEPTED);
             assert_eq!(step, Some(RolloutStep::RollBack(reason.clone())), "{stage:?}");
         }
@@ -108,7 +104,7 @@ fn slow_calls_count_if_they_show_in_the_percentile() {
 
 #[test]
 fn proven_differences_pause() {
-    for stage in [Shadow, Canary, Ready] {
+    for stage in [Shadow, Ready] {
         let mut rollout = in_stage(stage);
         assert_eq!(rollout.advance(Millis(10), &differing(Certainty::Suspected, 1), NONE), None);
         assert_eq!(rollout.advance(Millis(20), &differing(Certainty::Proven, 5), NONE), enter(Paused));
@@ -135,7 +131,7 @@ fn suspicion_prolongs_a_stage_for_a_bounded_number_of_runs() {
     let (mut rollout, suspected) = (in_stage(Shadow), |runs| differing(Certainty::Suspected, runs));
     assert_eq!(rollout.advance(Millis(1_000), &suspected(39), NONE), None);
     assert_eq!(rollout.missing_runs(Millis(1_000), &suspected(39), NONE), 10);
-    assert_eq!(rollout.advance(Millis(1_000), &suspected(40), NONE), enter(Canary));
+    assert_eq!(rollout.advance(Millis(1_000), &suspected(40), NONE), enter(Ready));
 }
 
 #[test]
@@ -151,8 +147,7 @@ fn probation_waits_for_a_call_on_some_member() {
 fn late_member_needs_its_runs_but_not_their_time() {
     let (mut rollout, elsewhere) = (in_stage(Shadow), RolloutDecisions { passed_elsewhere: true, ..NONE });
     assert_eq!(rollout.advance(Millis(1), &good(9), elsewhere), None);
-    assert_eq!(rollout.advance(Millis(2), &good(10), elsewhere), enter(Canary));
-    assert_eq!(rollout.advance(Millis(3), &good(10), elsewhere), enter(Ready));
+    assert_eq!(rollout.advance(Millis(2), &good(10), elsewhere), enter(Ready));
 }
 
 #[test]
@@ -162,15 +157,15 @@ fn shadow_waits_for_every_target_while_they_keep_coming() {
     for (now, awaited) in [(1_000, 3), (5_999, 2), (10_998, 2)] {
         assert_eq!(rollout.advance(Millis(now), &awaiting(awaited), NONE), None);
     }
-    assert_eq!(rollout.clone().advance(Millis(10_998), &awaiting(0), NONE), enter(Canary));
-    assert_eq!(rollout.advance(Millis(10_999), &awaiting(2), NONE), enter(Canary), "the rest has left");
+    assert_eq!(rollout.clone().advance(Millis(10_998), &awaiting(0), NONE), enter(Ready));
+    assert_eq!(rollout.advance(Millis(10_999), &awaiting(2), NONE), enter(Ready), "the rest has left");
 }
 
 #[test]
 fn accepted_differences_hold_through_probation() {
     let stats = RolloutStats { test_cases: 1, test_differences: 1, ..differing(Certainty::Proven, 50) };
     for (decision, expected) in
-        [(ACCEPTED, &[Canary, Ready, Probation, Active][..]), (PROMOTED, &[Ready, Probation, Active])]
+        [(ACCEPTED, &[Shadow, Ready, Probation, Active][..]), (PROMOTED, &[Ready, Probation, Active])]
     {
         let mut rollout = in_stage(Paused);
         for (nth, stage) in (1..).zip(expected) {
@@ -182,42 +177,39 @@ fn accepted_differences_hold_through_probation() {
 }
 
 #[test]
-fn time_alone_activates_nothing() {
-    let uncompared = RolloutStats { responses: 1_000, ..RolloutStats::default() };
-    let mut rollout = in_stage(Shadow);
-    assert_eq!(rollout.advance(Millis(4_999), &uncompared, NONE), None);
-    assert_eq!(rollout.advance(Millis(5_000), &uncompared, NONE), enter(Ready));
-    assert_eq!(rollout.advance(Millis(86_400_000), &uncompared, NONE), None);
-    assert_eq!(rollout.ready(), Some(false), "another member must exercise it");
-    assert_eq!(
-        rollout.clone().advance(Millis(86_400_001), &good(1), NONE),
-        enter(Shadow),
-        "it has a target now"
-    );
-    for decision in [ACCEPTED, PROMOTED] {
-        let mut rollout = rollout.clone();
-        assert_eq!(rollout.advance(Millis(86_400_001), &uncompared, decision), enter(Ready));
+fn member_that_runs_out_of_probes_defers_to_the_others_and_activates_nothing() {
+    for runs in [0, 7] {
+        let mut rollout = in_stage(Shadow);
+        for (now, ready) in [(0, None), (4_999, None), (5_000, Some(false)), (86_400_000, Some(false))] {
+            assert_eq!((rollout.advance(Millis(now), &good(runs), NONE), rollout.ready()), (None, ready));
+        }
+        let later = Millis(86_400_001);
+        for decision in [ACCEPTED, PROMOTED] {
+            assert_eq!(rollout.clone().advance(later, &good(runs), decision), enter(Ready));
+        }
         assert_eq!(
-            (rollout.advance(Millis(86_400_001), &uncompared, decision), rollout.ready()),
-            (None, Some(true))
+            (rollout.advance(later, &good(9), NONE), rollout.ready()),
+            (None, None),
+            "it has a target"
         );
+        assert_eq!(rollout.advance(later, &good(10), NONE), enter(Ready));
     }
-}
-
-#[test]
-fn too_few_probes_stall_the_rollout() {
-    let mut rollout = in_stage(Shadow);
-    assert_eq!(rollout.advance(Millis(1_000), &good(1), NONE), None);
-    assert_eq!(rollout.advance(Millis(86_400_000), &good(1), NONE), None);
-    assert!(!rollout.is_stalled(Millis(5_999)) && rollout.is_stalled(Millis(6_000)));
 }
 
 #[test]
 fn member_without_targets_delays_nobody() {
     let (mut rollout, unused) =
         (in_stage(Shadow), RolloutStats { probe_cycle: Some(Millis(0)), ..RolloutStats::default() });
-    assert_eq!(rollout.advance(Millis(999), &unused, NONE), None);
-    assert_eq!((rollout.advance(Millis(1_000), &unused, NONE), rollout.ready()), (enter(Ready), Some(false)));
+    assert_eq!((rollout.advance(Millis(999), &unused, NONE), rollout.ready()), (None, None));
+    assert_eq!((rollout.advance(Millis(1_000), &unused, NONE), rollout.ready()), (None, Some(false)));
+}
+
+#[test]
+fn probation_of_a_validator_waits_for_a_refusal_on_some_member() {
+    let (stats, later) = (RolloutStats { awaits_refusal: true, ..good(500) }, Millis(86_400_000));
+    assert_eq!(in_stage(Probation).advance(later, &stats, ACTIVATED), None);
+    let elsewhere = RolloutDecisions { passed_elsewhere: true, ..ACTIVATED };
+    assert_eq!(in_stage(Probation).advance(later, &stats, elsewhere), enter(Active));
 }
 
 #[test]
@@ -234,12 +226,12 @@ fn operator_can_promote_a_validated_candidate() {
         preparing.advance(Millis(1), &good(0), RolloutDecisions { activated: true, ..PROMOTED }),
         None
     );
-    let next = [Shadow, Canary, Paused, Probation].map(|stage| in_stage(stage).promotion(false));
+    let next = [Shadow, Ready, Paused, Probation].map(|stage| in_stage(stage).promotion(false));
     let refused = [PromoteError::Paused, PromoteError::AlreadyActive];
-    assert_eq!(next, [Ok(Promotion::Canary), Ok(Promotion::Active), Err(refused[0]), Err(refused[1])]);
+    assert_eq!(next, [Ok(Promotion::PastShadow), Ok(Promotion::Active), Err(refused[0]), Err(refused[1])]);
     assert_eq!(in_stage(Paused).promotion(true), Ok(Promotion::Active));
-    let to_canary = RolloutDecisions { promotion: Promotion::Canary, ..NONE };
-    assert_eq!(in_stage(Shadow).advance(Millis(1), &good(0), to_canary), enter(Canary));
+    let past_shadow = RolloutDecisions { promotion: Promotion::PastShadow, ..NONE };
+    assert_eq!(in_stage(Shadow).advance(Millis(1), &good(0), past_shadow), enter(Ready));
 }
 
 fn target(nth: u16) -> Target {
@@ -251,15 +243,6 @@ fn target(nth: u16) -> Target {
         service: "web".into(),
         cluster: "DEFAULT".into(),
         metadata: Vec::new(),
-    }
-}
-
-#[test]
-fn target_shares_are_proportional() {
-    for share in [10_u16, 100, 300, 900, 1000] {
-        let count = (0..10_000).filter(|nth| share_position(&target(*nth)) < u64::from(share)).count();
-        let expected = usize::from(share) * 10;
-        assert!(count.abs_diff(expected) < 40 + expected / 10, "{count} of 10000 for {share}");
     }
 }
 

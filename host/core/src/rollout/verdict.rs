@@ -1,7 +1,7 @@
-//! Compares verdicts, and decides which targets the candidate gets.
+//! Compares verdicts.
 
 use super::call::{CallEffect, fingerprint};
-use crate::plugin::{Outcome, Target, Verdict};
+use crate::plugin::{Outcome, Verdict};
 use crate::{facts, roles};
 
 impl CallEffect {
@@ -18,7 +18,7 @@ impl CallEffect {
 }
 
 /// Returns the verdict's role, which affects health, and those of the facts `published` that it would set.
-pub(super) fn published_facts<'a>(
+pub fn published_facts<'a>(
     verdict: &'a Verdict,
     published: &'a [String],
 ) -> impl Iterator<Item = (&'a str, &'a str)> {
@@ -26,22 +26,4 @@ pub(super) fn published_facts<'a>(
     let names =
         std::iter::once(facts::ROLE).chain(others).filter(|_| verdict.outcome != Outcome::Inconclusive);
     names.filter_map(|name| Some((name, facts::value(&verdict.facts, name)?)))
-}
-
-/// Returns a number below 1000 that is the same on all nodes. A share in permille contains the targets whose
-/// position is below it.
-pub fn share_position(target: &Target) -> u64 {
-    let mut hash = 0xcbf2_9ce4_8422_2325_u64;
-    let mut add = |bytes: &[u8]| {
-        for byte in bytes.iter().chain(&[0]) {
-            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
-        }
-    };
-    for part in [&target.namespace, &target.group, &target.service, &target.cluster, &target.address] {
-        add(part.as_bytes());
-    }
-    add(&target.port.to_be_bytes());
-    // FNV's low bits are weak, so mix them with the MurmurHash3 finalizer.
-    hash = (hash ^ (hash >> 33)).wrapping_mul(0xff51_afd7_ed55_8ccd);
-    (hash ^ (hash >> 33)) % 1000
 }

@@ -86,15 +86,17 @@ impl HookRunner {
         let (plugin, call) = self.prepare_call(hook, events.clone())?;
         // The previous version may not accept settings that were reloaded since.
         let supervised = trials.get(PluginKind::EventHook, &hook.plugin).and_then(|trial| {
-            let previous = self.call_for(&trial.baseline.descriptor(), hook, events).ok()?;
+            let previous = self.call_for(&trial.baseline.descriptor(), hook, events.clone()).ok()?;
             Some((trial, previous))
         });
-        Ok(match supervised {
-            Some((trial, previous)) => {
-                trial.deliver(&format!("hook {}", hook.name), [previous, call]).await?
-            }
-            None => plugin.deliver(call).await?,
-        })
+        let result = match supervised {
+            Some((trial, previous)) => trial.deliver(&hook.name, [previous, call]).await,
+            None => plugin.deliver(call).await,
+        };
+        if let Some(calls) = trials.calls(PluginKind::EventHook, &hook.plugin) {
+            calls.keep_delivery(&hook.name, events, &result);
+        }
+        Ok(result?)
     }
 
     /// Looks up the plugin and the secrets, both of which can change at any time.

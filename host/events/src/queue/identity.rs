@@ -1,4 +1,4 @@
-//! The form in which hooks receive events, and the pairing of an event with another member's copy of it.
+//! The pairing of an event with another member's copy of it.
 //!
 //! Every member derives the events itself, with its own time and, except for [`shared_id`], its own id. Two copies are taken for the same event if
 //! they have the same fingerprint and appear within seconds of each other.
@@ -6,7 +6,6 @@
 use muster_core::Millis;
 use muster_core::events::{Event, EventKind, Subject};
 use muster_wasm::HookEvent;
-use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 use std::sync::LazyLock;
@@ -21,25 +20,6 @@ static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 pub(super) fn shared_id(event: &Event) -> Option<String> {
     let Subject::Config { change, .. } = &event.subject else { return None };
     Some(format!("{change:016x}-0"))
-}
-
-pub(super) fn hook_event(id: String, event: &Event) -> HookEvent {
-    let text = |value| match value {
-        Value::String(text) => text,
-        other => other.to_string(),
-    };
-    let mut fields: Vec<_> = event.fields().into_iter().map(|(key, value)| (key, text(value))).collect();
-    for change in event.changes() {
-        fields.extend(change.before.map(|value| (format!("before.{}", change.key), value)));
-        fields.extend(change.after.map(|value| (format!("after.{}", change.key), value)));
-    }
-    HookEvent {
-        id,
-        kind: event.kind.as_str().to_owned(),
-        time_ms: event.at.0,
-        summary: event.summary(),
-        fields,
-    }
 }
 
 /// Returns the address of the member whose state an event reports.

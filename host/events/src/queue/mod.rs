@@ -14,6 +14,7 @@ pub(crate) use mirror::{QueueUpdate, UpdateReply};
 
 use muster_core::events::Event;
 use muster_settings::HookSettings;
+use muster_wasm::HookEvent;
 use parking_lot::{Mutex, MutexGuard};
 use state::QueueState;
 use std::sync::Arc;
@@ -44,7 +45,7 @@ impl HookQueue {
     pub(crate) fn offer(&self, id: impl FnOnce() -> String, event: &Event) {
         let mut state = self.lock();
         let Some(event) = state.settings().filter.select(event) else { return };
-        state.offer(identity::hook_event(identity::shared_id(&event).unwrap_or_else(id), &event));
+        state.offer(HookEvent::new(identity::shared_id(&event).unwrap_or_else(id), &event));
         if state.is_batch_begun_or_full() {
             self.batch_changed.notify_one();
         }

@@ -1,6 +1,5 @@
 use super::backlog::Outcome;
 use super::duty::Deliverers;
-use super::identity::hook_event;
 use super::state::QueueState;
 use muster_base::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::Millis;
@@ -21,7 +20,7 @@ fn queue(options: &str, run: u64) -> QueueState {
 /// Returns an event about the namespace `name`.
 fn event(id: &str, name: &str, at: Millis) -> HookEvent {
     let event = Event { at, kind: EventKind::NamespaceChanged, subject: Subject::Namespace(name.into()) };
-    hook_event(id.into(), &event)
+    HookEvent::new(id.into(), &event)
 }
 
 fn ids(queue: &QueueState) -> Vec<String> {
@@ -374,7 +373,7 @@ fn recent_events_of_an_older_release_are_repeated() {
 fn event_about_the_delivering_member_is_queued_by_the_next() {
     let mut trio = Trio::new();
     let subject = Subject::Member(trio.members[0].address.as_str().into());
-    let event = hook_event("up".into(), &Event { at: START, kind: EventKind::MemberUp, subject });
+    let event = HookEvent::new("up".into(), &Event { at: START, kind: EventKind::MemberUp, subject });
     trio.nodes[1..].iter_mut().for_each(|node| node.offer(event.clone()));
     assert_eq!(trio.queued(), ["", "up", ""]);
 }

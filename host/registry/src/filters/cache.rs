@@ -1,13 +1,12 @@
 //! Caches the input of a filter and its results, per instance list.
 
 use super::binding::ActiveBinding;
-use super::candidates::SnapshotCandidates;
 use super::subscribers::ListRecipient;
 use super::{PushFilters, lock};
 use crate::encoded::InstanceIndices;
 use muster_core::ServiceKey;
 use muster_core::naming::{InstanceQuery, ServiceSnapshot};
-use muster_wasm::{FilterSubscriber, SubscriberReads};
+use muster_wasm::{FilterSubscriber, SnapshotCandidates, SubscriberReads};
 use parking_lot::Mutex;
 use std::sync::Arc;
 

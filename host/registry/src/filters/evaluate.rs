@@ -2,14 +2,13 @@
 
 use super::binding::ActiveBinding;
 use super::cache::{CachedList, ListKey};
-use super::probation;
 use super::subscribers::{ListRecipient, SubscriberInfo};
 use super::{PushFilters, lock};
 use crate::encoded::InstanceIndices;
 use muster_base::plugin_failures::{FailureKind, FailureSubject};
 use muster_core::ServiceKey;
 use muster_core::naming::{InstanceQuery, ServiceSnapshot};
-use muster_core::plugin::{PluginKind, Selection};
+use muster_core::plugin::Selection;
 use muster_settings::FilterPolicy;
 use muster_wasm::{FilterCall, PluginError, SubscriberReads};
 use std::sync::Arc;
@@ -138,16 +137,7 @@ impl PushFilters {
             settings: binding.settings.load_full(),
             deadline: binding.timeout,
         };
-        let result = match self
-            .0
-            .trials
-            .get()
-            .and_then(|trials| trials.get(PluginKind::PushFilter, &binding.plugin))
-        {
-            Some(trial) => probation::select(&trial, call, &list.candidates).await,
-            None => binding.filter.select_inline(call).await,
-        };
-        match result {
+        match self.call_filter(binding, call, list.candidates.instances()).await {
             Ok((selection, inputs)) => {
                 let which = match selection {
                     Selection::All => None,

@@ -1,6 +1,6 @@
 //! Creates lookup sources when an operator switches the lookup at runtime.
 
-use super::comparison::ActiveLookup;
+use super::active::ActiveLookup;
 use super::plugin::{LookupGrants, LookupInput, PluginSource, unknown_lookup_error};
 use super::{LookupSchedule, MemberSource, SwitchError};
 use muster_core::plugin::PluginKind;

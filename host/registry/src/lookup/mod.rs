@@ -3,9 +3,9 @@
 //! A failed lookup leaves the list unchanged, and no result drops a voter that is up. The list is cached on disk, so
 //! that a node can start while the source is unavailable. One task owns the source; operators switch it by command.
 
+mod active;
 mod admin;
 mod cache;
-mod comparison;
 mod factory;
 mod plugin;
 mod preview;
@@ -13,8 +13,8 @@ mod progress;
 mod switch;
 mod voters;
 
+pub use active::ActiveLookup;
 pub use admin::LookupAdmin;
-pub use comparison::ActiveLookup;
 pub use factory::PluginSourceFactory;
 pub use factory::{NewSource, SourceFactory};
 use muster_cluster::MemberList;

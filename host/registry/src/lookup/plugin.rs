@@ -2,12 +2,9 @@
 
 use super::{MemberSource, NoMembers};
 use arc_swap::{ArcSwap, ArcSwapOption};
-use futures_util::future::BoxFuture;
-use muster_core::facts;
 use muster_core::plugin::{Descriptor, FoundMember, LookupResponse, PluginKind, SettingSpec, Settings};
-use muster_core::rollout::{CallEffect, Difference};
 use muster_rollout::plugins::PluginComponent;
-use muster_rollout::{ActiveTrials, TrialInput};
+use muster_rollout::{ActiveTrials, CallResult};
 use muster_settings::plugin_secrets::{SecretError, SecretStore};
 use muster_settings::{self as settings, STANDALONE, nearest};
 use muster_wasm::{
@@ -146,21 +143,19 @@ pub(super) struct LookupInput {
     /// Plugin name.
     pub(super) kind: String,
     /// Its settings still have references to secrets, which are resolved for each call.
-    call: LookupCall,
+    pub(super) call: LookupCall,
     secrets: ArcSwap<SecretStore>,
     /// Set once the lookup is in use.
     pub(super) trials: OnceLock<ActiveTrials>,
 }
 
 /// The response of one version, and the list that results from it.
-#[derive(Clone)]
-pub(super) struct Listing {
+struct Listing {
     /// Identifies the version, which alone may be given the cookie.
     version: Arc<Descriptor>,
-    pub(super) cookie: Option<Vec<u8>>,
-    pub(super) response: LookupResponse,
-    /// `HOST:PORT` of each member, with its metadata.
-    pub(super) members: BTreeSet<String>,
+    cookie: Option<Vec<u8>>,
+    response: LookupResponse,
+    members: Vec<FoundMember>,
 }
 
 impl LookupInput {
@@ -229,11 +224,7 @@ impl LookupInput {
 
     /// Calls `version`, with the cookie of `earlier` if that is its own. With another version's cookie it would report
     /// no change although it reads the source differently.
-    pub(super) async fn find(
-        &self,
-        version: &PluginVersion,
-        earlier: Option<&Listing>,
-    ) -> Result<Listing, PluginError> {
+    async fn find(&self, version: &PluginVersion, earlier: Option<&Listing>) -> Result<Listing, PluginError> {
         let descriptor = version.descriptor();
         let earlier = earlier.filter(|earlier| Arc::ptr_eq(&earlier.version, &descriptor));
         let cookie = earlier.and_then(|earlier| earlier.cookie.clone());
@@ -243,24 +234,13 @@ impl LookupInput {
         let response = version.find_members(call).await?;
         let (members, cookie) = match &response {
             LookupResponse::Changed { members, cookie, next: _, lacks_ipv6: _ } => {
-                (members.iter().map(|member| self.describe(member)).collect(), Some(cookie.clone()))
+                (members.clone(), Some(cookie.clone()))
             }
             LookupResponse::Unchanged(_) => {
                 (earlier.map(|earlier| earlier.members.clone()).unwrap_or_default(), cookie)
             }
         };
         Ok(Listing { version: descriptor, cookie, response, members })
-    }
-
-    fn describe(&self, member: &FoundMember) -> String {
-        let FoundMember { address: _, port: _, metadata } = member;
-        // Numbers change by themselves, so only their presence counts.
-        let entry = |(key, value): &(String, String)| match facts::number(value) {
-            Some(_) => format!(" {key}"),
-            None => format!(" {key}={value}"),
-        };
-        let metadata: BTreeSet<String> = metadata.iter().map(entry).collect();
-        std::iter::once(member_address(member, self.call.node.port)).chain(metadata).collect()
     }
 
     fn fault(&self, kind: FaultKind, message: String) -> PluginError {
@@ -315,56 +295,33 @@ impl MemberSource for PluginSource {
         let earlier = self.last.load_full().filter(|last| cookie.is_some() && last.cookie == cookie);
         let trial = input.trials.get().and_then(|trials| trials.get(kind, &input.kind));
         // A lookup switch may have activated another version.
-        let listing =
-            match trial.filter(|trial| Arc::ptr_eq(&trial.candidate.descriptor(), &version.descriptor())) {
-                Some(trial) => trial
-                    .supervise(&Poll { input, earlier: earlier.as_deref() })
-                    .await
-                    .map(|(listing, _)| listing),
-                None => input.find(&version, earlier.as_deref()).await,
-            };
+        let trial = trial.filter(|trial| Arc::ptr_eq(&trial.candidate.descriptor(), &version.descriptor()));
+        let earlier = earlier.as_deref();
+        let listing = match trial {
+            Some(trial) => {
+                let find = |version: PluginVersion| async move {
+                    // The node would refuse an empty list.
+                    Some(input.find(&version, earlier).await?)
+                        .filter(|listing| !listing.members.is_empty())
+                        .ok_or_else(|| input.fault(FaultKind::Internal, "it finds no members".into()))
+                };
+                let effect =
+                    |listing: &Listing| CallResult::of_members(&listing.members, input.call.node.port);
+                trial.supervise(false, find, effect).await.map(|(listing, _)| listing)
+            }
+            None => input.find(&version, earlier).await,
+        };
+        if let Some(calls) = input.trials.get().and_then(|trials| trials.calls(kind, &input.kind))
+            && let Ok(call) = input.call(&version.descriptor(), None)
+        {
+            calls.keep_lookup(&version, call, listing.as_ref().map(|listing| listing.members.len())).await;
+        }
         let listing = listing.map_err(|error| error.to_string())?;
         let response = listing.response.clone();
         if !listing.members.is_empty() {
             self.last.store(Some(Arc::new(listing)));
         }
         Ok(response)
-    }
-}
-
-/// One poll of the source during probation.
-struct Poll<'a> {
-    input: &'a LookupInput,
-    earlier: Option<&'a Listing>,
-}
-
-impl TrialInput for Poll<'_> {
-    type Output = Listing;
-    const IS_FIXED: bool = false;
-
-    fn target(&self) -> u64 {
-        0
-    }
-
-    fn call<'a>(&'a self, version: &'a PluginVersion) -> BoxFuture<'a, Result<Listing, PluginError>> {
-        Box::pin(async move {
-            let listing = self.input.find(version, self.earlier).await?;
-            // The node would refuse the list.
-            let is_empty = listing.members.is_empty();
-            if is_empty {
-                Err(self.input.fault(FaultKind::Internal, "it finds no members".into()))
-            } else {
-                Ok(listing)
-            }
-        })
-    }
-
-    fn effect(&self, listing: &Listing) -> CallEffect {
-        CallEffect::of(&listing.members)
-    }
-
-    fn difference(&self, baseline: &Listing, candidate: &Listing) -> Option<Difference> {
-        Difference::lookup(&baseline.members, &candidate.members)
     }
 }
 

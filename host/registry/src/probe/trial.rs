@@ -5,14 +5,14 @@ use super::{CheckAttempt, CheckVersion, PendingProbe};
 use futures_util::FutureExt;
 use futures_util::future::join;
 use muster_core::naming::ProbeJob;
-use muster_core::plugin::{Outcome, Verdict};
+use muster_core::plugin::{Outcome, PluginKind, Verdict};
 use muster_core::rollout::{CallEffect, Difference, Finding, VerdictSummary, fingerprint};
-use muster_rollout::{ProbeRoute, ProbeSample, ProbeSamples, TrialCall, VersionTrial};
-use muster_wasm::PluginError;
+use muster_rollout::{CallLog, TrialCall, VersionTrial};
+use muster_wasm::{PluginError, PluginHost};
 use std::borrow::Cow;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 /// Maximum number of extra comparisons after one probe.
 const MAX_EXTRA_COMPARISONS: usize = 16;
@@ -21,14 +21,16 @@ const MAX_EXTRA_COMPARISONS: usize = 16;
 pub(super) struct Trial {
     pub(super) state: Arc<VersionTrial>,
     pub(super) other: CheckVersion,
-    pub(super) route: ProbeRoute,
+    /// Present if it runs alongside the active version in this probe.
+    pub(super) shadow: Option<OwnedSemaphorePermit>,
 }
 
 /// One probe of an upgradable plugin.
 pub(super) struct ObservedProbe {
     pub(super) job: ProbeJob,
     pub(super) active: CheckVersion,
-    pub(super) samples: Arc<ProbeSamples>,
+    pub(super) plugins: PluginHost,
+    pub(super) calls: Arc<CallLog>,
     pub(super) trial: Option<Trial>,
 }
 
@@ -45,42 +47,30 @@ impl ObservedProbe {
         version.check(&self.job.target, self.job.timeout).await
     }
 
-    /// Returns the result that counts, and sends the active version's result to [`Self::observe`], with the finding if
-    /// both versions were called.
-    async fn decide(&self, sender: oneshot::Sender<(CheckAttempt, Option<Finding>)>) -> CheckAttempt {
-        let (active, mut other) = match &self.trial {
-            Some(Trial { route: ProbeRoute::Canary, other, .. }) => {
-                let (active, candidate) = join(self.call(&self.active), self.call(other)).await;
-                (active, Some(candidate))
+    /// Returns the result that counts. Sends the active version's result to [`Self::observe`], with the previous
+    /// version's if that took over.
+    async fn decide(&self, sender: oneshot::Sender<(CheckAttempt, Option<CheckAttempt>)>) -> CheckAttempt {
+        let active = self.call(&self.active).await;
+        let fallback = match (&self.trial, &active) {
+            (Some(trial), CheckAttempt::Called(Err(error), _)) if trial.state.needs_fallback(error) => {
+                Some(self.call(&trial.other).await)
             }
-            _ => (self.call(&self.active).await, None),
-        };
-        let has_failed = |trial: &&Trial| matches!(&active, CheckAttempt::Called(Err(error), _) if trial.state.needs_fallback(error));
-        let fallback = self.trial.as_ref().filter(has_failed);
-        if let Some(trial) = fallback {
-            other = Some(self.call(&trial.other).await);
-        }
-        let finding = self
-            .trial
-            .as_ref()
-            .zip(other.as_ref())
-            .map(|(trial, other)| self.count(trial, &active, Some(other)));
-        // The receiver is gone only during shutdown.
-        let _ = sender.send((active.clone(), finding));
-        other.filter(|_| fallback.is_some() || finding == Some(Finding::Agreed)).unwrap_or(active)
-    }
-
-    async fn observe(self: Arc<Self>, decided: oneshot::Receiver<(CheckAttempt, Option<Finding>)>) {
-        let other = match &self.trial {
-            Some(Trial { route: ProbeRoute::Shadow(_), other, .. }) => Some(self.call(other).await),
             _ => None,
         };
-        let Ok((active, finding)) = decided.await else { return };
-        let counted = self
-            .trial
-            .as_ref()
-            .map(|trial| (trial, finding.unwrap_or_else(|| self.count(trial, &active, other.as_ref()))));
-        self.record_sample(&active).await;
+        // The receiver is gone only during shutdown.
+        let _ = sender.send((active.clone(), fallback.clone()));
+        fallback.unwrap_or(active)
+    }
+
+    async fn observe(self: Arc<Self>, decided: oneshot::Receiver<(CheckAttempt, Option<CheckAttempt>)>) {
+        let shadow = match &self.trial {
+            Some(Trial { shadow: Some(_), other, .. }) => Some(self.call(other).await),
+            _ => None,
+        };
+        let Ok((active, fallback)) = decided.await else { return };
+        let other = fallback.or(shadow);
+        let counted = self.trial.as_ref().map(|trial| (trial, self.count(trial, &active, other.as_ref())));
+        self.record(&active).await;
         if let Some((trial, finding)) = counted {
             self.repeat(trial, finding).await;
         }
@@ -140,17 +130,14 @@ impl ObservedProbe {
     }
 
     /// Repeats the probe and records it, if this kind of result is new.
-    async fn record_sample(&self, result: &CheckAttempt) -> Option<()> {
-        let (ProbeJob { target, checker, timeout, facts, .. }, check) = (&self.job, &self.active.check);
-        let CheckAttempt::Called(Ok(verdict), _) = result else { return None };
-        let verdict = Some(verdict).filter(|_| check.is_replayable())?;
-        let key = self.samples.claim(&check.descriptor(), target, checker, verdict)?;
-        let call = self.active.build_call(target, *timeout).await.ok()?;
-        let (address, target, checker) = (call.address, target.clone(), checker.clone());
-        let (outcome, probe) = check.record(call).await?;
-        let (facts, code) = (facts.clone(), verdict.code.clone());
-        self.samples.store(key, ProbeSample { target, address, checker, facts, outcome, code, probe });
-        Some(())
+    async fn record(&self, attempt: &CheckAttempt) -> Option<()> {
+        let (job, check) = (&self.job, &self.active.check);
+        let CheckAttempt::Called(result, _) = attempt else { return None };
+        let claim =
+            check.is_replayable().then(|| self.calls.claim_probe(job, &check.descriptor(), result))??;
+        let call = self.active.build_call(&job.target, job.timeout).await.ok()?;
+        let version = self.plugins.active(PluginKind::HealthCheck, &job.checker.kind)?;
+        self.calls.keep_probe(claim, &version, job, call).await
     }
 }
 

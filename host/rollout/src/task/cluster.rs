@@ -373,13 +373,13 @@ impl RolloutTask {
         entry.proposed.take_if(|proposed| *proposed == desired_candidate.version);
         entry.candidate = Some(desired_candidate.version.clone());
         entry.approved.clone_from(&desired_candidate.approved);
-        self.save().await;
         self.begin(
             identity,
             desired_candidate.version.clone(),
             VersionOrigin::Installed,
             RolloutScope::Cluster(desired_candidate.serial),
         );
+        self.save().await;
         self.fetch(identity);
     }
 }

@@ -132,6 +132,7 @@ impl RolloutTask {
             HistoryEvent::Switched,
         );
         self.store.entry(identity, VersionOrigin::Directory).activate_file(version);
+        self.shared.0.trials.keep_calls(identity);
         self.save().await;
         Ok(())
     }

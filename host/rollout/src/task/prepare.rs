@@ -1,13 +1,13 @@
 //! Starts a candidate and takes it through its preparation steps.
 
-use super::RolloutTask;
+use super::{RolloutContext, RolloutTask};
 use crate::RolloutError;
 use crate::candidate::{LocalCandidate, RolloutScope};
 use crate::history::HistoryEvent;
 use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginIdentity;
 use crate::preparation::{FinishedStep, PendingStep, PreparationStep, StepOutput};
-use crate::validation::{PluginUsers, VersionFiles};
+use crate::validation::PluginUsers;
 use crate::version_store::signing_statement;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PluginDigests, Review, RollbackReason, Rollout, RolloutDecisions, RolloutStage};
@@ -46,8 +46,10 @@ impl RolloutTask {
         tracing::info!(plugin = identity.1, sha256 = candidate.digests.component, "rollout started");
         let (date, arrival) = (self.context.clock.date(), self.arrival_event(&candidate.digests, scope));
         let plugin = self.plugins.entry(identity.clone()).or_default();
-        // A version that has a review is being resumed.
-        if review.is_empty() || !plugin.history.contains(&candidate.digests) {
+        // After a restart, or a pause in probation, the history goes on.
+        let (history, digests) = (&plugin.history, &candidate.digests);
+        let is_resumed = history.is_unfinished(digests) || (!review.is_empty() && history.contains(digests));
+        if !is_resumed || matches!(arrival, HistoryEvent::Installed(_) | HistoryEvent::CaughtUp) {
             plugin.history.begin(&candidate.digests, date, arrival);
         }
         plugin.clear_rollback(&candidate.digests);
@@ -62,10 +64,8 @@ impl RolloutTask {
         scope: RolloutScope,
     ) -> LocalCandidate {
         self.serial += 1;
-        if identity.0 == PluginKind::HealthCheck {
-            // Probes look for a trial only if they collect samples.
-            self.shared.0.trials.collect_samples(&identity.1);
-        }
+        // Calls look for a trial only if they are kept.
+        let calls = self.shared.0.trials.keep_calls(identity);
         LocalCandidate {
             serial: self.serial,
             digests,
@@ -75,6 +75,7 @@ impl RolloutTask {
             differences: Vec::new(),
             tests: (0, 0),
             targets: None,
+            validations: (identity.0 == PluginKind::ConfigValidator).then_some(calls),
             files_missing: false,
             rollout: Rollout::new(self.context.clock.now(), self.limits.clone()),
             version: None,
@@ -130,18 +131,15 @@ impl RolloutTask {
                     Ok(Some(PreparationStep::CatchUp(version, users)))
                 } else {
                     let approval = self.check_upgrade(&identity, &version, &digests);
-                    let active = self.store.get(&identity).and_then(|entry| entry.active.clone());
-                    let files =
-                        Box::new(VersionFiles { store: self.store.clone(), active, candidate: digests });
-                    let step = PreparationStep::Validate(version, self.incumbent(&identity), users, files);
+                    let step = PreparationStep::Validate(version, self.incumbent(&identity), users);
                     approval.map(|()| Some(step)).map_err(|refused| refused.to_string())
                 }
             }
-            Ok(StepOutput::Validated(has_trial, comparison, targets)) => {
+            Ok(StepOutput::Validated(comparison, targets)) => {
+                candidate.rollout.validated(now, targets.is_some());
                 candidate.targets = targets;
-                candidate.rollout.validated(now, has_trial);
-                candidate.set_comparison(&comparison);
-                self.record(&identity, HistoryEvent::Validated(comparison.cases));
+                comparison.iter().for_each(|comparison| candidate.set_comparison(comparison));
+                self.record(&identity, HistoryEvent::Validated(comparison));
                 Ok(None)
             }
             Ok(StepOutput::PassedElsewhere(false)) => return self.watch_members(&identity),
@@ -174,21 +172,9 @@ impl RolloutTask {
     }
 
     fn users(&self, identity: &PluginIdentity) -> PluginUsers {
-        let cluster_filters = self.context.registry.cluster_filters();
-        let settings = self.context.settings.load();
-        let filters: Vec<_> = settings.filters.iter().cloned().chain(cluster_filters).collect();
-        let mut users = PluginUsers::collect(
-            identity.0,
-            &identity.1,
-            &*self.context.registry,
-            &filters,
-            &self.lookup,
-            &settings,
-        );
-        if identity.0 == PluginKind::HealthCheck {
-            users.samples = self.shared.0.trials.collect_samples(&identity.1).all();
-        }
-        users.configs = (identity.0 == PluginKind::ConfigValidator).then(|| self.context.configs.clone());
+        let RolloutContext { registry, settings, configs, .. } = &self.context;
+        let mut users = PluginUsers::new(self.shared.0.trials.keep_calls(identity).all(), configs.clone());
+        users.collect(identity, &**registry, &self.lookup, &settings.load());
         users
     }
 }

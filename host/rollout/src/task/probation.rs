@@ -9,7 +9,7 @@ use futures_util::future::{FutureExt as _, join_all};
 use muster_api::plugins::{PluginHistoryEntry, PluginVersions};
 use muster_cluster::MemberLinks;
 use muster_core::cluster::NodeId;
-use muster_core::rollout::{PluginDigests, Rollout, RolloutStage};
+use muster_core::rollout::{PluginDigests, Rollout};
 use std::time::Duration;
 
 /// Interval and timeout of the requests for the other members' progress.
@@ -38,7 +38,7 @@ impl RolloutTask {
         (candidate.version, candidate.decisions.accepted) = (self.active(identity), accepted);
         let plugin = self.plugins.entry(identity.clone()).or_default();
         (plugin.candidate, plugin.previous) = (Some(candidate), Some(previous.clone()));
-        self.start_trial(identity, RolloutStage::Probation, Some(previous));
+        self.start_trial(identity, true, Some(previous));
         self.watch_members(identity);
     }
 

@@ -1,7 +1,6 @@
-//! Moves a candidate through shadow, canary and probation, and makes it the active version.
+//! Moves a candidate through shadow and probation, and makes it the active version.
 
 use super::RolloutTask;
-use super::announce::Milestone;
 use super::cluster::RolloutProposal;
 use crate::candidate::RolloutScope;
 use crate::plugins::PluginIdentity;
@@ -25,8 +24,7 @@ impl RolloutTask {
     pub(crate) async fn advance(&mut self, identity: &PluginIdentity) {
         let now = self.context.clock.now();
         while let Some(candidate) = self.candidate(identity) {
-            let (from, stats) = (candidate.rollout.stage(), candidate.stats());
-            let decisions = candidate.effective_decisions();
+            let (stats, decisions) = (candidate.stats(), candidate.effective_decisions());
             if let Some(trial) = &candidate.trial {
                 trial.collect_differences(&mut candidate.differences);
                 trial.update(
@@ -39,35 +37,34 @@ impl RolloutTask {
                 Some(RolloutStep::RollBack(reason)) => return self.fail(identity, reason).await,
                 Some(RolloutStep::Enter(stage)) => {
                     self.record_stage(identity, stage, stats);
-                    self.enter(identity, from, stage).await;
+                    self.enter(identity, stage).await;
                 }
             }
         }
         self.save_local_differences(identity).await;
     }
 
-    async fn enter(&mut self, identity: &PluginIdentity, from: RolloutStage, stage: RolloutStage) {
+    async fn enter(&mut self, identity: &PluginIdentity, stage: RolloutStage) {
         let Some(candidate) = self.candidate(identity) else { return };
-        let has_trial = candidate.rollout.has_trial();
+        let (plugin, version, sha256) =
+            (&identity.1, candidate.version_name(), candidate.digests.component.clone());
+        let example = candidate.differences.first().map(ToString::to_string);
+        // Shadow calls continue during a pause, to find the remaining differences and any malfunction.
+        let has_shadow_calls = matches!(stage, RolloutStage::Shadow | RolloutStage::Paused);
+        if has_shadow_calls && candidate.rollout.has_trial() && candidate.trial.is_none() {
+            self.start_trial(identity, false, self.incumbent(identity));
+        }
         match stage {
-            RolloutStage::Shadow | RolloutStage::Canary => {
-                self.start_trial(identity, stage, self.incumbent(identity));
-                tracing::info!(
-                    plugin = identity.1,
-                    stage = stage.as_str(),
-                    "candidate entered the next stage"
-                );
+            RolloutStage::Shadow => {
+                tracing::info!(plugin, stage = "shadow", "candidate entered the next stage")
             }
             RolloutStage::Paused => {
-                let (name, sha256) = (candidate.version_name(), candidate.digests.component.clone());
-                let differences = &candidate.differences.clone();
-                // Shadow calls continue, to find the remaining differences and any malfunction.
-                if has_trial && from != RolloutStage::Shadow {
-                    self.start_trial(identity, stage, self.incumbent(identity));
-                }
-                self.announce(
-                    identity,
-                    Milestone::Paused { version: name.as_deref(), sha256: &sha256, differences },
+                tracing::warn!(
+                    plugin,
+                    version,
+                    sha256,
+                    example,
+                    "rollout paused: the new version differs from the active one; see `muster plugin status`"
                 );
                 self.save().await;
             }
@@ -98,7 +95,7 @@ impl RolloutTask {
     pub(super) fn start_trial(
         &mut self,
         identity: &PluginIdentity,
-        stage: RolloutStage,
+        is_probation: bool,
         baseline: Option<PluginVersion>,
     ) {
         let trials = self.shared.0.trials.clone();
@@ -107,7 +104,7 @@ impl RolloutTask {
             let targets = candidate.targets.as_ref().map_or(&[][..], |targets| &targets.ids);
             let trial = VersionTrial::new(
                 [baseline, version],
-                stage,
+                is_probation,
                 candidate.rollout.limits(),
                 candidate.trial.as_deref(),
                 targets,
@@ -138,8 +135,8 @@ impl RolloutTask {
         self.shared.0.counts.activated.fetch_add(1, Ordering::Relaxed);
         self.save().await;
         let info = version.info();
-        let (version, sha256) = (Some(&*info.version), &*info.inspection.sha256);
-        self.announce(identity, Milestone::Activated { version, sha256 });
+        let (version, sha256) = (info.version, info.inspection.sha256);
+        tracing::info!(plugin = identity.1, version, sha256, "new version is active");
         match incumbent {
             Some(_) => self.watch_members(identity),
             // No version could take over from a first one.
@@ -162,7 +159,7 @@ impl RolloutTask {
         self.end_trial(identity);
         let previous = self.context.plugins.activate(version);
         if baseline.is_some() {
-            self.start_trial(identity, RolloutStage::Probation, baseline);
+            self.start_trial(identity, true, baseline);
         }
         self.context.registry.clear_filter_cache();
         self.context.registry.rebind_filters().await;

@@ -11,6 +11,9 @@ use muster_core::Millis;
 use muster_core::audit::AuditActor;
 use muster_core::rollout::{PluginDigests, RolloutStage, RolloutStats};
 
+/// Maximum number of installations whose operator is remembered. A refused one never starts a rollout.
+const MAX_INSTALLERS: usize = 64;
+
 /// An operator's request: the version that it concerns, its time and the event.
 pub(crate) type RequestEntry = (PluginDigests, Millis, HistoryEvent);
 
@@ -35,7 +38,8 @@ impl RolloutTask {
     ) -> Option<RequestEntry> {
         let action = match request {
             RolloutRequest::Install { package, .. } => {
-                self.last_installed = Some((package.digests(), actor?));
+                self.installers.push_front((package.digests(), actor?));
+                self.installers.truncate(MAX_INSTALLERS);
                 return None;
             }
             RolloutRequest::Adopt(_) => return None,
@@ -61,11 +65,13 @@ impl RolloutTask {
 
     /// Returns the event that describes how a new candidate arrived.
     pub(crate) fn arrival_event(&mut self, digests: &PluginDigests, scope: RolloutScope) -> HistoryEvent {
-        match (self.last_installed.take_if(|installed| installed.0 == *digests), scope) {
+        let installer = self.installers.iter().find(|(version, _)| version == digests).cloned();
+        self.installers.retain(|(version, _)| version != digests);
+        match (installer, scope) {
             (Some((_, actor)), _) => HistoryEvent::Installed(actor),
-            (None, RolloutScope::Local) => HistoryEvent::Found,
-            (None, RolloutScope::Cluster(_)) => HistoryEvent::Replicated,
             (None, RolloutScope::CatchUp(_)) => HistoryEvent::CaughtUp,
+            (None, RolloutScope::Cluster(_)) if self.context.links.is_some() => HistoryEvent::Replicated,
+            (None, _) => HistoryEvent::Found,
         }
     }
 
@@ -89,9 +95,10 @@ impl RolloutTask {
     ) {
         let event = match stage {
             RolloutStage::Shadow => HistoryEvent::Shadow,
-            RolloutStage::Canary => HistoryEvent::Canary(self.limits.canary_share, stats),
             RolloutStage::Paused => HistoryEvent::Paused,
-            RolloutStage::Ready if self.context.links.is_some() => HistoryEvent::Ready,
+            RolloutStage::Ready if self.context.links.is_some() || stats.probe_cycle.is_some() => {
+                HistoryEvent::Ready(stats)
+            }
             RolloutStage::Probation => HistoryEvent::Activated(self.record_replacement(identity)),
             RolloutStage::Active => HistoryEvent::ProbationPassed(stats.responses),
             _ => return,

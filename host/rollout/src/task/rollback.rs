@@ -1,7 +1,6 @@
 //! Drops a failed candidate and restores the previous version.
 
 use super::RolloutTask;
-use super::announce::Milestone;
 use crate::RolloutError;
 use crate::candidate::{LocalCandidate, RolloutScope};
 use crate::history::HistoryEvent;
@@ -159,7 +158,13 @@ impl RolloutTask {
         if let Some(example) = &record.example {
             tracing::warn!(plugin = identity.1, sha256, example, "offending call of the version");
         }
-        self.announce(identity, Milestone::RolledBack { version, sha256, reason });
+        tracing::warn!(
+            plugin = identity.1,
+            version,
+            sha256,
+            reason = reason.as_str(),
+            "version rolled back: {reason}"
+        );
         self.plugins.entry(identity.clone()).or_default().record_rollback(self.context.clock.date(), record);
     }
 

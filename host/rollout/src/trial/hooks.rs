@@ -1,7 +1,7 @@
 //! The probation of an event hook. Only one version may send a batch, so they are compared in a simulation first.
 
-use super::{VersionTrial, call_failure, lock};
-use crate::validation::compare_deliveries;
+use super::{VersionTrial, call_failure};
+use crate::call_result::{CallResult, Origin};
 use futures_util::future::BoxFuture;
 use muster_core::rollout::{CallEffect, CallFailure, ObservedCall, fingerprint};
 use muster_wasm::{Delivery, HookCall, PluginError, SimulatedReceiver};
@@ -19,10 +19,14 @@ impl VersionTrial {
         calls: [HookCall; 2],
     ) -> BoxFuture<'a, Result<Delivery, PluginError>> {
         Box::pin(async move {
-            let (versions, receiver) = ([&self.baseline, &self.candidate], SimulatedReceiver::Responds(200));
+            let receiver = SimulatedReceiver::Responds(200);
             // A failure shows again in the real call.
             if !self.is_accepted()
-                && let Ok(Some(difference)) = compare_deliveries(name, versions, &calls, receiver).await
+                && let Ok(before) = self.baseline.simulate_delivery(calls[0].clone(), receiver, false).await
+                && let Ok(after) = self.candidate.simulate_delivery(calls[1].clone(), receiver, false).await
+                && let [before, after] =
+                    [before, after].map(|delivery| CallResult::of_delivery(name, &delivery))
+                && let Some(difference) = before.difference(&after, &Origin::Current)
             {
                 self.evidence().record_proof(difference);
                 return self.baseline.deliver(calls[0].clone()).await;
@@ -46,7 +50,7 @@ impl VersionTrial {
             if let Some(failure) = failure.filter(|_| fallback == Ok(Delivery::Delivered)) {
                 // The batch cannot be sent again to confirm a fault.
                 let failure = if failure == CallFailure::Fault { CallFailure::Invalid } else { failure };
-                *lock(&self.record.last_failure) =
+                *self.record.last_failure.lock() =
                     Some(format!("{defect}; the previous version delivered the batch"));
                 self.evidence().record(
                     fingerprint(&name),

@@ -1,90 +1,80 @@
 //! The probation of a filter, lookup or validator: its results are used only where the previous version confirms them.
 
 use super::{TrialCall, VersionTrial};
-use futures_util::future::BoxFuture;
-use muster_core::rollout::{CallEffect, Difference, Finding, MAX_REPETITIONS};
+use crate::call_result::{CallResult, Origin};
+use muster_core::rollout::{CallEffect, Finding, MAX_REPETITIONS};
 use muster_wasm::{PluginError, PluginVersion};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// An input that either version can be called with, as often as needed.
-pub trait TrialInput: Sync {
-    /// The result of a call.
-    type Output: Send + Sync;
-    /// Whether nothing outside the plugin can change between two calls.
-    const IS_FIXED: bool;
-
-    /// Identifies the input.
-    fn target(&self) -> u64;
-    /// Calls `version`.
-    fn call<'a>(&'a self, version: &'a PluginVersion) -> BoxFuture<'a, Result<Self::Output, PluginError>>;
-    /// Returns the effect of a result.
-    fn effect(&self, output: &Self::Output) -> CallEffect;
-    /// Describes two results with different effects.
-    fn difference(&self, baseline: &Self::Output, candidate: &Self::Output) -> Option<Difference>;
-}
-
 struct Attempt<T> {
-    result: Result<T, PluginError>,
-    effect: Option<CallEffect>,
+    result: Result<(CallResult, T), PluginError>,
     elapsed: Duration,
 }
 
 impl<T> Attempt<T> {
-    async fn run<I: TrialInput<Output = T>>(input: &I, version: &PluginVersion) -> Self {
-        let started = Instant::now();
-        let result = input.call(version).await;
-        Self {
-            effect: result.as_ref().ok().map(|output| input.effect(output)),
-            result,
-            elapsed: started.elapsed(),
-        }
+    fn call(&self) -> TrialCall<'_> {
+        TrialCall { result: self.result.as_ref().map(|(result, _)| result.effect()), elapsed: self.elapsed }
     }
 
-    fn call<I: TrialInput<Output = T>>(&self, input: &I) -> TrialCall<'_> {
-        TrialCall { result: self.result.as_ref().map(|output| input.effect(output)), elapsed: self.elapsed }
+    fn effect(&self) -> Option<CallEffect> {
+        self.call().result.ok()
     }
 }
 
 impl VersionTrial {
     /// Calls the version in probation. The previous one takes over if that fails, or differs without an operator's
-    /// consent. Returns the result to use, and the other version's if it was compared.
+    /// consent. `is_fixed`: whether nothing outside the plugin can change between two calls. Returns the result to use,
+    /// and the other version's if it was compared.
     ///
     /// # Errors
     /// Returns the error of the version in probation if the previous one has no result either.
-    pub async fn supervise<I: TrialInput>(
+    pub async fn supervise<T, F: Future<Output = Result<T, PluginError>>>(
         &self,
-        input: &I,
-    ) -> Result<(I::Output, Option<I::Output>), PluginError> {
-        let mut candidate = Attempt::run(input, &self.candidate).await;
+        is_fixed: bool,
+        call: impl Fn(PluginVersion) -> F,
+        effect: impl Fn(&T) -> CallResult,
+    ) -> Result<(T, Option<T>), PluginError> {
+        // Each fixed input is a target of its own, because another input is no change of the baseline.
+        static INPUTS: AtomicU64 = AtomicU64::new(1);
+        let target = if is_fixed { INPUTS.fetch_add(1, Ordering::Relaxed) } else { 0 };
+        let (call, effect) = (&call, &effect);
+        let attempt = |version: PluginVersion| async move {
+            let started = Instant::now();
+            let (result, elapsed) = (call(version).await, started.elapsed());
+            Attempt { result: result.map(|output| (effect(&output), output)), elapsed }
+        };
+        let mut candidate = attempt(self.candidate.clone()).await;
         let needs_baseline = match &candidate.result {
             Ok(_) => !self.is_accepted(),
             Err(error) => self.needs_fallback(error),
         };
         if !needs_baseline {
-            self.record(input.target(), candidate.call(input), None, || None);
-            return candidate.result.map(|output| (output, None));
+            self.record(target, candidate.call(), None, || None);
+            return candidate.result.map(|(_, output)| (output, None));
         }
-        let mut baseline = Attempt::run(input, &self.baseline).await;
+        let mut baseline = attempt(self.baseline.clone()).await;
         for _ in 0..=MAX_REPETITIONS {
-            let describe =
-                || input.difference(baseline.result.as_ref().ok()?, candidate.result.as_ref().ok()?);
-            if self.record(input.target(), candidate.call(input), Some(baseline.call(input)), describe)
-                != Finding::Unconfirmed
+            let describe = || {
+                let (before, after) = (baseline.result.as_ref().ok()?, candidate.result.as_ref().ok()?);
+                before.0.difference(&after.0, &Origin::Current)
+            };
+            if self.record(target, candidate.call(), Some(baseline.call()), describe) != Finding::Unconfirmed
             {
                 break;
             }
             // On a fixed input one different result is enough, provided that the baseline is steady.
-            if !(I::IS_FIXED && candidate.effect.is_some() && candidate.effect != baseline.effect) {
-                candidate = Attempt::run(input, &self.candidate).await;
+            if !(is_fixed && candidate.effect().is_some() && candidate.effect() != baseline.effect()) {
+                candidate = attempt(self.candidate.clone()).await;
             }
-            baseline = Attempt::run(input, &self.baseline).await;
+            baseline = attempt(self.baseline.clone()).await;
         }
-        let is_confirmed = self.is_accepted() || candidate.effect == baseline.effect;
-        match (candidate.result, baseline.result) {
-            (Ok(candidate), Ok(baseline)) if is_confirmed => Ok((candidate, Some(baseline))),
-            (candidate, Ok(baseline)) => Ok((baseline, candidate.ok())),
-            (candidate, Err(_)) => candidate.map(|output| (output, None)),
+        let is_confirmed = self.is_accepted() || candidate.effect() == baseline.effect();
+        match [candidate, baseline].map(|attempt| attempt.result.map(|(_, output)| output)) {
+            [Ok(candidate), Ok(baseline)] if is_confirmed => Ok((candidate, Some(baseline))),
+            [candidate, Ok(baseline)] => Ok((baseline, candidate.ok())),
+            [candidate, Err(_)] => candidate.map(|output| (output, None)),
         }
     }
 }

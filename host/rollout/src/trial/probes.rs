@@ -2,10 +2,9 @@
 
 use super::VersionTrial;
 use muster_core::naming::ProbeJob;
-use muster_core::plugin::Target;
-use muster_core::rollout::{RolloutLimits, RolloutStage, fingerprint, share_position};
+use muster_core::rollout::{RolloutLimits, fingerprint};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 
 /// Maximum number of concurrent shadow calls per candidate. Further ones are skipped.
@@ -16,21 +15,8 @@ const RESERVED_SHADOW_CALLS: usize = MAX_SHADOW_CALLS / 2;
 /// Maximum number of targets that get extra probes at the same time.
 const MAX_REPEATED_TARGETS: usize = 4;
 
-/// The inactive version's role in one probe.
-pub enum ProbeRoute {
-    /// It is not called.
-    Active,
-    /// It runs alongside the active version, and is only compared.
-    Shadow(OwnedSemaphorePermit),
-    /// Its verdict is used if it has the same effect as the active version's.
-    Canary,
-}
-
 pub(super) struct ProbeSampler {
     shadow_share: u64,
-    canary_share: u64,
-    /// The position of the first target that was probed in canary. It is in the share, however small that is.
-    first_canary: OnceLock<u64>,
     probes: AtomicU64,
     shadows: Arc<Semaphore>,
     repetitions: Semaphore,
@@ -40,17 +26,10 @@ impl ProbeSampler {
     pub(super) fn new(limits: &RolloutLimits) -> Self {
         Self {
             shadow_share: limits.shadow_share.into(),
-            canary_share: limits.canary_share.into(),
-            first_canary: OnceLock::new(),
             probes: AtomicU64::new(0),
             shadows: Arc::new(Semaphore::new(MAX_SHADOW_CALLS)),
             repetitions: Semaphore::new(MAX_REPEATED_TARGETS),
         }
-    }
-
-    fn is_in_canary(&self, target: &Target) -> bool {
-        let position = share_position(target);
-        position < self.canary_share || position == *self.first_canary.get_or_init(|| position)
     }
 
     /// Samples the shadow share evenly. Steps of the golden ratio have no period, so no target is always skipped.
@@ -62,24 +41,18 @@ impl ProbeSampler {
 }
 
 impl VersionTrial {
-    /// Returns the inactive version's role in the probe `job`. `has_capacity`: whether shadow calls
-    /// may start.
-    pub fn route(&self, job: &ProbeJob, has_capacity: impl Fn() -> bool) -> ProbeRoute {
-        let (sampler, is_canary) = (&self.probes, self.stage == RolloutStage::Canary);
-        if is_canary && sampler.is_in_canary(&job.target) {
-            return ProbeRoute::Canary;
-        }
-        let is_needed = || {
-            self.missing_runs.load(Ordering::Relaxed) > 0
-                || self.evidence().needs_comparison(fingerprint(&job.id))
-        };
-        let is_sampled = if is_canary {
-            is_needed()
-        } else {
-            sampler.shadow_share > 0 && (sampler.should_sample() || is_needed())
-        };
-        let permit = (is_sampled && has_capacity()).then(|| sampler.shadows.clone().try_acquire_owned().ok());
-        permit.flatten().map_or(ProbeRoute::Active, ProbeRoute::Shadow)
+    /// Returns a permit if the inactive version runs alongside the active one in the probe `job`. `has_capacity`:
+    /// whether shadow calls may start.
+    pub fn shadow_permit(
+        &self,
+        job: &ProbeJob,
+        has_capacity: impl Fn() -> bool,
+    ) -> Option<OwnedSemaphorePermit> {
+        let is_sampled = self.probes.shadow_share > 0
+            && (self.probes.should_sample()
+                || self.missing_runs.load(Ordering::Relaxed) > 0
+                || self.evidence().needs_comparison(fingerprint(&job.id)));
+        (is_sampled && has_capacity()).then(|| self.probes.shadows.clone().try_acquire_owned().ok())?
     }
 
     /// Returns a permit for extra probes of a target, unless enough are running.

@@ -2,11 +2,11 @@
 
 use futures_util::future::BoxFuture;
 use muster_config::{ConfigService, ValidatorPlugins};
-use muster_core::config::{ValidatorBinding, ValidatorFinding, ValidatorInput};
+use muster_core::config::{ConfigKey, ValidatorBinding, ValidatorFinding, ValidatorInput};
 use muster_core::plugin::PluginKind::ConfigValidator;
-use muster_rollout::{ActiveTrials, RolloutConfigs};
+use muster_rollout::{ActiveTrials, CallResult, RolloutConfigs};
 use muster_settings::CurrentSettings;
-use muster_wasm::{PluginError, PluginHost};
+use muster_wasm::{PluginError, PluginHost, PluginVersion};
 use std::sync::Arc;
 
 /// A `[[validator]]` whose plugin does not accept it.
@@ -77,14 +77,20 @@ impl ValidatorPlugins for NodeValidators {
         &'a self,
         plugin: &'a str,
         input: &'a ValidatorInput,
+        is_secret: bool,
     ) -> BoxFuture<'a, Result<Vec<ValidatorFinding>, String>> {
         Box::pin(async move {
             let version =
                 self.plugins.active(ConfigValidator, plugin).ok_or_else(|| not_installed(&self.plugins))?;
+            let call = |version: PluginVersion| async move { version.inspect(input.clone()).await };
+            let effect = |findings: &Vec<_>| CallResult::of_findings(&input.key, findings, is_secret);
             let result = match self.trials.get(ConfigValidator, plugin) {
-                Some(trial) => trial.supervise(input).await.map(|(findings, _)| findings),
-                None => version.inspect(input.clone()).await,
+                Some(trial) => trial.supervise(true, call, effect).await.map(|(findings, _)| findings),
+                None => call(version.clone()).await,
             };
+            if let Some(calls) = self.trials.calls(ConfigValidator, plugin).filter(|_| !is_secret) {
+                calls.keep_findings(&version.descriptor(), input, &result);
+            }
             // A finding names its plugin already.
             result.map_err(|error| error.to_string().trim_start_matches(&format!("{plugin}: ")).to_owned())
         })
@@ -96,5 +102,9 @@ pub(super) struct StoredConfigs(pub(super) ConfigService);
 impl RolloutConfigs for StoredConfigs {
     fn validator_inputs<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Vec<ValidatorInput>> {
         Box::pin(self.0.validator_samples(name))
+    }
+
+    fn is_secret(&self, key: &ConfigKey) -> bool {
+        self.0.validates_secret(key)
     }
 }

@@ -1,5 +1,6 @@
 //! Inputs of a push filter: the instance list and the subscriber.
 
+use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, sync::Arc};
 
 /// Maximum number of labels that one selection may depend on.
@@ -55,7 +56,7 @@ pub trait Candidates: Send + Sync {
 }
 
 /// The subscriber that receives the list.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FilterSubscriber {
     /// IP address.
     pub address: String,

@@ -4,10 +4,12 @@ use crate::input::candidates::{Candidates, FilterSubscriber};
 use crate::input::sealed_secrets::SealedSecrets;
 use crate::net::proxy::HttpProxy;
 use muster_core::{
-    ServiceKey,
+    Millis, ServiceKey,
+    events::{Event, EventKind},
     plugin::{Descriptor, Settings, Target},
 };
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
 
 /// Input of one probe of one instance.
@@ -36,7 +38,7 @@ pub(crate) struct CheckInput {
 }
 
 /// The node that performs a lookup.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ThisNode {
     /// Address advertised to other members.
     pub address: String,
@@ -118,6 +120,29 @@ pub struct HookEvent {
     /// Details, with unique keys.
     #[serde(default)]
     pub fields: Vec<(String, String)>,
+}
+
+impl HookEvent {
+    /// Returns the form in which hooks receive `event`.
+    pub fn new(id: String, event: &Event) -> Self {
+        let text = |value| match value {
+            Value::String(text) => text,
+            other => other.to_string(),
+        };
+        let mut fields: Vec<_> = event.fields().into_iter().map(|(key, value)| (key, text(value))).collect();
+        for change in event.changes() {
+            fields.extend(change.before.map(|value| (format!("before.{}", change.key), value)));
+            fields.extend(change.after.map(|value| (format!("after.{}", change.key), value)));
+        }
+        let kind = event.kind.as_str().to_owned();
+        Self { id, kind, time_ms: event.at.0, summary: event.summary(), fields }
+    }
+
+    /// Returns an endless series of examples, which has each kind of event in turn.
+    pub fn examples(at: Millis) -> impl Iterator<Item = Self> {
+        let kinds = EventKind::ALL.into_iter().cycle().enumerate();
+        kinds.map(move |(nth, kind)| Self::new(format!("test-{}-{nth}", at.0), &Event::example(at, kind)))
+    }
 }
 
 /// Input of one event-hook call.

@@ -1,11 +1,5 @@
 //! Calls health-check plugins, using the core crate's types.
 
-mod fault_injection;
-mod recording;
-
-pub use fault_injection::FaultInjectionError;
-pub use recording::RecordedProbe;
-
 use crate::bindings::since_v0_1_6::health_check::exports::muster::plugin::checker;
 use crate::bindings::since_v0_1_6::health_probe::exports::muster::plugin::prober;
 use crate::error::PluginError;
@@ -71,6 +65,11 @@ impl HealthCheck {
     /// Returns whether an operator has disabled the plugin, so that every call fails immediately.
     pub fn is_disabled(&self) -> bool {
         self.version.current().is_disabled()
+    }
+
+    /// Returns whether all traffic of this version passes through the host, which recording and replay need.
+    pub fn is_replayable(&self) -> bool {
+        !self.version.current().manifest.grants.wasi_sockets
     }
 
     /// Validates settings against the schema, then with the plugin. Secrets are masked.

@@ -105,7 +105,13 @@ pub(crate) async fn select(
     plugin: &LoadedPlugin<FilterWorld>,
     call: FilterCall,
 ) -> Result<(Selection, SubscriberReads), PluginError> {
-    let report = invoke(plugin, call, None, false).await;
+    result_of(plugin, invoke(plugin, call, None, false).await)
+}
+
+pub(crate) fn result_of(
+    plugin: &LoadedPlugin<FilterWorld>,
+    report: CallReport<Selection>,
+) -> Result<(Selection, SubscriberReads), PluginError> {
     let plugin = || plugin.name.to_string();
     match (report.result, report.scope) {
         (Ok(selection), CallScope::Filter(view)) => Ok((selection, view.reads)),

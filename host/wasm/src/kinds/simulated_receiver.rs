@@ -8,13 +8,14 @@ use crate::runtime::call::CallFailure;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::sandbox::world::HookWorld;
 use crate::trace::{TraceTape, redact};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 /// A body in which the common chat services report success.
 const SUCCESS_BODY: &str = r#"{"code":0,"errcode":0,"ok":true}"#;
 
 /// The response of a simulated receiver to every request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SimulatedReceiver {
     /// It responds with this HTTP status.
     Responds(u16),
@@ -22,8 +23,17 @@ pub enum SimulatedReceiver {
     Down,
 }
 
+impl SimulatedReceiver {
+    /// Returns the result of `fetch.send`.
+    pub(crate) fn response(self) -> Value {
+        let Self::Responds(status) = self else { return json!({"error": "refused"}) };
+        let body = if status == 200 { SUCCESS_BODY } else { "" };
+        json!({"ok": {"status": status, "headers": [], "body": body, "cut": false}})
+    }
+}
+
 /// The behaviour of a hook towards a simulated receiver. Clocks stand still and random bytes are zero, so it is
-/// repeatable.
+/// repeatable in a new instance.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SimulatedDelivery {
     /// The hook's result, without its reason.
@@ -36,15 +46,10 @@ pub(crate) async fn deliver(
     plugin: &LoadedPlugin<HookWorld>,
     call: &HookCall,
     receiver: SimulatedReceiver,
+    reuse: bool,
 ) -> Result<SimulatedDelivery, PluginError> {
-    let tape = TraceTape::simulate(match receiver {
-        SimulatedReceiver::Responds(status) => {
-            let body = if status == 200 { SUCCESS_BODY } else { "" };
-            json!({"ok": {"status": status, "headers": [], "body": body, "cut": false}})
-        }
-        SimulatedReceiver::Down => json!({"error": "refused"}),
-    });
-    let report = event_hook::invoke(plugin, call, Some(tape.clone()), true).await;
+    let tape = TraceTape::simulate(receiver.response());
+    let report = event_hook::invoke(plugin, call, Some(tape.clone()), reuse).await;
     let secrets =
         SecretRedactor::new(plugin.descriptor.secrets().filter_map(|key| call.settings.get(key).cloned()));
     let reason = String::new();

@@ -11,6 +11,7 @@ pub(crate) use request::{CallRequest, DescribeCall, GuestError, GuestExport, Val
 use super::circuit_breaker::CallOutcome;
 use super::plugin::{GuestInstance, LoadedPlugin};
 use crate::PluginError;
+use crate::error::OWN_LIMIT_REACHED;
 use crate::imports::probe_prefix;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
 use crate::sandbox::probe_replay::{PrefixMismatch, ProbeReplay};
@@ -113,8 +114,7 @@ async fn acquire_permits<W: PluginWorld>(
     }
     let expires_at = arrived + timeout;
     let per_plugin = acquire_permit(per_plugin, expires_at).await;
-    let per_plugin =
-        per_plugin.ok_or_else(|| overloaded(plugin, "the plugin's limit of in-flight calls is reached"))?;
+    let per_plugin = per_plugin.ok_or_else(|| overloaded(plugin, OWN_LIMIT_REACHED))?;
     let global = acquire_permit(global, expires_at).await;
     let global =
         global.ok_or_else(|| overloaded(plugin, "the global limit of in-flight calls is reached"))?;

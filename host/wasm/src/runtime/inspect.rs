@@ -110,7 +110,7 @@ fn parse_interfaces(wasm: &[u8]) -> Result<ComponentInterfaces, String> {
 }
 
 /// Visits only the top-level sections, which takes microseconds. The compiler validates the rest.
-pub(super) fn for_each_section(
+fn for_each_section(
     wasm: &[u8],
     mut visit: impl FnMut(Payload<'_>) -> Result<(), String>,
 ) -> Result<(), String> {

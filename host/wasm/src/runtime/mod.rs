@@ -1,7 +1,6 @@
 //! Compiles, loads and calls plugins, and quarantines those that keep failing.
 
 pub(crate) mod call;
-pub(crate) mod carried_traces;
 pub(crate) mod circuit_breaker;
 pub(crate) mod code;
 pub(crate) mod code_cache;

@@ -28,6 +28,17 @@ impl TargetFault {
     /// All faults.
     pub const ALL: [Self; 5] = [Self::Refuses, Self::Unreachable, Self::TimesOut, Self::Closes, Self::Noise];
 
+    /// Returns its name in the API.
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::Refuses => "refuses",
+            Self::Unreachable => "unreachable",
+            Self::TimesOut => "times-out",
+            Self::Closes => "closes",
+            Self::Noise => "noise",
+        }
+    }
+
     /// Returns a phrase that completes "a target that".
     pub const fn description(self) -> &'static str {
         match self {

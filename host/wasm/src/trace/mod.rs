@@ -4,7 +4,6 @@
 //! remaining time. Given the same results, a call therefore behaves identically; otherwise the replay names
 //! the diverging step. `sdk/docs/testing.md` documents the format.
 
-mod effect;
 mod fault_injection;
 mod format;
 mod issued_tokens;

@@ -40,14 +40,14 @@ struct TapeState {
     diverged: Option<ReplayDivergence>,
     /// Whether a secret was written to the log or standard error.
     logged_secret: bool,
-    /// Whether the guest read a response from the target.
-    has_read: bool,
     /// Number of clock or random reads that the trace had no result for.
     synthesized: u64,
 }
 
 #[derive(Clone, PartialEq, Eq)]
 enum TapeMode {
+    /// The host executes the calls, and nothing is recorded.
+    Live,
     /// The host executes the calls.
     Record,
     /// Results come from the trace, and the calls must match it.
@@ -117,6 +117,10 @@ impl TraceTape {
         Self::new(TapeMode::Record, Vec::new(), SecretRedactor::new(secrets), seed)
     }
 
+    pub(crate) fn live() -> Self {
+        Self::new(TapeMode::Live, Vec::new(), SecretRedactor::withheld(false), 0)
+    }
+
     pub(crate) fn replay(steps: Vec<TraceStep>, withheld: bool, seed: u128) -> Self {
         Self::new(TapeMode::Replay, steps, SecretRedactor::withheld(withheld), seed)
     }
@@ -145,7 +149,6 @@ impl TraceTape {
             seed,
             diverged: None,
             logged_secret: false,
-            has_read: false,
             synthesized: 0,
         })))
     }
@@ -160,7 +163,6 @@ impl TraceTape {
         input: impl FnOnce(&InputEncoder<'_>) -> Value,
     ) -> wasmtime::Result<HostCallSource<T>> {
         let mut state = self.lock();
-        state.has_read |= matches!(call, "dial.read" | "udp.receive" | "fetch.send");
         let encoder = InputEncoder {
             secrets: &state.secrets,
             connections: &state.connections,
@@ -173,6 +175,7 @@ impl TraceTape {
             state.sent.push((index, withheld));
         }
         let replayed = match state.mode.clone() {
+            TapeMode::Live => return Ok(HostCallSource::Live(PendingTraceStep::unrecorded())),
             TapeMode::Record => return Ok(HostCallSource::Live(state.begin(call, input))),
             TapeMode::Script | TapeMode::Simulate(_) if call.starts_with("wasi.") => {
                 scripted_wasi_result(call).ok_or(RecordedTimeout)?
@@ -221,11 +224,6 @@ impl TraceTape {
     /// Returns the value of `wasi:random/insecure-seed`.
     pub(crate) fn seed(&self) -> u128 {
         self.lock().seed
-    }
-
-    /// Returns whether the guest read a response from the target.
-    pub(crate) fn has_read(&self) -> bool {
-        self.lock().has_read
     }
 
     /// Returns the steps and the first divergence. With `check_unused`, steps that were never reached count

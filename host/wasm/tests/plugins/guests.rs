@@ -111,17 +111,13 @@ guests! {
         }
     }
     mutant {
-        async fn carries_a_trace_that_another_version_does_not_match(stage) {
+        async fn is_replayed_without_being_counted(stage) {
+            stage.load("mutant:mutant", manifest()).await.unwrap();
+            let version = stage.host.active(muster_wasm::PluginKind::HealthCheck, "guest").unwrap();
             let mut probe = call(stage.silent, "");
-            std::sync::Arc::make_mut(&mut probe.target).metadata = vec![("mutate".into(), "other-fact".into())];
-            stage.load("mutant", manifest()).await.unwrap();
-            let trace = stage.host.record("guest", muster_wasm::LiveCall::Check(probe), false).await.unwrap().trace;
-            let mut wasm = component("mutant:mutant").await.to_vec();
-            muster_wasm::append_trace(&mut wasm, "primary", &trace);
-            assert_eq!(muster_wasm::carried_traces(&wasm).unwrap(), [("primary".to_owned(), trace.clone())]);
-            let version = stage.host.prepare(wasm.into(), manifest()).await.unwrap();
-            assert!(trace.has_same_effect(&trace.end));
-            assert!(!trace.has_same_effect(&version.replay(&trace).await.unwrap()));
+            std::sync::Arc::make_mut(&mut probe.target).metadata = vec![("mutate".into(), "trap".into())];
+            let (result, _) = version.check_recorded(probe, None, 0).await.unwrap();
+            assert_eq!((result.unwrap_err().code(), version.info().counters.calls), ("plugin.trap", 0));
         }
     }
     redis_like {
@@ -130,51 +126,26 @@ guests! {
                 let mut manifest = manifest();
                 manifest.plugin.name = "redis-a".into();
                 stage.load(&format!("redis_like:a{variant}"), manifest).await.unwrap();
-                stage.host.health_check("redis-a").unwrap()
+                stage.host.active(muster_wasm::PluginKind::HealthCheck, "redis-a").unwrap()
             };
-            let (outcome, probe) = version("fixed").await.record(call(closed().await, "")).await.unwrap();
-            assert_eq!(outcome, Outcome::Failed);
+            let refused = call(closed().await, "");
+            let (verdict, responses) = version("fixed").await.check_recorded(refused, None, 0).await.unwrap();
+            assert_eq!(verdict.unwrap().outcome, Outcome::Failed);
             // The silent target is never contacted.
-            let verdict = version("refusal-unknown").await.replay(call(stage.silent, ""), &probe, 0).await;
-            assert_eq!(verdict.unwrap().unwrap().outcome, Outcome::Inconclusive);
+            let other = version("refusal-unknown").await;
+            let (verdict, _) = other.check_recorded(call(stage.silent, ""), Some(&responses), 0).await.unwrap();
+            assert_eq!(verdict.unwrap().outcome, Outcome::Inconclusive);
         }
     }
     subtly_wrong {
-        async fn is_caught_by_fault_injection(stage) {
-            let greets = |mut stream| async move {
-                let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, b"well").await;
-            };
-            let healthy = serve(greets).await;
-            for (variant, expected_prefix) in [
-                ("honest", "Ok(())"),
-                ("always", "Err(FalsePass(Refuses))"),
-                ("refused", "Err(FalsePass(Refuses))"),
-                ("garbage", "Err(FalsePass(Noise))"),
-                ("last", "Err(FalsePass(Refuses))"),
-                ("tenth", "Err(FalsePass("),
-                ("sleeps", "Err(Crashed { fault: Refuses"),
-            ] {
-                let check = stage.check(&format!("subtly_wrong:{variant}")).await;
-                let probe = if variant == "sleeps" { short_call(healthy, "") } else { call(healthy, "") };
-                let actual = format!("{:?}", check.test_synthetic_faults(probe).await);
-                assert!(actual.starts_with(expected_prefix), "{variant}: {actual}");
+        async fn meets_simulated_failures(stage) {
+            let noise = muster_wasm::Recording::simulated(muster_wasm::TargetFault::Noise);
+            for (variant, expected) in [("honest", Outcome::Failed), ("garbage", Outcome::Passed)] {
+                stage.load(&format!("subtly_wrong:{variant}"), manifest()).await.unwrap();
+                let version = stage.host.active(muster_wasm::PluginKind::HealthCheck, "guest").unwrap();
+                let (verdict, _) = version.check_recorded(call(stage.silent, ""), Some(&noise), 0).await.unwrap();
+                assert_eq!(verdict.unwrap().outcome, expected, "{variant}");
             }
-        }
-        async fn is_tested_against_a_refused_port_with_wasi_sockets(stage) {
-            for (variant, expected) in
-                [("honest", "Ok(())"), ("always", "Err(FalsePass(Refuses))"), ("refused", "Err(FalsePass(Refuses))")]
-            {
-                let guest = format!("subtly_wrong:{variant}");
-                let check = stage.check_with(&guest, |manifest| manifest.grants.wasi_sockets = true).await;
-                let actual = check.test_synthetic_faults(call(stage.silent, "")).await;
-                assert_eq!(format!("{actual:?}"), expected, "{variant}");
-            }
-        }
-        async fn connect_only_check_passes_fault_injection(stage) {
-            let good = stage.host.health_check("good").unwrap();
-            let started = Instant::now();
-            assert_eq!(good.test_synthetic_faults(call(stage.silent, "")).await, Ok(()));
-            assert!(started.elapsed() < DEADLINE, "{:?}", started.elapsed());
         }
     }
     connects {

@@ -38,7 +38,6 @@ pub async fn exchanges_and_replays_datagrams(fixture: &HostFixture, component: b
     assert_eq!(probe(silent.local_addr().unwrap(), "impatient").await.message, "timed out");
     let steps = assert_replays(fixture, LiveCall::Check(call(server, ""))).await;
     assert_eq!(steps, ["udp.open", "udp.send", "udp.receive"]);
-    check.test_synthetic_faults(call(server, "")).await.unwrap();
 }
 
 pub async fn limits_apply(fixture: &HostFixture) {

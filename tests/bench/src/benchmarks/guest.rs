@@ -30,8 +30,6 @@ unsigned = "warn"
 shadow-share = 0.2
 shadow-runs = 50
 shadow-time = "0s"
-canary-runs = 20
-canary-time = "0s"
 patience = "2s"
 probation = "100ms"
 slack = "60s"
@@ -138,7 +136,7 @@ pub(super) fn name(service: usize) -> String {
 
 /// Returns the query that identifies an instance.
 ///
-/// Instances are spread over the addresses of the check target, because a canary selects a share of the addresses.
+/// Instances are spread over the addresses of the check target.
 pub(super) fn instance(service: usize, index: usize) -> String {
     format!("serviceName={}&ip={}&port={}", name(service), address(index % usize::from(ADDRESSES)), index + 1)
 }

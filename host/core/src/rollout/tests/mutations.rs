@@ -88,8 +88,8 @@ fn roll_out(
             Some(step @ (RolloutStep::RollBack(_) | RolloutStep::Enter(Paused | Active))) => {
                 return (step, evidence.differences().to_vec());
             }
-            Some(_) => evidence.begin_stage(),
-            None => {}
+            Some(RolloutStep::Enter(Probation)) => evidence.begin_probation(),
+            _ => {}
         }
         let (stage, missing) = (rollout.stage(), rollout.missing_runs(Millis(now), &stats, decisions));
         let mut compare = |evidence: &mut Evidence, nth: u16| {
@@ -132,8 +132,7 @@ fn no_mutation_that_clients_would_see_goes_live() {
     let mut stopped = 0;
     for (mutation, is_visible) in Mutation::all() {
         for only in [None, Some(73)] {
-            for onset in [&[Shadow, Canary, Ready, Probation][..], &[Canary, Ready, Probation], &[Probation]]
-            {
+            for onset in [&[Shadow, Ready, Probation][..], &[Probation]] {
                 let (end, differences) = roll_out(TARGETS, |stage, nth, is_candidate| {
                     let is_mutated =
                         is_candidate && onset.contains(&stage) && only.is_none_or(|only| only == nth);
@@ -152,7 +151,7 @@ fn no_mutation_that_clients_would_see_goes_live() {
             }
         }
     }
-    assert_eq!(stopped, 78);
+    assert_eq!(stopped, 52);
 }
 
 #[test]
@@ -251,4 +250,19 @@ fn tolerated_share_of_faults_stops_nothing() {
         );
         assert_eq!(evidence.stats().fails, expected, "one of at least ten is tolerated");
     }
+}
+
+#[test]
+fn fact_that_keeps_changing_is_no_difference_and_hides_no_failure() {
+    let call = |effect| ObservedCall { effect, start_us: 0, elapsed_us: 0 };
+    let uptime = |details| call(CallEffect::Result { main: 0, details });
+    let mut evidence = Evidence::new(RolloutLimits::default(), []);
+    for nth in 0..200 {
+        evidence.record(nth % 4, uptime(2 * nth), Some(uptime(2 * nth + 1)), || None);
+    }
+    assert_eq!((evidence.stats().disagreed, evidence.stats().differs), (0, Certainty::No));
+    for target in 0..10 {
+        evidence.record(target, call(CallEffect::Failure(CallFailure::Fault)), Some(uptime(0)), || None);
+    }
+    assert_eq!(evidence.stats().fails, Certainty::Proven);
 }

@@ -1,8 +1,8 @@
 //! Columnar view of an instance list for filters. Columns are built on first use and cached with the
 //! snapshot.
 
+use super::candidates::{Candidate, CandidateColumn, Candidates};
 use muster_core::{Instance, ServiceKey};
-use muster_wasm::{Candidate, CandidateColumn, Candidates};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 const MAX_CACHED_COLUMNS: usize = 16;
 
 /// The instances of one list, with their cached columns.
-pub(super) struct SnapshotCandidates {
+pub struct SnapshotCandidates {
     service: ServiceKey,
     instances: Vec<Arc<Instance>>,
     metadata: Mutex<HashMap<String, Arc<CandidateColumn>>>,
@@ -24,7 +24,8 @@ pub(super) struct SnapshotCandidates {
 }
 
 impl SnapshotCandidates {
-    pub(super) fn new(service: ServiceKey, instances: Vec<Arc<Instance>>) -> Self {
+    /// Creates the view of a list.
+    pub fn new(service: ServiceKey, instances: Vec<Arc<Instance>>) -> Self {
         Self {
             service,
             instances,
@@ -37,7 +38,8 @@ impl SnapshotCandidates {
         }
     }
 
-    pub(super) fn instances(&self) -> &[Arc<Instance>] {
+    /// Returns the list.
+    pub fn instances(&self) -> &[Arc<Instance>] {
         &self.instances
     }
 

@@ -1,0 +1,202 @@
+//! The real calls of a plugin that a node keeps: one for each kind of result. A candidate is compared on them, so that
+//! it meets real failures and refusals even while there are none.
+
+mod kinds;
+
+use crate::call_input::CallInput;
+use muster_core::plugin::{Outcome, Settings};
+use muster_core::rollout::fingerprint;
+use muster_wasm::PluginError;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use std::hash::Hash;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Maximum number of calls per plugin.
+const MAX_CALLS: usize = 64;
+/// Maximum number of calls with the same outcome and code.
+const MAX_VARIANTS: usize = 16;
+/// Maximum size of an input, as JSON.
+const MAX_INPUT_BYTES: usize = 256 << 10;
+/// Age from which a call may be replaced by one of a new kind. Limits the rate of recording.
+const MIN_AGE: Duration = Duration::from_secs(600);
+/// Delay before a call that was claimed but not kept can be claimed again. It doubles up to [`MIN_AGE`].
+const FIRST_RETRY: Duration = Duration::from_secs(2);
+
+/// A kind of result that has no call yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallClaim {
+    pub(crate) outcome: Outcome,
+    pub(crate) code: String,
+    /// Hash of what else tells calls apart.
+    variant: u64,
+}
+
+/// One real call.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct KeptCall {
+    pub(crate) kind: CallClaim,
+    /// With secrets unresolved. Hooks and lookups get their current ones, and a validator's are in its input.
+    pub(crate) settings: Settings,
+    pub(crate) input: CallInput,
+    /// Whether it may hold a secret, and so stays in memory.
+    #[serde(skip)]
+    is_confidential: bool,
+}
+
+#[derive(Debug)]
+struct Slot {
+    kind: CallClaim,
+    revision: usize,
+    claimed_at: Instant,
+    /// `Some` until the call is kept.
+    retry_after: Option<Duration>,
+    call: Option<Arc<KeptCall>>,
+}
+
+/// The calls of one plugin.
+#[derive(Debug, Default)]
+pub struct CallLog {
+    slots: Mutex<Vec<Slot>>,
+    is_unsaved: AtomicBool,
+}
+
+impl CallLog {
+    /// Returns a claim if this kind of result has no call yet, or one of another `revision`. Of the errors, only a fault
+    /// that the plugin reports is a result.
+    fn claim(
+        &self,
+        result: Result<(Outcome, &str), &PluginError>,
+        variant: &impl Hash,
+        revision: usize,
+    ) -> Option<CallClaim> {
+        let ((outcome, code), variant) = match result {
+            Ok(kind) => (kind, fingerprint(variant)),
+            Err(error @ PluginError::Fault { message, .. }) => {
+                ((Outcome::Inconclusive, error.code()), fingerprint(&(variant, without_digits(message))))
+            }
+            Err(_) => return None,
+        };
+        let (mut slots, now) = (self.slots.lock(), Instant::now());
+        let is_same =
+            |kind: &CallClaim| (kind.variant, kind.outcome, &*kind.code) == (variant, outcome, code);
+        if let Some(slot) = slots.iter_mut().find(|slot| is_same(&slot.kind)) {
+            let retry_after = match slot.retry_after {
+                _ if slot.revision != revision => FIRST_RETRY,
+                Some(delay) if now >= slot.claimed_at + delay => (delay * 2).min(MIN_AGE),
+                _ => return None,
+            };
+            (slot.revision, slot.claimed_at, slot.retry_after) = (revision, now, Some(retry_after));
+            return Some(slot.kind.clone());
+        }
+        let kind = CallClaim { outcome, code: code.to_owned(), variant };
+        let variants = |of: &CallClaim| slots.iter().filter(|slot| slot.kind.has_class_of(of)).count();
+        let (own_variants, is_full) = (variants(&kind), slots.len() >= MAX_CALLS);
+        if own_variants >= MAX_VARIANTS || is_full {
+            // Replace the oldest call of the class with the most, so that rare failures stay.
+            let replaceable = slots.iter().enumerate().filter(|(_, slot)| {
+                let is_spare = own_variants == 0 && variants(&slot.kind) > 1;
+                let is_old = now >= slot.claimed_at + MIN_AGE;
+                is_spare || (is_old && (own_variants < MAX_VARIANTS || slot.kind.has_class_of(&kind)))
+            });
+            let (at, _) =
+                replaceable.max_by_key(|(_, slot)| (variants(&slot.kind), now - slot.claimed_at))?;
+            slots.remove(at);
+        }
+        let retry_after = Some(FIRST_RETRY);
+        slots.push(Slot { kind: kind.clone(), revision, claimed_at: now, retry_after, call: None });
+        Some(kind)
+    }
+
+    /// Keeps the call for a claim, unless it is too large.
+    fn keep(&self, kind: CallClaim, settings: Settings, input: CallInput, is_confidential: bool) {
+        let fits = serde_json::to_vec(&input).is_ok_and(|json| json.len() <= MAX_INPUT_BYTES);
+        if let Some(slot) = self.slots.lock().iter_mut().find(|slot| fits && slot.kind == kind) {
+            slot.retry_after = None;
+            slot.call = Some(Arc::new(KeptCall { kind, settings, input, is_confidential }));
+            self.is_unsaved.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Returns all calls, successes first.
+    pub(crate) fn all(&self) -> Vec<Arc<KeptCall>> {
+        let mut all: Vec<_> = self.slots.lock().iter().filter_map(|slot| slot.call.clone()).collect();
+        all.sort_by_key(|call| call.kind.outcome);
+        all
+    }
+
+    /// Returns the calls that may be written to disk.
+    pub(crate) fn storable(&self) -> Vec<Arc<KeptCall>> {
+        self.all().into_iter().filter(|call| !call.is_confidential).collect()
+    }
+
+    /// Replaces the calls with those that an earlier process stored.
+    pub(crate) fn restore(&self, calls: Vec<Arc<KeptCall>>) {
+        let slot = |call: Arc<KeptCall>| Slot {
+            kind: call.kind.clone(),
+            revision: 0,
+            claimed_at: Instant::now(),
+            retry_after: None,
+            call: Some(call),
+        };
+        *self.slots.lock() = calls.into_iter().take(MAX_CALLS).map(slot).collect();
+    }
+
+    /// Forgets the calls that `is_stale`. Returns whether the calls have changed since the last time.
+    pub(crate) fn sweep(&self, is_stale: impl Fn(&CallInput) -> bool) -> bool {
+        let stale: Vec<_> = self.all().into_iter().filter(|call| is_stale(&call.input)).collect();
+        self.slots.lock().retain(|slot| stale.iter().all(|call| call.kind != slot.kind));
+        self.is_unsaved.swap(false, Ordering::Relaxed) || !stale.is_empty()
+    }
+}
+
+impl CallClaim {
+    fn has_class_of(&self, other: &Self) -> bool {
+        (self.outcome, &self.code) == (other.outcome, &other.code)
+    }
+}
+
+/// Numbers in a text change by themselves.
+fn without_digits(text: &str) -> String {
+    text.replace(|c: char| c.is_ascii_digit(), "")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use muster_wasm::SimulatedReceiver;
+
+    /// Returns whether a failure is kept.
+    fn see(log: &CallLog, code: usize, variant: usize, revision: usize) -> bool {
+        let claim = log.claim(Ok((Outcome::Failed, &code.to_string())), &variant, revision);
+        let (name, receiver) = (String::new(), SimulatedReceiver::Down);
+        let input = CallInput::Hook { name, events: Arc::default(), receiver };
+        claim.map(|claim| log.keep(claim, Settings::new(), input, variant == 7)).is_some()
+    }
+
+    #[test]
+    fn each_kind_of_result_is_kept_once_per_revision_and_stored_unless_it_is_confidential() {
+        let log = CallLog::default();
+        let seen = [(0, 0), (0, 0), (7, 0), (7, 1), (7, 1)]
+            .map(|(variant, revision)| see(&log, 0, variant, revision));
+        assert_eq!(seen, [true, false, true, true, false]);
+        let restarted = CallLog::default();
+        restarted.restore(serde_json::from_value(serde_json::json!(log.storable())).unwrap());
+        assert_eq!([see(&restarted, 0, 0, 0), see(&restarted, 0, 7, 0)], [false, true]);
+    }
+
+    #[test]
+    fn calls_are_bounded() {
+        let log = CallLog::default();
+        assert_eq!((0..100).filter(|nth| see(&log, 0, *nth, 0)).count(), MAX_VARIANTS);
+        assert_eq!(
+            (1..1_000).filter(|nth| see(&log, *nth, 0, 0)).count(),
+            MAX_CALLS - 1,
+            "codes replace variants"
+        );
+        assert_eq!(log.all().len(), MAX_CALLS);
+    }
+}

@@ -1,0 +1,190 @@
+//! Records the responses that one version of a plugin gets, so that another can be given the same.
+//!
+//! None of these calls is counted or leads to a quarantine. Round 0 runs in a new instance, so equal versions give equal
+//! results. Later rounds share an instance, as live calls do, and vary the guest's random bytes.
+
+use crate::error::PluginError;
+use crate::input::candidates::SubscriberReads;
+use crate::input::requests::{CheckCall, FilterCall, LookupCall};
+use crate::kinds::simulated_receiver::SimulatedReceiver;
+use crate::kinds::{health_check, member_lookup, push_filter};
+use crate::runtime::call::CallFailure;
+use crate::trace::json::{TraceBytes, TraceValue};
+use crate::trace::{TargetFault, TraceStep, TraceTape};
+use crate::version::{AnyPlugin, PluginVersion};
+use futures_util::future::BoxFuture;
+use muster_core::plugin::{LookupResponse, Selection, Settings, Verdict};
+use rand::rngs::StdRng;
+use rand::{RngCore, SeedableRng};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+/// The result of a call, and the responses that it got. `None` if a recording does not answer the version's requests,
+/// or an endpoint timed out.
+pub type RecordedCall<T> = Option<(Result<T, PluginError>, Recording)>;
+
+/// The responses of a target or a source during one call.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Recording {
+    steps: Vec<TraceStep>,
+    /// Whether the call had a secret, so that nothing that it sent is kept.
+    withheld: bool,
+    /// Whether the responses are valid only for the same requests.
+    exact: bool,
+}
+
+impl Recording {
+    /// Simulates a target that has `fault` from the start.
+    pub fn simulated(fault: TargetFault) -> Self {
+        let mut rng = StdRng::seed_from_u64(1);
+        Self { steps: fault.synthetic_steps(|bytes| rng.fill_bytes(bytes)), withheld: false, exact: false }
+    }
+
+    /// Returns whether it may hold a credential: one that was issued for a secret, or read from a file for a request.
+    pub fn is_confidential(&self) -> bool {
+        let has = |call: &str| self.steps.iter().any(|step| step.call == call);
+        self.withheld || (has("files.read") && has("fetch.send"))
+    }
+
+    /// Keeps only the responses, which any request then gets in their order. That suits a failure, which is one
+    /// whatever is asked.
+    #[must_use]
+    pub fn into_lenient(mut self) -> Self {
+        self.steps.retain(|step| match step.call.as_str() {
+            "dial.write" => step.output.as_ref().is_none_or(|output| output.get("ok").is_none()),
+            call => !call.starts_with("wasi.") && !call.starts_with("host."),
+        });
+        Self { exact: false, ..self }
+    }
+
+    /// Returns this recording with `fault` injected, or `None` if that changes nothing.
+    pub fn with_fault(&self, fault: TargetFault) -> Option<Self> {
+        let (mut faulty, mut rng) = (self.clone(), StdRng::seed_from_u64(1));
+        fault.inject(&mut faulty.steps, |bytes| rng.fill_bytes(bytes));
+        fault.affects(&faulty.steps).then(|| faulty.into_lenient())
+    }
+
+    /// Returns this recording with an empty response of `status` to every HTTP request, or `None` if it has none.
+    pub fn with_status(&self, status: u16) -> Option<Self> {
+        let mut changed = self.clone().into_lenient();
+        let requests = changed.steps.iter_mut().filter(|step| step.call == "fetch.send");
+        requests.for_each(|step| step.output = Some(SimulatedReceiver::Responds(status).response()));
+        changed.steps.iter().any(|step| step.call == "fetch.send").then_some(changed)
+    }
+
+    /// Returns this recording with each read in two parts, as TCP may deliver it, or `None` if it has none.
+    pub fn split(&self) -> Option<Self> {
+        let split = |step: &TraceStep| {
+            let read = step.output.as_ref().filter(|_| step.call == "dial.read")?;
+            let TraceBytes(bytes) = TraceBytes::read(read.get("ok")?).filter(|bytes| bytes.0.len() > 1)?;
+            let parts = bytes.chunks(bytes.len().div_ceil(2)).map(|part| TraceBytes(part.to_vec()).write());
+            Some(parts.map(|part| TraceStep { output: Some(json!({"ok": part})), ..step.clone() }).collect())
+        };
+        let steps = self.steps.iter().flat_map(|step| split(step).unwrap_or_else(|| vec![step.clone()]));
+        Some(Self { steps: steps.collect(), ..*self }).filter(|split| split.steps.len() > self.steps.len())
+    }
+
+    /// Returns this recording with the last digit of every text changed, such as a port in a list of members.
+    #[must_use]
+    pub fn altered(&self) -> Self {
+        fn alter(value: &mut Value) {
+            match value {
+                Value::String(text) => {
+                    if let Some(at) = text.rfind(|c: char| c.is_ascii_digit()) {
+                        text.replace_range(at..=at, if &text[at..=at] == "1" { "2" } else { "1" });
+                    }
+                }
+                Value::Array(items) => items.iter_mut().for_each(alter),
+                Value::Object(fields) => fields.values_mut().for_each(alter),
+                _ => {}
+            }
+        }
+        let mut altered = self.clone().into_lenient();
+        altered.steps.iter_mut().filter_map(|step| step.output.as_mut()).for_each(alter);
+        altered
+    }
+}
+
+impl PluginVersion {
+    /// Runs a check against `responses`. Without any, it probes the target on a new connection.
+    pub fn check_recorded<'a>(
+        &'a self,
+        call: CheckCall,
+        responses: Option<&'a Recording>,
+        round: u32,
+    ) -> BoxFuture<'a, RecordedCall<Verdict>> {
+        Box::pin(async move {
+            let AnyPlugin::Check(plugin) = self.plugin.clone() else { return None };
+            let (settings, deadline) = (call.settings.clone(), call.deadline);
+            let run = move |tape, reuse| async move {
+                match health_check::call_with_tape(&plugin, call, tape, reuse).await.result {
+                    Err(CallFailure::IoTimedOut) => Ok(health_check::timeout_verdict(deadline)),
+                    result => result,
+                }
+            };
+            self.run_recorded(&settings, responses, round, run).await
+        })
+    }
+
+    /// Runs a lookup against `responses`. Without any, it asks the source.
+    pub fn find_recorded<'a>(
+        &'a self,
+        call: LookupCall,
+        responses: Option<&'a Recording>,
+        round: u32,
+    ) -> BoxFuture<'a, RecordedCall<LookupResponse>> {
+        Box::pin(async move {
+            let AnyPlugin::Lookup(plugin) = self.plugin.clone() else { return None };
+            let settings = call.settings.clone();
+            let run = move |tape, reuse| async move {
+                member_lookup::call_with_tape(&plugin, call, tape, reuse).await.result
+            };
+            self.run_recorded(&settings, responses, round, run).await
+        })
+    }
+
+    /// Runs a filter, whose call holds all that it reads.
+    ///
+    /// # Errors
+    /// Returns [`PluginError`] if the call failed, or this is not a filter.
+    pub fn select_uncounted(
+        &self,
+        call: FilterCall,
+        round: u32,
+    ) -> BoxFuture<'_, Result<(Selection, SubscriberReads), PluginError>> {
+        Box::pin(async move {
+            let AnyPlugin::Filter(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            self.run(async move {
+                let report = push_filter::call_with_tape(&plugin, call, TraceTape::live(), round > 0).await;
+                push_filter::result_of(&plugin, report)
+            })
+            .await
+        })
+    }
+
+    async fn run_recorded<T: Send + 'static, F: Future<Output = Result<T, CallFailure>> + Send + 'static>(
+        &self,
+        settings: &Settings,
+        responses: Option<&Recording>,
+        round: u32,
+        run: impl FnOnce(TraceTape, bool) -> F,
+    ) -> RecordedCall<T> {
+        let descriptor = self.descriptor();
+        let secrets: Vec<String> =
+            descriptor.secrets().filter_map(|key| settings.get(key)).cloned().collect();
+        let withheld = secrets.iter().any(|secret| !secret.is_empty());
+        let tape = match responses.cloned() {
+            None => TraceTape::record(secrets, 0),
+            Some(Recording { steps, withheld, exact: true }) => TraceTape::replay(steps, withheld, 0),
+            Some(Recording { steps, withheld, .. }) => TraceTape::lenient(steps, withheld, round.into()),
+        };
+        let result = self.host.run(&descriptor.name, run(tape.clone(), round > 0)).await.ok()?;
+        let (steps, None) = tape.finish(false) else { return None };
+        let result = match result {
+            Ok(output) => Ok(output),
+            Err(CallFailure::Plugin(error)) => Err(error),
+            Err(CallFailure::IoTimedOut | CallFailure::EndpointTimedOut) => return None,
+        };
+        Some((result, Recording { steps, withheld, exact: true }))
+    }
+}
