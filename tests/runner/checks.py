@@ -68,7 +68,8 @@ def cargo_deny(*checks: str) -> None:
     plugins = [path.parent.name for path in sorted(ROOT.glob("plugins/*/plugin.toml"))]
     others = {package["name"] for package in packages()} - {f"muster-{plugin}" for plugin in plugins}
     node = ["--manifest-path=host/cli/Cargo.toml", "--target=x86_64-unknown-linux-gnu"]
-    run("cargo-deny", "--locked", *node, "check", "--config", LINT / "deny.toml", *checks)
+    only_in_plugins = "--allow=license-exception-not-encountered"
+    run("cargo-deny", "--locked", *node, "check", "--config", LINT / "deny.toml", only_in_plugins, *checks)
     bundled = ["--workspace", "--target=wasm32-wasip2", *(f"--exclude={name}" for name in sorted(others - {"muster-sdk"}))]
     run("cargo-deny", "--locked", *bundled, "check", "--config", LINT / "deny.toml", *PLUGIN_EXCEPTIONS, *checks)
 
