@@ -70,7 +70,7 @@ test('the check form sets the timing, and keeps a check that another user saved'
 
   await page.getByRole('button', { name: 'English' }).click();
   await expect(page.getByLabel('请求路径（path）')).toHaveValue('/newer');
-  for (const type of ['DNS', 'GRPC', 'HTTP', 'MYSQL', 'POSTGRES', 'REDIS', 'TCP']) {
+  for (const type of ['DNS', 'GRPC', 'HTTP', 'MYSQL', 'POSTGRES', 'REDIS', 'SCRIPT', 'TCP']) {
     await page.getByLabel('检查类型').selectOption(type);
     await expect(page.locator('form [lang=en]')).toHaveCount(0);
   }

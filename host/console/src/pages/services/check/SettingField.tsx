@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 import { label, language } from '../../../lib/i18n';
 import { Field } from '../../../ui/Field';
 import { Summary } from '../../../ui/Summary';
+import { useLazy } from '../../configs/useLazy';
 import type { Setting } from './checkTypes';
 import { SETTINGS } from './chinese';
 import { t } from './text';
@@ -21,6 +22,19 @@ function inWords(key: string): string {
   return words.join(' ').replace(/^./, (first) => first.toUpperCase());
 }
 
+const loadEditor = (): Promise<typeof import('./ScriptEditor')> => import('./ScriptEditor');
+
+function ScriptField({ label, hint, ...state }: Omit<Props, 'setting'> & { label: string; hint: string }): JSX.Element {
+  const module = useLazy(loadEditor);
+  return (
+    <fieldset class="field script">
+      <legend>{label}</legend>
+      {module && <module.ScriptEditor {...state} />}
+      <small class="muted">{hint}</small>
+    </fieldset>
+  );
+}
+
 /** The control for one setting of a plugin. An empty value stands for the default. */
 export function SettingField({ setting: { key, kind, required, summary, ...setting }, ...state }: Props): JSX.Element {
   const [name, hint] = (language === 'zh' && Object.hasOwn(SETTINGS, summary) && SETTINGS[summary]) || [
@@ -35,6 +49,7 @@ export function SettingField({ setting: { key, kind, required, summary, ...setti
     hint: hint && <Summary text={hint} />,
     placeholder: setting.default ?? '',
   };
+  if (key === 'script' && kind === 'text') return <ScriptField {...state} label={shared.label} hint={t.scriptHint} />;
   const options =
     kind === 'boolean' ? ['true', 'false'] : typeof kind === 'object' && 'choice' in kind ? kind.choice : undefined;
   if (options) {

@@ -9,15 +9,20 @@ import { address } from '../../../lib/format';
 import { Button } from '../../../ui/Button';
 import { Card } from '../../../ui/Card';
 import { ErrorNotice } from '../../../ui/ErrorState';
-import { Field } from '../../../ui/Field';
 import { Notice } from '../../../ui/Notice';
 import { Properties } from '../../../ui/Properties';
 import { Status, Tags } from '../../../ui/Status';
-import { common } from '../../../ui/text';
-import { type Instance, instanceKey } from '../service';
+import type { Instance } from '../service';
 import { t } from './text';
 
 const ROUTE = '/v3/admin/muster/services/test-check';
+/** As in `muster service check --dry-run`. */
+const MAX_INSTANCES = 100;
+const CONCURRENCY = 4;
+/** Maximum number of unchanged verdicts that are listed after the changed ones. */
+const MAX_UNCHANGED = 3;
+
+type Test = Schemas['CheckTest'] & { address: string };
 
 interface Props {
   check: Omit<Input<typeof ROUTE, 'post'>, 'ip' | 'port'>;
@@ -26,8 +31,19 @@ interface Props {
   onErrors: (errors: Schemas['CheckTest']['errors']) => void;
 }
 
-function Result({ result, errors }: Schemas['CheckTest']): JSX.Element {
-  if (!result) {
+function Verdict({ outcome, code, message, facts, durationMillis }: Schemas['CheckTestResult']): JSX.Element {
+  return (
+    <div>
+      <Status tone={outcomeTone(outcome)}>{outcomes[outcome]}</Status> {code && <code>{code}</code>} {message}{' '}
+      <span class="muted">{durationMillis} ms</span>
+      <Tags values={facts} />
+    </div>
+  );
+}
+
+function Results({ tests, total }: { tests: Test[]; total: number }): JSX.Element {
+  const errors = tests.find(({ result }) => !result)?.errors;
+  if (errors) {
     return (
       <Notice tone="bad">
         {t.invalid}
@@ -40,56 +56,62 @@ function Result({ result, errors }: Schemas['CheckTest']): JSX.Element {
       </Notice>
     );
   }
+  const changed = tests.filter(({ changes }) => changes !== false);
+  const unchanged = tests.filter(({ changes }) => changes === false).slice(0, MAX_UNCHANGED);
   return (
-    <div role="status">
-      <Properties
-        items={[
-          [
-            t.result,
-            <Status key="outcome" tone={outcomeTone(result.outcome)}>
-              {outcomes[result.outcome]}
-            </Status>,
-          ],
-          !!result.code && [t.code, <code key="code">{result.code}</code>],
-          !!result.message && [t.message, result.message],
-          [t.duration, `${result.durationMillis} ms`],
-          [common.member, result.member],
-        ]}
-      />
-      <Tags values={result.facts} />
+    <div role="status" class="stack check-results">
+      <p>
+        {tests.some(({ changes }) => changes == null) ? t.notCompared : t.changes(changed.length, tests.length)}{' '}
+        {total > tests.length && t.notProbed(total - tests.length)}
+      </p>
+      {[...changed, ...unchanged].map(({ address, changes, current, result }) => (
+        <div key={address}>
+          <code>{address}</code>
+          <Properties
+            items={[
+              !!changes && [t.now, current ? <Verdict key="now" {...current} /> : t.unchecked],
+              !!result && [changes === false ? t.same : t.wouldBe, <Verdict key="new" {...result} />],
+            ]}
+          />
+        </div>
+      ))}
     </div>
   );
 }
 
 export function TestCheck({ check, instances, missing, onErrors }: Props): JSX.Element {
-  const [chosen, choose] = useState('');
-  const [test, setTest] = useState<Schemas['CheckTest']>();
+  const [tests, setTests] = useState<Test[]>();
   const action = useAction();
-  const instance = instances.find((one) => instanceKey(one) === chosen) ?? instances[0];
-  if (!instance)
+  if (instances.length === 0)
     return (
       <Card title={t.test}>
         <p class="muted">{t.noInstance}</p>
       </Card>
     );
+  const probe = async ({ ip, port }: Instance): Promise<Test> => ({
+    ...(await call('post', ROUTE, { ...check, ip, port, compare: true })),
+    address: address(ip, port),
+  });
   const run = async (): Promise<void> => {
-    setTest(undefined);
-    const outcome = await call('post', ROUTE, { ...check, ip: instance.ip, port: instance.port });
-    setTest(outcome);
-    onErrors(outcome.errors);
+    setTests(undefined);
+    const waiting = instances.slice(0, MAX_INSTANCES);
+    const done: Test[] = [];
+    while (waiting.length > 0 && done.every(({ result }) => result)) {
+      done.push(...(await Promise.all(waiting.splice(0, CONCURRENCY).map(probe))));
+    }
+    setTests(done);
+    onErrors(done[0]?.errors ?? []);
   };
-  const choices = instances.map((one) => ({ id: instanceKey(one), label: address(one.ip, one.port) }));
   return (
     <Card title={t.test}>
       <p class="secondary">{t.testText}</p>
-      <Field label={t.instance} name="instance" value={instanceKey(instance)} onInput={choose} choices={choices} />
       <div class="row">
         <Button icon={Play} missing={missing} disabled={action.isPending} onClick={() => void action.run(run)}>
           {t.test}
         </Button>
       </div>
       <ErrorNotice error={action.error} />
-      {test && <Result {...test} />}
+      {tests && <Results tests={tests} total={instances.length} />}
     </Card>
   );
 }

@@ -8,11 +8,14 @@ export const SUMMARIES: Record<string, string> = {
   'the server accepts writes, or the statement succeeds': '服务器可写，或语句执行成功',
   'the server answers a query': '服务器能响应查询',
   'the server has its data and serves commands': '服务器已加载数据并能执行命令',
+  'a script passes': '脚本判定通过',
   'the port accepts a connection': '端口可以连接',
 };
 
 /** A label and a hint, by the setting's English summary. */
 export const SETTINGS: Record<string, [label: string, hint?: string]> = {
+  'Rhai script that returns the verdict': ['脚本'],
+  'secret that the script sends with `secret()`': ['密钥', '脚本通过 `secret()` 发送'],
   'name to query': ['查询的域名'],
   'record type to query': ['记录类型'],
   'address, name or text that one of the records must have': ['预期记录', '某条记录必须具有的地址、域名或文本'],
