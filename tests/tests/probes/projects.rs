@@ -211,7 +211,7 @@ fn http_target(body: &str) -> HttpTarget {
 fn go_uses_net_http_and_explains_net_dial() {
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let source = r#"package export_muster_plugin_checker
-import ("fmt"; "io"; "net"; "net/http")
+import ("fmt"; "io"; "net"; "net/http"; . "wit_component/muster_plugin_checker")
 func get(target Target, send string) string {
     address := fmt.Sprint(target.Address, ":", target.Port)
     if send == "dial" { net.Dial("tcp", address) }
