@@ -95,9 +95,15 @@ impl AccessControl {
         }
         rows.sort();
         rows.dedup();
-        let identity =
-            Arc::new(Identity { account: account.clone(), id: Some(id.clone()), groups: rows, verified });
-        if !serde_json::to_vec(&identity).is_ok_and(|json| json.len() <= MAX_IDENTITY_BYTES) {
+        let aliases = self.aliases(person);
+        let mut identity =
+            Identity { account: account.clone(), id: Some(id.clone()), aliases, groups: rows, verified };
+        let fits = |identity: &Identity| {
+            serde_json::to_vec(identity).is_ok_and(|json| json.len() <= MAX_IDENTITY_BYTES)
+        };
+        while !fits(&identity) && identity.aliases.pop().is_some() {}
+        let identity = Arc::new(identity);
+        if !fits(&identity) {
             return Err(LoginError::TooManyGroups(account.clone()));
         }
         let account = self.account_of(&identity).ok_or(AccessDenied::Expired)?;

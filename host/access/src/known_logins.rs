@@ -57,6 +57,22 @@ impl AccessControl {
         }
     }
 
+    /// Returns the person's other names: those in the directory, and those of the logins that a logout would end.
+    pub(crate) fn aliases(&self, person: &Person) -> Vec<String> {
+        let (account, id) = (person.account.clone(), person.id.clone());
+        let present = KnownLogin {
+            account,
+            id,
+            aliases: person.aliases.iter().cloned().collect(),
+            ..KnownLogin::default()
+        };
+        let own = present.names().next();
+        let known: Vec<_> = self.0.accounts.logins.read().iter().cloned().chain([present]).collect();
+        let by_id = account_by_id(&person.account, &person.id).unwrap_or_default();
+        let names: BTreeSet<_> = logins_of(&known, &by_id).iter().flat_map(KnownLogin::names).collect();
+        names.into_iter().filter(|name| Some(name) != own.as_ref()).take(MAX_ALIASES).collect()
+    }
+
     /// Replicates and audits the records, one at a time.
     pub(crate) async fn write_logins(self, stop: CancellationToken) -> TaskResult {
         let write = async {
@@ -95,7 +111,7 @@ impl AccessControl {
         let mut known: Vec<_> =
             self.0.accounts.logins.read().iter().filter(|login| login.until > date).cloned().collect();
         if let Some(name) = name {
-            known = logins_of(known, name);
+            known = logins_of(&known, name);
         }
         known.sort_by(|one, other| {
             (&one.account, &one.id, other.at).cmp(&(&other.account, &other.id, one.at))
@@ -105,7 +121,7 @@ impl AccessControl {
     }
 
     /// Ends the sessions, tokens and subscriptions with the name or identifier `account`, and all known logins of the
-    /// same person. Returns the latter.
+    /// same person. Returns those of the latter that had not ended before.
     ///
     /// # Errors
     /// Fails unless `account` is a provider's, and like [`AccessControl::end_session`].
@@ -116,11 +132,17 @@ impl AccessControl {
             return Err(AccessError::Rejected(text.into()));
         }
         // Includes those that have ended: an earlier logout may not have reached the other members.
-        let known = self.known_logins(Some(account));
-        // By name too, which is all that tokens and members of release 0.4.0 know.
-        let names = known
-            .iter()
-            .flat_map(|login| [Some(login.account.clone()), account_by_id(&login.account, &login.id)]);
+        let (known, all) = (self.known_logins(Some(account)), self.known_logins(None));
+        let live: Vec<_> = known.iter().filter(|login| !self.has_ended(login)).cloned().collect();
+        // By name too, which is all that tokens and members of release 0.4.0 know, unless someone else has it now.
+        let is_reused =
+            |name: &String| all.iter().any(|other| other.account == *name && !known.contains(other));
+        let names = known.iter().flat_map(|login| {
+            [
+                Some(login.account.clone()).filter(|name| !is_reused(name)),
+                account_by_id(&login.account, &login.id),
+            ]
+        });
         let names: BTreeSet<_> = names.flatten().chain([account.to_owned()]).collect();
         // A token may be older than the present `access.token-ttl`.
         let date = self.0.clock.date();
@@ -133,7 +155,7 @@ impl AccessControl {
             let note = format!("logged out {}", Vec::from_iter(names).join(", "));
             self.0.store.audit_note(audit, &note).await?;
         }
-        Ok(known)
+        Ok(live)
     }
 }
 

@@ -80,7 +80,7 @@ mod tests {
         let proposal = ProposedChange {
             id: id.into(),
             author: "ann".into(),
-            author_id: None,
+            author_names: Vec::new(),
             ip: "".into(),
             at: Millis(0),
             comment: None,

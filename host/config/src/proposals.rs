@@ -35,9 +35,9 @@ impl ConfigService {
         let slot = staged.first().filter(|_| fits_slot).cloned();
         let replaced: Vec<_> = replaces.iter().filter_map(|id| self.index.proposals().get(id)).collect();
         let replaces = replaced.iter().map(|old| old.id.clone()).collect();
-        let author_id = author.principal.person_id().map(Into::into);
+        let author_names = author.principal.other_names();
         let command =
-            ChangeCommand::Propose { id: id.clone(), author_id, edits: staged, bytes, replaces, forget };
+            ChangeCommand::Propose { id: id.clone(), author_names, edits: staged, bytes, replaces, forget };
         let outcome = match (self.execute_change(command).await, slot) {
             (Err(PublishError::UpgradeRequired(_)), Some(mut edit)) => {
                 edit.terms.proposal = Some(Box::new(NewProposal { id: id.clone(), evict }));

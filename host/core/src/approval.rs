@@ -127,8 +127,10 @@ impl ApprovalRules {
         proposal: &ProposedChange,
         caller: &Principal,
     ) -> Result<ApprovalKind, ApprovalDenied> {
-        let is_author = caller.name().is_some_and(|name| is_same_person(name, &proposal.author))
-            || caller.person_id().is_some_and(|id| proposal.author_id.as_deref() == Some(id));
+        let author = || proposal.author_names.iter().map(String::as_str).chain([&*proposal.author]);
+        let names = caller.other_names();
+        let mut names = names.iter().map(String::as_str).chain(caller.name());
+        let is_author = names.any(|name| author().any(|other| is_same_person(name, other)));
         let is_admin = caller.account.as_ref().is_some_and(|account| account.is_admin);
         let rules = || proposal.keys().filter_map(|key| self.resolve(key));
         match rules().next() {

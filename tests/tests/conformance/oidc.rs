@@ -174,8 +174,9 @@ fn logins_are_listed_audited_and_ended_by_person() {
     for (name, message, remaining) in [
         ("oidc:nobody", "no login of oidc:nobody is known", 6),
         ("oidc:park", "oidc:lee (1): logged out", 3),
-        ("oidc:kim@a.example", "oidc:kim@a.example (2): logged out", 2),
+        ("ldap:kim@a.example", "no login of ldap:kim@a.example is known", 2),
         ("oidc:kim", "oidc:kim@b.example (3): logged out", 1),
+        ("oidc:lee", "no login of oidc:lee is known", 1),
     ] {
         let (status, output) =
             Process::start(&mut cli(&site.node, &["access", "logout", name]), None).finish(DEADLINE);
@@ -188,6 +189,9 @@ fn logins_are_listed_audited_and_ended_by_person() {
     site.log_in(person("sam", "4"));
     let listed = admin.data("/nacos/v3/admin/muster/access/logins");
     assert_eq!(json!([listed[0]["account"], listed[0]["id"], listed[1]]), json!(["oidc:sam", "4", null]));
+    let namesake = site.log_in(person("sam", "5"));
+    run_cli(&site.node, &["access", "logout", "oidc:4"]);
+    assert_eq!(site.user(&namesake), "oidc:sam");
     assert_eq!(admin.data("/nacos/v3/admin/muster/access/keys"), json!([]));
     assert_eq!(parameters(site.begin("?prompt=true").header("location").unwrap())["prompt"], "login");
 }
@@ -200,9 +204,9 @@ fn nobody_approves_their_own_proposal_under_another_name() {
     let approve = |identity| {
         site.send(&site.log_in(identity), "PUT", &format!("{release}&id={}", id.as_str().unwrap()))
     };
-    for identity in
-        [dana().claim("preferred_username", "renamed"), Identity::new("Dana@corp.example", &["dev"])]
-    {
+    let namesake = Identity::new("Dana@corp.example", &["dev"]);
+    let renamed = |identity: Identity| identity.claim("preferred_username", "renamed");
+    for identity in [renamed(dana()), namesake.clone(), renamed(namesake)] {
         approve(identity).has(400, "your own proposal");
     }
     approve(Identity::new("lee", &["dev"])).data();

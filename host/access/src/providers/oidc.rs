@@ -167,7 +167,7 @@ impl OidcClient {
         }
         steps.pass(format!("the token endpoint does not refuse the client {}", self.settings.client_id));
         steps.begin("redirect");
-        steps.pass(self.url_of::<FinishOidcLogin>());
+        steps.pass(format!("not tested: the client must allow {}", self.url_of::<FinishOidcLogin>()));
         Ok(())
     }
 

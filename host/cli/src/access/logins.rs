@@ -5,6 +5,7 @@ use crate::output::{OutputArgs, date, rows};
 use crate::{Failure, eprint_line, print_line};
 use muster_api::access::{EndLogins, EndedLogins, ListLogins, ProviderLogin};
 use muster_base::escape;
+use muster_core::access::Provider;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ListArgs {
@@ -47,22 +48,31 @@ pub(crate) struct EndArgs {
 
 impl EndArgs {
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let ended = self.server.call(&EndLogins { username: self.account.clone(), list: Some(true) }).await?;
-        let account = escape::line(&self.account);
-        match ended.escaped()? {
-            EndedLogins::Listed(logins) if !logins.is_empty() => {
-                for ProviderLogin { account, id, .. } in logins {
-                    print_line(&format!("{account} ({id}): logged out everywhere"));
-                }
-            }
-            EndedLogins::Listed(_) => eprint_line(&format!(
-                "warning: no login of {account} is known. Any with exactly this name has ended, but the person may be \
-                 logged in under another: see `muster access logins`."
+        let ended = self.server.call(&EndLogins { username: self.account.clone(), list: Some(true) }).await;
+        let ended = ended.map_err(|failure| match failure.error.is_denied() {
+            true => Failure::from(failure),
+            false => Failure::Failed(format!(
+                "{failure}\nthe logins may go on at some members until this command succeeds"
             )),
-            EndedLogins::Confirmed(_) => eprint_line(&format!(
+        })?;
+        let account = escape::line(&self.account);
+        let EndedLogins::Listed(logins) = ended.escaped()? else {
+            eprint_line(&format!(
                 "warning: this node runs an older release, so the logins of {account} are not known. Any with exactly \
                  this name has ended."
-            )),
+            ));
+            return Ok(());
+        };
+        for ProviderLogin { account, id, .. } in &logins {
+            print_line(&format!("{account} ({id}): logged out everywhere"));
+        }
+        // A login at the other provider says nothing about this one.
+        let provider = |account: &str| Provider::of_account(account).map(|(provider, _)| provider);
+        if logins.iter().all(|login| provider(&login.account) != provider(&account)) {
+            eprint_line(&format!(
+                "warning: no login of {account} is known to be open. Any with exactly this name has ended, but the person \
+                 may be logged in under another: see `muster access logins`."
+            ));
         }
         Ok(())
     }

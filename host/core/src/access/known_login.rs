@@ -21,20 +21,83 @@ pub struct KnownLogin {
 }
 
 impl KnownLogin {
-    /// `name` is in lower case. A domain counts only if both names have one.
-    fn is_named(&self, name: &str) -> bool {
+    fn provider(&self) -> Option<Provider> {
+        Provider::of_account(&self.account).map(|(provider, _)| provider)
+    }
+
+    /// Returns the person's names, without the provider and in lower case.
+    pub fn names(&self) -> impl Iterator<Item = String> {
         let own = Provider::of_account(&self.account).map(|(_, own)| own.to_lowercase());
-        let matches =
-            |own: &String| own == name || without_domain(own) == name || own == without_domain(name);
-        self.id.to_lowercase() == name || own.iter().chain(&self.aliases).any(matches)
+        own.into_iter().chain(self.aliases.iter().cloned())
+    }
+
+    /// `name` is in lower case. A domain counts only if both names have one.
+    fn resembles(&self, name: &str) -> bool {
+        self.id.to_lowercase() == name
+            || self
+                .names()
+                .any(|own| own == name || without_domain(&own) == name || own == without_domain(name))
     }
 }
 
 /// Selects the logins of the person with this name or identifier, at either provider and under any name.
-pub fn logins_of(mut known: Vec<KnownLogin>, name: &str) -> Vec<KnownLogin> {
-    let name = Provider::of_account(name).map_or(name, |(_, name)| name).to_lowercase();
-    let ids: BTreeSet<_> =
-        known.iter().filter(|login| login.is_named(&name)).map(|login| login.id.clone()).collect();
-    known.retain(|login| ids.contains(&login.id));
-    known
+///
+/// At one provider, the identifier tells people apart. Only their names connect the two providers.
+pub fn logins_of(known: &[KnownLogin], name: &str) -> Vec<KnownLogin> {
+    let (provider, name) =
+        Provider::of_account(name).map_or((None, name), |(provider, name)| (Some(provider), name));
+    let name = name.to_lowercase();
+    let people = |is_selected: &dyn Fn(&KnownLogin) -> bool| {
+        let ids: BTreeSet<_> =
+            known.iter().filter(|login| is_selected(login)).map(|login| &login.id).collect();
+        known.iter().filter(|login| ids.contains(&login.id)).collect::<Vec<_>>()
+    };
+    let mut named = people(&|login| {
+        login.provider() == provider
+            && (login.id.to_lowercase() == name || login.names().any(|own| own == name))
+    });
+    if named.is_empty() {
+        named = people(&|login| login.resembles(&name));
+    }
+    let is_own = |login: &KnownLogin, own: &KnownLogin| {
+        login.id == own.id
+            || (login.provider() != own.provider() && own.names().any(|name| login.resembles(&name)))
+    };
+    people(&|login| named.iter().any(|own| is_own(login, own))).into_iter().cloned().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_person_is_found_at_both_providers_but_no_namesake_is() {
+        let known = [
+            ("oidc:jsmith", "o1", None),
+            ("ldap:e10442", "l1", Some("jsmith")),
+            ("oidc:lee", "o2", None),
+            ("ldap:lee", "l2", None),
+            ("ldap:park", "l2", None),
+            ("oidc:kim", "o3", None),
+            ("oidc:kim@partner.example", "o4", None),
+        ]
+        .map(|(account, id, alias)| KnownLogin {
+            account: account.into(),
+            id: id.into(),
+            aliases: alias.into_iter().map(String::from).collect(),
+            ..KnownLogin::default()
+        });
+        for (name, expected) in [
+            ("oidc:o1", "o1 l1"),
+            ("ldap:E10442", "o1 l1"),
+            ("oidc:park", "o2 l2 l2"),
+            ("oidc:kim@partner.example", "o4"),
+            ("oidc:kim", "o3"),
+            ("kim", "o3 o4"),
+            ("oidc:nobody", ""),
+        ] {
+            let ids: Vec<_> = logins_of(&known, name).into_iter().map(|login| login.id).collect();
+            assert_eq!(ids.join(" "), expected, "{name}");
+        }
+    }
 }

@@ -3,7 +3,7 @@
 use super::lockout::{Lockout, MissingPermission};
 use super::{
     AccessRequirement, Action, Credential, Identity, Login, Permission, PermissionSet, ResourceKind,
-    ResourceRef,
+    ResourceRef, account_by_id,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -128,9 +128,10 @@ impl Principal {
         }
     }
 
-    /// Returns the provider's identifier of the person, if it is known.
-    pub fn person_id(&self) -> Option<&str> {
-        self.identity()?.id.as_deref()
+    /// Returns the identifier and the other names of a provider's person, each written as an account.
+    pub fn other_names(&self) -> Vec<String> {
+        let Some(Identity { account, id, aliases, .. }) = self.identity() else { return Vec::new() };
+        id.iter().chain(aliases).filter_map(|name| account_by_id(account, name)).collect()
     }
 
     /// Returns the groups through which a provider's account has its roles.

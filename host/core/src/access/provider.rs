@@ -96,6 +96,9 @@ pub struct Identity {
     /// The provider's identifier, which a rename does not change. Tokens of release 0.4.0 have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
+    /// Other names in the directory, and those under which the person has logged in before.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub aliases: Vec<String>,
     /// The user rows whose roles the person has: groups, and the user that Nacos had for an LDAP login.
     pub groups: Vec<String>,
     /// When the provider was asked, since the Unix epoch.

@@ -28,9 +28,9 @@ pub struct ProposedChange {
     pub id: Box<str>,
     /// The authenticated account that proposed it.
     pub author: Box<str>,
-    /// The identifier of the author at an identity provider.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub author_id: Option<Box<str>>,
+    /// The author's identifier and other names at an identity provider.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub author_names: Vec<String>,
     /// The author's address.
     pub ip: Box<str>,
     /// Time since the Unix epoch.
@@ -95,7 +95,18 @@ impl ProposedChange {
         let (content, metadata) = (String::new(), Box::new(metadata));
         let op = ConfigOp::Publish { content, md5, metadata, gray: None, expected_md5: None };
         let edits = vec![ProposedEdit { key, op, size, watched: vec![String::new()] }];
-        Self { id, author, author_id: None, ip, at, comment, edits, bytes: size, decision, is_slot: true }
+        Self {
+            id,
+            author,
+            author_names: Vec::new(),
+            ip,
+            at,
+            comment,
+            edits,
+            bytes: size,
+            decision,
+            is_slot: true,
+        }
     }
 }
 

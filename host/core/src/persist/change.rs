@@ -18,9 +18,9 @@ pub enum ChangeCommand {
     Propose {
         /// Its id.
         id: Box<str>,
-        /// See [`ProposedChange::author_id`].
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        author_id: Option<Box<str>>,
+        /// See [`ProposedChange::author_names`].
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        author_names: Vec<String>,
         /// Its edits.
         edits: Vec<ConfigEdit>,
         /// See [`ProposedChange::bytes`].
@@ -46,12 +46,12 @@ pub(super) fn run<R: Rows>(rows: &R, command: &ChangeCommand) -> Result<(Reply, 
     let mut staged = StagedRows::new(rows);
     let reply = match command {
         ChangeCommand::Apply(edits) => apply(&mut staged, edits.clone())?,
-        ChangeCommand::Propose { id, author_id, edits, bytes, replaces, forget } => {
+        ChangeCommand::Propose { id, author_names, edits, bytes, replaces, forget } => {
             for key in forget {
                 staged.stage(proposal::forget(rows, key)?);
             }
             match apply(&mut StagedRows::new(rows), edits.clone())? {
-                Reply::Done => propose(&mut staged, id, author_id.clone(), edits, *bytes, replaces)?,
+                Reply::Done => propose(&mut staged, id, author_names.clone(), edits, *bytes, replaces)?,
                 rejection => rejection,
             }
         }
@@ -79,7 +79,7 @@ fn apply<R: Rows>(rows: &mut StagedRows<'_, R>, mut edits: Vec<ConfigEdit>) -> R
 fn propose<R: Rows>(
     rows: &mut StagedRows<'_, R>,
     id: &str,
-    author_id: Option<Box<str>>,
+    author_names: Vec<String>,
     edits: &[ConfigEdit],
     bytes: u64,
     replaces: &[Box<str>],
@@ -88,7 +88,7 @@ fn propose<R: Rows>(
     let mut new = ProposedChange {
         id: id.into(),
         author: first.user.clone().unwrap_or_default(),
-        author_id,
+        author_names,
         ip: first.ip.clone(),
         at: first.at,
         comment: first.terms.comment.clone(),

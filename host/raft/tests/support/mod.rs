@@ -246,7 +246,7 @@ fn proposed(id: &str, commands: Vec<Command>, replaces: Option<&str>) -> Command
     let (edits, replaces) = (edits.collect(), replaces.into_iter().map(Into::into).collect());
     Command::ConfigChange(Box::new(ChangeCommand::Propose {
         id: id.into(),
-        author_id: Some("id".into()),
+        author_names: vec!["oidc:id".into()],
         edits,
         bytes: 1,
         replaces,

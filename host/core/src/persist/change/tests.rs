@@ -27,7 +27,7 @@ fn propose(rows: &mut MemoryRows, id: &str, edits: Vec<ConfigEdit>, forget: &[&s
     let forget = forget.iter().map(|id| RowKey::ProposedChange((*id).into())).collect();
     let command = ChangeCommand::Propose {
         id: id.into(),
-        author_id: None,
+        author_names: Vec::new(),
         edits,
         bytes: 0,
         replaces: Vec::new(),
