@@ -1,14 +1,14 @@
 import { Circle, CirclePause, ShieldCheck } from 'lucide-preact';
 import type { JSX } from 'preact';
 import type { Schemas } from '../../api/client';
-import { duration, percent } from '../../lib/format';
+import { duration } from '../../lib/format';
 import { Bar, Status } from '../../ui/Status';
 import { activeVersion, candidateVersion, type OnMember, type Plugin, versionName } from './plugin';
 import { t } from './rolloutText';
 import { t as words } from './text';
 
 type Rollout = Schemas['Rollout'];
-type Stage = 'verified' | 'compiled' | 'validated' | 'shadow' | 'canary' | 'probation';
+type Stage = 'verified' | 'compiled' | 'validated' | 'shadow' | 'probation';
 
 /** Returns the step that is under way. The node names the first three stages after the step that they have completed. */
 function currentStage({ stage, hasTrial, agreed, disagreed }: Rollout): Stage {
@@ -18,9 +18,9 @@ function currentStage({ stage, hasTrial, agreed, disagreed }: Rollout): Stage {
     compiled: 'validated',
     validated: hasTrial ? 'shadow' : 'validated',
     shadow: 'shadow',
-    canary: 'canary',
+    canary: 'shadow',
     paused: hasTrial && agreed + disagreed > 0 ? 'shadow' : 'validated',
-    ready: hasTrial ? 'canary' : 'validated',
+    ready: hasTrial ? 'shadow' : 'validated',
     probation: 'probation',
     active: 'probation',
   };
@@ -51,12 +51,9 @@ export function Stages({
     compiled: t.compiled(members.filter(hasCompiled).length, members.length),
     validated: rollout.tests ? t.cases(rollout.tests.cases) : '',
     shadow: current === 'shadow' ? t.agree(agreed, agreed + disagreed) : t.shadow,
-    canary: limits ? t.canary(percent(limits.canaryShare)) : '',
     probation: limits ? t.probation(duration(limits.probationMillis)) : '',
   };
-  const stages = (Object.keys(notes) as Stage[]).filter(
-    (stage) => rollout.hasTrial !== false || (stage !== 'shadow' && stage !== 'canary'),
-  );
+  const stages = (Object.keys(notes) as Stage[]).filter((stage) => rollout.hasTrial !== false || stage !== 'shadow');
   const isPaused = rollout.stage === 'paused';
   return (
     <div class="card">
@@ -78,7 +75,7 @@ export function Stages({
       <div class="card-foot row nowrap stages-foot">
         <ShieldCheck />
         {limits && t.safety(versionName(candidateVersion(plugin) ?? activeVersion(plugin)), limits.slowdown)}{' '}
-        {rollout.waiting === 'calls' && t.notCalled}
+        {rollout.waiting === 'calls' && (plugin.kind === 'config-validator' ? t.noErrorsYet : t.notCalled)}
         {!isPaused && !!remainingMillis && t.remaining(duration(remainingMillis))}
       </div>
     </div>

@@ -15,10 +15,6 @@ export const t = {
     (agreed, all) => `${agreed} / ${all} 一致`,
   ),
   shadow: tr('Only compared', '仅作对比'),
-  canary: tr(
-    (share: string) => `${share} of targets`,
-    (share) => `${share} 的目标`,
-  ),
   probation: tr(
     (length: string) => `Active, watched for ${length}`,
     (length) => `生效并观察 ${length}`,
@@ -35,6 +31,10 @@ export const t = {
   notCalled: tr(
     'It is active, and stays in probation until it has been used.',
     '已生效；在被实际调用之前将一直处于观察期。',
+  ),
+  noErrorsYet: tr(
+    'It is active, and stays in probation until it has met a content with errors.',
+    '已生效；在校验过含错误的内容之前将一直处于观察期。',
   ),
   comparison: tr('Candidate against active', '候选版本与当前版本对比'),
   statistics: tr('Since the members started', '节点启动以来'),
@@ -77,6 +77,9 @@ export const t = {
     closes: tr('A target that closes the connection', '关闭连接的目标'),
     noise: tr('A target that sends garbage', '返回乱码的目标'),
     ipv6: tr('A target with an IPv6 address', '使用 IPv6 地址的目标'),
+    'host-name': tr('A target with a host name', '使用主机名的目标'),
+    splits: tr('A target that responds in two parts', '分两次返回响应的目标'),
+    changes: tr('A target that changes its response', '响应发生变化的目标'),
   },
   gains: tr('Gains', '增加'),
   loses: tr('Loses', '失去'),
