@@ -164,14 +164,15 @@ impl ProbeRunner {
         Self { context, settings: HashMap::new(), trial_settings: HashMap::new() }
     }
 
-    /// Runs one probe with the active version. The future must be polled on the guest threads.
+    /// Runs one probe on request, with the active version. The future must be polled on the guest threads.
     pub(crate) fn probe(
         &mut self,
         target: Arc<Target>,
         checker: Arc<CheckerSettings>,
         timeout: Millis,
     ) -> impl Future<Output = ProbeReport> + Send + use<> {
-        let active = self.active(&checker);
+        let active =
+            self.active(&checker).map(|active| CheckVersion { check: active.check.for_tests(), ..active });
         catch_panic(async move {
             match active {
                 Ok(active) => active.check(&target, timeout).await.report(),

@@ -1,6 +1,6 @@
 //! HTTP requests to the target.
 
-use crate::secrets::{redact, reveal, reveal_text};
+use crate::secrets::{reveal, reveal_text};
 use crate::text::{self, lossy};
 use crate::{PROBE, ScriptResult, limits, verdicts};
 use muster_sdk::health_check::{FetchError, HostNet, Net, Request, Response};
@@ -31,13 +31,19 @@ pub(crate) fn register(engine: &mut Engine) {
         .register_get("body", |response: &mut Shared| body(response).map(lossy))
         .register_get("json", |response: &mut Shared| body(response).and_then(text::parse_json))
         .register_fn("header", |response: &mut Shared, name: &str| {
-            response.header(name).map_or(Dynamic::UNIT, |value| lossy(&redact(value.into())).into())
+            response.header(name).map_or(Dynamic::UNIT, Into::into)
         });
 }
 
 /// Returns the body if it is complete: a part could match differently.
 fn body(response: &Response) -> ScriptResult<&[u8]> {
-    if response.cut { Err("the response body is larger than 64 KiB".into()) } else { Ok(&response.body) }
+    const TOO_LARGE: &str = "the response body is larger than 64 KiB";
+    match response.status {
+        _ if !response.cut => Ok(&response.body),
+        status @ 400.. => Err(verdicts::bad_response(format!("status {status}, and {TOO_LARGE}"))),
+        // The limit is not the target's fault.
+        _ => Err(TOO_LARGE.into()),
+    }
 }
 
 fn send(method: &str, path: &str, body: Dynamic, headers: Map) -> ScriptResult<Shared> {
@@ -61,7 +67,7 @@ fn send(method: &str, path: &str, body: Dynamic, headers: Map) -> ScriptResult<S
         Some(tls) => HostNet.fetch_tls(&tls, &request),
     });
     match result.map_err(verdicts::bad_setting)? {
-        Ok(response) => Ok(Rc::new(Response { body: redact(response.body), ..response })),
+        Ok(response) => Ok(Rc::new(response)),
         Err(FetchError::Other(reason)) if MALFORMED_REQUEST.iter().any(|start| reason.starts_with(start)) => {
             Err(reason.into())
         }

@@ -68,6 +68,7 @@ impl HealthCheck for Script {
 }
 
 fn parse(script: &str) -> Result<AST, Problem> {
+    let script = script.trim_start_matches(text::BYTE_ORDER_MARK);
     if script.trim().is_empty() {
         return Err(Problem::new("script", "must not be empty"));
     }

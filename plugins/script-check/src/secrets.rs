@@ -1,13 +1,14 @@
 //! Keeps the secret from the script, which handles placeholders instead.
 //!
-//! They are replaced in what is sent. What is received is redacted, in case the target repeats the secret.
+//! They are replaced in what is sent. A target may repeat the secret, so messages and facts are redacted. What is
+//! received is not: a weak password may be an ordinary word of the response.
 
 use crate::{PROBE, ScriptResult};
+use regex_lite::Regex;
 
 /// Maximum number of secrets per probe: the setting, and encodings of texts that contain it.
 const MAX_SECRETS: usize = 32;
-/// Shorter secrets are not redacted from responses, which they would corrupt. Source: the host's sealed secrets.
-const MIN_REDACTED_BYTES: usize = 4;
+const MASK: &str = "******";
 
 /// The values behind the placeholders. The first is the setting.
 #[derive(Default)]
@@ -15,18 +16,27 @@ pub(crate) struct Secrets(Vec<String>);
 
 impl Secrets {
     pub(crate) fn new(secret: &str) -> Self {
-        if secret.is_empty() {
-            return Self::default();
-        }
-        // A target would repeat the second form in JSON.
-        let quoted = serde_json::Value::from(secret).to_string();
-        Self(vec![secret.to_owned(), quoted[1..quoted.len() - 1].to_owned()])
+        Self(if secret.is_empty() { Vec::new() } else { vec![secret.to_owned()] })
     }
 
     /// Returns a message or fact without secrets.
     pub(crate) fn redact_text(&self, text: &str) -> String {
-        self.0.iter().rev().fold(text.to_owned(), |text, secret| text.replace(secret, "******"))
+        let text = self.0.iter().rev().fold(text.to_owned(), |text, secret| text.replace(secret, MASK));
+        let secret = self.0.first().filter(|secret| text.len() >= secret.len());
+        match secret.and_then(|secret| Regex::new(&any_spelling(secret)).ok()) {
+            Some(spellings) => spellings.replace_all(&text, MASK).into_owned(),
+            None => text,
+        }
     }
+}
+
+/// Returns a pattern for `secret` in either case, with any character escaped as in JSON, HTML or a URL.
+fn any_spelling(secret: &str) -> String {
+    let spell = |letter: char| match regex_lite::escape(&letter.to_string()) {
+        plain if letter.is_ascii_alphanumeric() => plain,
+        plain => format!(r"(?:\\*{plain}|(?:\\+u[0-9a-f]{{4}})+|\\+[nrt]|&#?\w+;|(?:%[0-9a-f]{{2}})+|\+)"),
+    };
+    format!("(?i){}", secret.chars().map(spell).collect::<String>())
 }
 
 fn placeholder(index: usize) -> String {
@@ -63,14 +73,6 @@ pub(crate) fn reveal(bytes: &[u8]) -> Vec<u8> {
 
 pub(crate) fn reveal_text(text: &str) -> String {
     String::from_utf8_lossy(&reveal(text.as_bytes())).into_owned()
-}
-
-/// Overwrites the secrets in received data, keeping its length.
-pub(crate) fn redact(bytes: Vec<u8>) -> Vec<u8> {
-    PROBE.with_borrow(|probe| {
-        let secrets = probe.secrets.0.iter().rev().filter(|secret| secret.len() >= MIN_REDACTED_BYTES);
-        secrets.fold(bytes, |bytes, secret| replace(&bytes, secret.as_bytes(), &vec![b'*'; secret.len()]))
-    })
 }
 
 /// Returns the offset of the first `pattern`, which must not be empty.

@@ -1,6 +1,6 @@
 //! TCP, TLS and UDP dialogues with the target.
 
-use crate::secrets::{find, redact, reveal};
+use crate::secrets::{find, reveal};
 use crate::text::{self, lossy};
 use crate::{PROBE, ScriptResult, limits, verdicts};
 use muster_sdk::health_check::{Connection, Datagrams, DialError, Duration, HostNet, Net, Read, Write};
@@ -42,10 +42,10 @@ pub(crate) fn register(engine: &mut Engine) {
             let bytes = reveal(&text::bytes(data)?);
             network(|| udp.borrow_mut().send(&bytes))
         })
-        .register_fn("receive", |udp: Udp| network(|| udp.borrow_mut().receive(None)).map(redact))
+        .register_fn("receive", |udp: Udp| network(|| udp.borrow_mut().receive(None)))
         .register_fn("receive", |udp: Udp, millis: i64| {
             let timeout = Duration::from_millis(millis.max(0).unsigned_abs());
-            network(|| udp.borrow_mut().receive(Some(timeout))).map(redact)
+            network(|| udp.borrow_mut().receive(Some(timeout)))
         });
 }
 
@@ -78,7 +78,6 @@ impl Stream {
         let mut chunk = [0; 8 << 10];
         let length = network(|| Ok(self.connection.read(&mut chunk)?))?;
         self.buffer.extend_from_slice(&chunk[..length]);
-        self.buffer = redact(std::mem::take(&mut self.buffer));
         Ok(length > 0)
     }
 

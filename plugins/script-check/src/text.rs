@@ -8,6 +8,8 @@ use regex_lite::Regex;
 use rhai::{Array, Blob, Dynamic, Engine, Map};
 use serde_json::Value;
 
+pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
+
 pub(crate) fn register(engine: &mut Engine) {
     engine
         .register_fn("secret", secrets::secret)
@@ -58,7 +60,9 @@ fn capture(text: &str, pattern: &str) -> ScriptResult<Dynamic> {
 /// Parses a response. If it is invalid, the target has failed.
 pub(crate) fn parse_json(bytes: &[u8]) -> ScriptResult<Dynamic> {
     let invalid = |error| verdicts::bad_response(format!("the response is not JSON: {error}"));
-    serde_json::from_slice(bytes).map(from_value).map_err(invalid)
+    serde_json::from_slice(bytes.strip_prefix(BYTE_ORDER_MARK.as_bytes()).unwrap_or(bytes))
+        .map(from_value)
+        .map_err(invalid)
 }
 
 fn from_value(value: Value) -> Dynamic {

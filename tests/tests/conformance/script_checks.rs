@@ -103,13 +103,18 @@ fn a_secret_is_sent_and_never_shown() {
     let script = r#"let echo = http_get("/" + url_encode(secret()), #{ a: secret(), b: base64("u:" + secret()) }).json.echo;
         fact("echo", echo.to_upper()); fact("part", secret().sub_string(1, 6)); failed(base64(secret()))"#;
     let result = &probe(&node, &register(&node, target.port), script)["result"];
-    assert_eq!(result["facts"], json!({"echo": "*".repeat(SECRET.len() + 2), "part": "secret"}));
+    assert_eq!(result["facts"], json!({"echo": "******", "part": "secret"}));
     assert!(result["message"].as_str().is_some_and(|text| text.starts_with("<secret-")), "{result}");
     let request = &target.requests()[0];
     assert_eq!(request.line, "GET /Marked%2DSecret%20%22quoted%22 HTTP/1.1");
     for (name, value) in [("a", SECRET), ("b", "dTpNYXJrZWQtU2VjcmV0ICJxdW90ZWQi")] {
         assert!(request.headers.contains(&(name.into(), value.into())), "header {name}");
     }
+
+    // The script reads what the target sent, and only its report is masked.
+    target.set_body(&format!(r#"{SECRET}, Marked-Secret\u0020\"quoted&quot;"#));
+    let script = r#"let body = http_get("/").body; if "quoted" in body { passed(body) } else { false }"#;
+    assert_verdicts(&node, &register(&node, target.port), &[(script, "passed  ******, ******")]);
 
     // `probe run` shows the exchange, here with a UDP server that repeats the datagram.
     let echo = UdpSocket::bind("127.0.0.1:0").expect("a free port");
@@ -174,6 +179,26 @@ fn dry_run_lists_the_verdicts_that_would_change() {
     // A fact counts once it is published.
     run_cli(&node, &["service", "update", "s", "--facts", "status"]);
     assert!(run_cli(&node, &["service", "check", "s", "HTTP", "--dry-run"]).contains("2 of 2 verdicts"));
+}
+
+#[test]
+fn a_script_that_breaks_the_sandbox_affects_no_other() {
+    let (node, target) = (Node::with(config().text("health", "first-delay", "0s")), HttpTarget::open(200));
+    let instance = register(&node, target.port);
+    let broken =
+        "script=let s = ``; s.pad(100000, `a`); let t = ``; t.pad(1000, `b`); s.replace(`a`, t); true";
+    let code = || {
+        node.get(format!("/nacos/v3/admin/muster/explain?{instance}")).data()["probe"]["last"]["code"].clone()
+    };
+    run_cli(&node, &["service", "check", "s", "SCRIPT", "script=warning(`first`)"]);
+    for _ in 0..6 {
+        let output = run_cli(&node, &["service", "check", "s", "SCRIPT", broken, "--dry-run"]);
+        assert!(
+            output.contains("warning") && output.contains("plugin.") && output.contains("1 of 1"),
+            "{output}"
+        );
+    }
+    eventually(DEADLINE, || ensure(code() == "script.warning", || code().to_string()));
 }
 
 #[test]

@@ -34,6 +34,7 @@ const MAX_FACTS: usize = 16;
 pub struct HealthCheck {
     host: Arc<HostInner>,
     version: VersionRef<CheckWorld>,
+    is_test: bool,
 }
 
 /// Result of one probe.
@@ -49,7 +50,13 @@ pub struct CheckRun {
 
 impl HealthCheck {
     pub(crate) fn new(host: Arc<HostInner>, version: VersionRef<CheckWorld>) -> Self {
-        Self { host, version }
+        Self { host, version, is_test: false }
+    }
+
+    /// Returns a handle for trying settings out. Its faults quarantine no service, and a service's do not affect it.
+    #[must_use]
+    pub fn for_tests(self) -> Self {
+        Self { is_test: true, ..self }
     }
 
     /// Returns the plugin's descriptor.
@@ -91,8 +98,9 @@ impl HealthCheck {
     pub fn check(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
         Box::pin(async move {
             let (plugin, use_cache) = (self.version.current(), self.uses_replay_cache());
-            let name = Arc::clone(&plugin.name);
-            let run = self.host.run(&name, async move { check(&plugin, call, use_cache).await }).await;
+            let (name, is_test) = (Arc::clone(&plugin.name), self.is_test);
+            let run =
+                self.host.run(&name, async move { check(&plugin, call, use_cache, is_test).await }).await;
             run.unwrap_or_else(|error| CheckRun {
                 result: Err(error),
                 took: Duration::ZERO,
@@ -105,7 +113,9 @@ impl HealthCheck {
     /// `PluginHost::guest_runtime`).
     #[doc(hidden)]
     pub fn check_inline(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
-        Box::pin(async move { check(&self.version.current(), call, self.uses_replay_cache()).await })
+        Box::pin(
+            async move { check(&self.version.current(), call, self.uses_replay_cache(), self.is_test).await },
+        )
     }
 
     /// Returns whether the probe replay cache is used. A candidate version always executes, so that it can be
@@ -115,7 +125,12 @@ impl HealthCheck {
     }
 }
 
-async fn check(plugin: &LoadedPlugin<CheckWorld>, call: CheckCall, use_cache: bool) -> CheckRun {
+async fn check(
+    plugin: &LoadedPlugin<CheckWorld>,
+    call: CheckCall,
+    use_cache: bool,
+    is_test: bool,
+) -> CheckRun {
     if !plugin.code.is_compiled() && tokio::time::timeout(call.deadline, plugin.compile()).await.is_err() {
         let (plugin, text) = (plugin.name.to_string(), "the plugin is still being compiled".to_owned());
         let result = Err(PluginError::Overloaded { plugin, text });
@@ -130,7 +145,7 @@ async fn check(plugin: &LoadedPlugin<CheckWorld>, call: CheckCall, use_cache: bo
     } else {
         ProbeReplay::Disabled
     };
-    let mut report = invoke(plugin, &call, replay, pooled, None, false).await;
+    let mut report = invoke(plugin, &call, replay, pooled, None, false, is_test).await;
     if let (Some(update), Ok(verdict)) = (report.cache_update.take(), &report.result) {
         plugin.replay_cache.update(&call.settings, has_pooled, update, verdict);
     }
@@ -151,7 +166,7 @@ async fn check(plugin: &LoadedPlugin<CheckWorld>, call: CheckCall, use_cache: bo
         }
         has_pooled = false;
         // Retry with the full deadline: the lost time is not the target's fault.
-        report = invoke(plugin, &call, ProbeReplay::Disabled, None, None, false).await;
+        report = invoke(plugin, &call, ProbeReplay::Disabled, None, None, false, is_test).await;
     }
     let result = match report.result {
         Ok(verdict) => Ok(verdict),
@@ -177,7 +192,7 @@ pub(crate) async fn call_with_tape(
     tape: TraceTape,
     reuse: bool,
 ) -> CallReport<Verdict> {
-    invoke(plugin, &call, ProbeReplay::Disabled, None, Some(tape), reuse).await
+    invoke(plugin, &call, ProbeReplay::Disabled, None, Some(tape), reuse, false).await
 }
 
 async fn invoke(
@@ -187,10 +202,16 @@ async fn invoke(
     pooled: Option<PooledConnection>,
     tape: Option<TraceTape>,
     reuse: bool,
+    is_test: bool,
 ) -> CallReport<Verdict> {
+    let caller = if is_test {
+        PluginCaller::for_validation(&call.settings)
+    } else {
+        PluginCaller::for_check(&call.target, &call.settings, &plugin.manifest.grants.privileged_settings)
+    };
     let request = CallRequest {
         tenant: plugin.tenant(&call.target.namespace),
-        caller: PluginCaller::for_service(&call.target.namespace, &call.target.group, &call.target.service),
+        caller,
         scope: CallScope::Target(call.address, extra_endpoints(plugin, &call.settings)),
         deadline: call.deadline,
         cpu: None,

@@ -4,7 +4,7 @@
 //! succeeds for none. No I/O: time is an argument, in milliseconds since any fixed instant.
 
 use muster_core::Millis;
-use muster_core::plugin::Settings;
+use muster_core::plugin::{Settings, Target};
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
@@ -38,15 +38,21 @@ pub(crate) enum PluginCaller {
     /// The node itself.
     #[default]
     Node,
-    /// A service, whose owners control its settings, targets and instances.
-    Service(u64),
-    /// Validation of proposed settings. Faults here affect no other caller.
+    /// A service, whose owners control its settings, targets and instances; and its privileged settings, which may be code.
+    Service(u64, u64),
+    /// Validation or test of proposed settings. Faults here affect no other caller.
     Validation(u64),
 }
 
 impl PluginCaller {
     pub(crate) fn for_service(namespace: &str, group: &str, service: &str) -> Self {
-        Self::Service(hash_of(&(namespace, group, service)))
+        Self::Service(hash_of(&(namespace, group, service)), 0)
+    }
+
+    /// A change of one of the `privileged` settings, such as a corrected script, ends the service's quarantine.
+    pub(crate) fn for_check(target: &Target, settings: &Settings, privileged: &[String]) -> Self {
+        let values: Vec<_> = privileged.iter().map(|key| settings.get(key)).collect();
+        Self::Service(hash_of(&(&target.namespace, &target.group, &target.service)), hash_of(&values))
     }
 
     pub(crate) fn for_validation(settings: &Settings) -> Self {
@@ -95,7 +101,7 @@ impl CircuitBreakers {
         caller: PluginCaller,
         outcome: CallOutcome,
     ) -> Option<QuarantineScope> {
-        if outcome == CallOutcome::Success && matches!(caller, PluginCaller::Service(_)) {
+        if outcome == CallOutcome::Success && matches!(caller, PluginCaller::Service(..)) {
             self.record_success(now, caller);
         }
         if self.global.state != BreakerState::Closed {
@@ -164,12 +170,12 @@ impl CircuitBreakers {
     /// Returns whether the plugin rather than the caller is at fault: it fails for the node itself or for
     /// other services too, and succeeds for none.
     fn is_global_failure(&self, now: Millis, caller: PluginCaller) -> bool {
-        let fails = |(other, breaker): (&PluginCaller, &CircuitBreaker)| {
-            matches!(other, PluginCaller::Service(_)) && *other != caller && !breaker.is_stale(now)
+        let fails = |own: u64, (other, breaker): (&PluginCaller, &CircuitBreaker)| {
+            matches!(other, PluginCaller::Service(service, _) if *service != own) && !breaker.is_stale(now)
         };
         let is_plugin_fault = match caller {
             PluginCaller::Node => true,
-            PluginCaller::Service(_) => self.per_caller.iter().any(fails),
+            PluginCaller::Service(own, _) => self.per_caller.iter().any(|other| fails(own, other)),
             PluginCaller::Validation(_) => false,
         };
         is_plugin_fault && !self.serves_others(now, caller)
@@ -397,7 +403,7 @@ mod tests {
     #[test]
     fn number_of_tracked_services_is_limited() {
         let mut breakers = CircuitBreakers::default();
-        let caller = |index: usize| PluginCaller::Service(index as u64);
+        let caller = |index: usize| PluginCaller::Service(index as u64, 0);
         breakers.record(Millis(0), caller(0), CallOutcome::Success);
         breakers.record(Millis(0), caller(1), CallOutcome::Success);
         for index in 0..MAX_TRACKED_CALLERS + 100 {

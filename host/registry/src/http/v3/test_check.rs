@@ -13,7 +13,7 @@ use futures_util::future::{OptionFuture, join};
 use muster_api::views::{CheckTest, CheckTestError, CheckTestResult, TestCheck};
 use muster_core::ServiceKey;
 use muster_core::instance::Instance;
-use muster_core::plugin::{PluginKind, SettingError};
+use muster_core::plugin::{Outcome, PluginKind, SettingError};
 use muster_core::service::ClusterSettings;
 use muster_protocols::http::V3;
 use muster_protocols::route;
@@ -58,8 +58,11 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
     let current = OptionFuture::from(is_checked.then(|| run(call, &key, &instance, check.settings)));
     let (result, current) = join(run(call, &key, &instance, settings), current).await;
     let (result, current) = (result?, current.transpose()?);
+    // Two probes without a verdict do not agree.
+    let is_inconclusive = result.outcome.0 == Outcome::Inconclusive.as_str();
     let changes = current.as_ref().is_none_or(|current| {
-        current.outcome.0 != result.outcome.0
+        is_inconclusive
+            || current.outcome.0 != result.outcome.0
             || check.facts.metadata.iter().any(|name| current.facts.get(name) != result.facts.get(name))
     });
     Ok(CheckTest { errors: Vec::new(), result: Some(result), current, changes: Some(changes) })
