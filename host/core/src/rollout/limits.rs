@@ -31,7 +31,7 @@ impl Default for RolloutLimits {
         Self {
             shadow_share: 500,
             shadow_runs: 50,
-            shadow_time: Millis::from_secs(30),
+            shadow_time: Millis::from_secs(60),
             max_mismatches: 20,
             max_faults: 0,
             max_slowdown: 3,

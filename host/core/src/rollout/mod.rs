@@ -32,7 +32,7 @@ pub use verdict::published_facts;
 use crate::time::Millis;
 
 /// Multiple of its required runs after which a stage ends although a suspicion is neither proven nor cleared.
-const MAX_PROLONGATION: u64 = 4;
+const MAX_PROLONGATION: u64 = 16;
 /// Longest time that shadow waits for the next probe of a target, unless the stall timeout is longer.
 const MAX_PROBE_CYCLE: Millis = Millis::from_secs(300);
 

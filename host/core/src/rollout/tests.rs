@@ -129,9 +129,9 @@ fn proven_differences_pause() {
 #[test]
 fn suspicion_prolongs_a_stage_for_a_bounded_number_of_runs() {
     let (mut rollout, suspected) = (in_stage(Shadow), |runs| differing(Certainty::Suspected, runs));
-    assert_eq!(rollout.advance(Millis(1_000), &suspected(39), NONE), None);
-    assert_eq!(rollout.missing_runs(Millis(1_000), &suspected(39), NONE), 10);
-    assert_eq!(rollout.advance(Millis(1_000), &suspected(40), NONE), enter(Ready));
+    assert_eq!(rollout.advance(Millis(1_000), &suspected(159), NONE), None);
+    assert_eq!(rollout.missing_runs(Millis(1_000), &suspected(159), NONE), 10);
+    assert_eq!(rollout.advance(Millis(1_000), &suspected(160), NONE), enter(Ready));
 }
 
 #[test]
