@@ -120,7 +120,7 @@ impl ObservedProbe {
                     let other = self.call(&trial.other).await;
                     (self.call(&self.active).await, other)
                 }
-                Finding::Agreed if trial.state.claim_missing_run() => {
+                _ if trial.state.claim_missing_run(finding == Finding::Agreed) => {
                     join(self.call(&self.active), self.call(&trial.other)).await
                 }
                 Finding::Agreed | Finding::Other => return,

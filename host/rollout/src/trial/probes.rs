@@ -60,11 +60,14 @@ impl VersionTrial {
         self.probes.repetitions.try_acquire().ok()
     }
 
-    /// Returns whether the stage needs an extra probe, which the caller then makes.
-    pub fn claim_missing_run(&self) -> bool {
-        self.missing_runs
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |runs| runs.checked_sub(1))
-            .is_ok()
+    /// Returns whether the stage needs an extra probe, which the caller then makes. A target on which the versions do
+    /// not agree gets one only once the differences are accepted.
+    pub fn claim_missing_run(&self, has_agreed: bool) -> bool {
+        (has_agreed || self.is_accepted())
+            && self
+                .missing_runs
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |runs| runs.checked_sub(1))
+                .is_ok()
     }
 }
 
