@@ -145,6 +145,11 @@ impl CallLog {
         *self.slots.lock() = calls.into_iter().take(MAX_CALLS).map(slot).collect();
     }
 
+    pub(crate) fn forget_failures(&self) {
+        self.slots.lock().retain(|slot| slot.kind.outcome != Outcome::Failed);
+        self.is_unsaved.store(true, Ordering::Relaxed);
+    }
+
     /// Forgets the calls that `is_stale`. Returns whether the calls have changed since the last time.
     pub(crate) fn sweep(&self, is_stale: impl Fn(&CallInput) -> bool) -> bool {
         let stale: Vec<_> = self.all().into_iter().filter(|call| is_stale(&call.input)).collect();

@@ -1,6 +1,7 @@
 //! Rollout state of one plugin: its candidate, preparation steps and statistics.
 
 use crate::call_log::CallLog;
+use crate::comparison::REFUSAL;
 use crate::history::{HistoryEvent, RolloutHistory};
 use crate::package::VersionOrigin;
 use crate::status::{CandidateView, RollbackRecord};
@@ -131,6 +132,12 @@ impl LocalCandidate {
     pub(crate) fn set_comparison(&mut self, comparison: &Comparison) {
         self.tests = (comparison.cases, comparison.differences.len() as u64);
         merge_differences(&mut self.differences, &comparison.differences);
+        if let Some(log) =
+            self.validations.as_ref().filter(|_| comparison.unseen.iter().any(|call| call == REFUSAL))
+        {
+            // The active version accepts what an earlier one refused, so those calls prove nothing.
+            log.forget_failures();
+        }
     }
 
     /// Adopts the stored differences and the operator's decision.

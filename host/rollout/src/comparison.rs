@@ -25,6 +25,9 @@ const STEADY_CALLS: u32 = 100;
 const ATTEMPTS: u32 = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
+/// Names a call that a validator refuses.
+pub(crate) const REFUSAL: &str = "a real content with errors";
+
 /// The two versions.
 pub(crate) struct Comparer<'a> {
     pub(crate) active: &'a PluginVersion,
@@ -192,6 +195,6 @@ const fn unseen_calls(kind: PluginKind) -> &'static [&'static str] {
         PluginKind::PushFilter => &["a real list that is narrowed", "a real list that stays whole"],
         PluginKind::MemberLookup => &["a real list of members", "a real failure of the source"],
         PluginKind::EventHook => &["a real batch of events"],
-        PluginKind::ConfigValidator => &["a real content that is valid", "a real content with errors"],
+        PluginKind::ConfigValidator => &["a real content that is valid", REFUSAL],
     }
 }

@@ -113,6 +113,8 @@ impl RolloutHandle {
             installers: VecDeque::new(),
             history_directory: settings.node.data_dir.join(STORE_DIRECTORY),
             serial: 0,
+            is_replaying: true,
+            logged_at_start: None,
         };
         let RolloutInbox(mut commands) = inbox;
         tasks.spawn("plugin-versions", |stop| async move {
@@ -177,6 +179,10 @@ pub(crate) struct RolloutTask {
     pub(crate) installers: VecDeque<(PluginDigests, AuditActor)>,
     pub(crate) history_directory: PathBuf,
     serial: u64,
+    /// Whether the replicated rows may still be older than the installed versions. After a crash, the last entries of the
+    /// log are applied again only once a leader has confirmed them.
+    pub(crate) is_replaying: bool,
+    logged_at_start: Option<u64>,
 }
 
 impl RolloutTask {
@@ -185,6 +191,7 @@ impl RolloutTask {
         if !self.context.registry.sync().await {
             return;
         }
+        self.logged_at_start = self.context.store.status().last_log;
         let entries: Vec<(PluginIdentity, PluginEntry)> =
             self.store.all().map(|(identity, entry)| (identity.clone(), entry.clone())).collect();
         let directory = self.history_directory.clone();
@@ -201,7 +208,6 @@ impl RolloutTask {
                     plugin.history.begin(active, date, HistoryEvent::Loaded);
                 }
             }
-            self.resume_probation(&identity).await;
             let Some(digests) = entry.candidate else { continue };
             if !self.is_local(&identity) || entry.directory_file.as_ref() != Some(&digests) {
                 // Cluster rollouts are resumed below. Until then the entry keeps their files.
@@ -217,6 +223,19 @@ impl RolloutTask {
             }
         }
         self.reconcile_all().await;
+    }
+
+    /// Resumes the probations, once the log has been applied as far as the previous process may have.
+    pub(crate) async fn finish_replay(&mut self) {
+        let status = self.context.store.status();
+        if status.last_applied >= self.logged_at_start.min(status.last_log)
+            && self.context.registry.sync().await
+        {
+            self.is_replaying = false;
+            for identity in Vec::from_iter(self.store.all().map(|(identity, _)| identity.clone())) {
+                self.resume_probation(&identity).await;
+            }
+        }
     }
 
     /// Returns whether the name is reserved for a bundled plugin.
@@ -243,12 +262,13 @@ impl RolloutTask {
     }
 
     fn needs_observation(&self) -> bool {
-        self.plugins.values().any(|plugin| {
-            let is_observed = |item: &LocalCandidate| {
-                item.cluster_serial().is_some() || !item.rollout.stage().is_preparing()
-            };
-            plugin.refused.is_some() || plugin.candidate.as_ref().is_some_and(is_observed)
-        })
+        self.is_replaying
+            || self.plugins.values().any(|plugin| {
+                let is_observed = |item: &LocalCandidate| {
+                    item.cluster_serial().is_some() || !item.rollout.stage().is_preparing()
+                };
+                plugin.refused.is_some() || plugin.candidate.as_ref().is_some_and(is_observed)
+            })
     }
 
     pub(crate) fn candidate(&mut self, identity: &PluginIdentity) -> Option<&mut LocalCandidate> {

@@ -397,7 +397,7 @@ fn run(seed: u64) {
     let reader = run_cli(&world.muster, &["access", "key", "add", "reader", "--allow", "migration/*=r"]);
     let reader = reader.lines().find(|line| !line.contains(' ')).expect("a key");
     let bases =
-        |key| world.muster.get(&format!("/nacos/v3/admin/muster/migration/items?accessToken={key}")).status;
+        |key| world.muster.get(format!("/nacos/v3/admin/muster/migration/items?accessToken={key}")).status;
     assert_eq!([bases(reader), bases(&world.key)], [403, 200]);
     run_cli(&world.muster, &["access", "key", "remove", "link"]);
     assert_eq!(link.wait(DEADLINE).code(), Some(1), "{}", link.log.text());

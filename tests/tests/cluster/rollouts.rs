@@ -501,3 +501,27 @@ fn restart_keeps_the_recorded_failures_and_every_paused_candidate() {
     node.start_again();
     assert_paused(&node);
 }
+
+#[test]
+fn member_that_was_down_pauses_a_version_that_differs_on_its_calls() {
+    let (mut cluster, servers) = (cluster("500ms"), [Redis::start(LOADING)]);
+    let plugin = Plugin::new('a', cluster.all());
+    plugin.roll_out("fixed");
+    plugin.register(&servers);
+    let has_failure = |node: &Node| {
+        std::fs::read_to_string(node.data().join("plugins/calls.json"))
+            .is_ok_and(|calls| calls.contains("\"error\""))
+    };
+    let witness = eventually(TIMEOUT, || {
+        cluster.all().position(has_failure).ok_or_else(|| "no call is stored".to_owned())
+    });
+    servers[0].set(MASTER);
+    plugin.wait_healthy(1);
+    cluster.kill(witness);
+    wait_for_leader(&cluster, 3);
+    let wrong = Plugin::new('a', cluster.all()).roll_out("passes-errors");
+    cluster.revive(witness);
+    cluster.wait_all_ready();
+    Plugin::new('a', cluster.all())
+        .wait(|status| status["rollout"]["stage"] == "paused" && status["rollout"]["sha256"] == wrong);
+}

@@ -32,8 +32,7 @@ impl CallLog {
         let kind = result.as_ref().map(|verdict| (verdict.outcome, &*verdict.code));
         // Another version may send other requests, which only the recording of a failure answers.
         let is_failure = matches!(kind, Ok((Outcome::Failed | Outcome::FailedNow, _)));
-        let revision = if is_failure { 0 } else { Arc::as_ptr(version).addr() };
-        self.claim(kind, &(&job.checker.settings, details), revision)
+        self.claim(kind, &(&job.checker.settings, details), if is_failure { 0 } else { revision(version) })
     }
 
     /// Repeats a probe and keeps it, unless the target has changed in the meantime.
@@ -65,7 +64,7 @@ impl CallLog {
         let kind = result.as_ref().map(|(selection, _)| selection_kind(selection, instances.len()));
         let labels = result.as_ref().ok().map(|(_, reads)| &reads.labels);
         let shape = (instances.len().checked_ilog2(), instances.iter().all(|instance| instance.healthy));
-        if let Some(claim) = self.claim(kind, &(settings, labels, shape), 0) {
+        if let Some(claim) = self.claim(kind, &(settings, labels, shape), revision(version)) {
             let (service, subscriber) = (call.service.clone(), call.subscriber.clone());
             let input = CallInput::Filter { service, subscriber, instances: instances.into() };
             self.keep(claim, settings.clone(), input, has_secret(version, settings));
@@ -115,7 +114,7 @@ impl CallLog {
         let errors: BTreeSet<_> = errors.map(|finding| without_digits(&finding.message)).collect();
         let kind = if errors.is_empty() { (Outcome::Passed, "valid") } else { (Outcome::Failed, "invalid") };
         let variant = (&input.settings, input.format, input.previous.is_some(), errors);
-        if let Some(claim) = self.claim(result.as_ref().map(|_| kind), &variant, 0) {
+        if let Some(claim) = self.claim(result.as_ref().map(|_| kind), &variant, revision(version)) {
             self.keep(
                 claim,
                 Settings::new(),
@@ -124,6 +123,11 @@ impl CallLog {
             );
         }
     }
+}
+
+/// Identifies a loaded version. Another may give the kept input a different result, so its calls replace the kept ones.
+fn revision(version: &Descriptor) -> usize {
+    std::ptr::from_ref(version).addr()
 }
 
 fn has_secret(version: &Descriptor, settings: &Settings) -> bool {

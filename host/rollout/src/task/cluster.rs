@@ -143,7 +143,7 @@ impl RolloutTask {
         if let (Err(ProposeError::Unstorable { .. }), PluginOp::Pause { .. }) = (&result, &action) {
             self.handle_unsupported_pause(&identity, &action);
         }
-        self.reconcile(&identity).await;
+        self.reconcile_all().await;
         self.publish();
         match (reply, result) {
             // The caller may have gone.
@@ -213,6 +213,9 @@ impl RolloutTask {
     // Replicated state.
 
     pub(crate) async fn reconcile_all(&mut self) {
+        if self.is_replaying {
+            self.finish_replay().await;
+        }
         for identity in self.context.desired.all().keys() {
             self.reconcile(identity).await;
         }
@@ -220,7 +223,7 @@ impl RolloutTask {
 
     /// Reconciles one plugin with the cluster's desired state.
     pub(crate) async fn reconcile(&mut self, identity: &PluginIdentity) {
-        let Some(row) = self.context.desired.get(identity) else { return };
+        let Some(row) = self.context.desired.get(identity).filter(|_| !self.is_replaying) else { return };
         if let Some(plugin) = self.plugins.get_mut(identity) {
             let is_final = |serial: u64| !can_withdraw(&row, serial);
             // A pause is ignored once the version is accepted or has a successor.
@@ -312,6 +315,18 @@ impl RolloutTask {
         candidate.decisions.activated = true;
         candidate.decisions.accepted |= is_accepted;
         self.advance(identity).await;
+    }
+
+    /// Returns the serial of a version that became active without this member, if its differences would still pause it.
+    pub(crate) fn unreviewed(&self, identity: &PluginIdentity, scope: RolloutScope) -> Option<u64> {
+        let (RolloutScope::CatchUp(serial), row) = (scope, self.context.desired.get(identity)?) else {
+            return None;
+        };
+        let follows_own =
+            self.store.get(identity).and_then(|entry| entry.active.as_ref()) == row.previous.as_ref();
+        let is_open =
+            row.serial == serial && row.active_serial == serial && row.has_previous && !row.review.accepted;
+        (follows_own && is_open && self.incumbent(identity).is_some()).then_some(serial)
     }
 
     /// Handles the withdrawal of the active version.

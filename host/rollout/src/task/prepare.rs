@@ -99,6 +99,8 @@ impl RolloutTask {
     pub(super) async fn finish_step(&mut self, FinishedStep { identity, serial, result }: FinishedStep) {
         let now = self.context.clock.now();
         let is_reserved = self.is_reserved(&identity);
+        let scope = self.candidate(&identity).map(|candidate| candidate.scope);
+        let unreviewed = scope.and_then(|scope| self.unreviewed(&identity, scope));
         let Some(candidate) = self.candidate(&identity).filter(|candidate| candidate.serial == serial) else {
             return;
         };
@@ -126,8 +128,10 @@ impl RolloutTask {
                 candidate.version = Some(version.clone());
                 let (digests, scope) = (candidate.digests.clone(), candidate.scope);
                 let users = self.users(&identity);
-                if matches!(scope, RolloutScope::CatchUp(_)) {
-                    // It was approved at installation, and compared by the other members.
+                if unreviewed.is_some() {
+                    // It was approved at installation, but the other members do not have this one's calls.
+                    Ok(Some(PreparationStep::Validate(version, self.incumbent(&identity), users)))
+                } else if matches!(scope, RolloutScope::CatchUp(_)) {
                     Ok(Some(PreparationStep::CatchUp(version, users)))
                 } else {
                     let approval = self.check_upgrade(&identity, &version, &digests);
@@ -139,7 +143,12 @@ impl RolloutTask {
                 candidate.rollout.validated(now, targets.is_some());
                 candidate.targets = targets;
                 comparison.iter().for_each(|comparison| candidate.set_comparison(comparison));
+                let differing = unreviewed.filter(|_| !candidate.differences.is_empty());
+                candidate.scope = differing.map_or(candidate.scope, RolloutScope::Cluster);
                 self.record(&identity, HistoryEvent::Validated(comparison));
+                if differing.is_some() {
+                    return self.fail(&identity, RollbackReason::Mismatch).await;
+                }
                 Ok(None)
             }
             Ok(StepOutput::PassedElsewhere(false)) => return self.watch_members(&identity),

@@ -13,6 +13,9 @@ use std::sync::atomic::Ordering;
 impl RolloutTask {
     /// Advances all candidates based on their statistics.
     pub(super) async fn observe(&mut self) {
+        if self.is_replaying {
+            self.reconcile_all().await;
+        }
         let identities: Vec<PluginIdentity> = self.plugins.keys().cloned().collect();
         for identity in &identities {
             self.advance(identity).await;

@@ -77,6 +77,12 @@ fn encodings(value: &str) -> Vec<Vec<u8>> {
         })
         .collect();
     encodings.push(percent.into_bytes());
+    // JSON as Go and PHP write it, and HTML.
+    let json = value.replace('\\', r"\\").replace('"', r#"\""#);
+    let go = json.replace('&', r"\u0026").replace('<', r"\u003c").replace('>', r"\u003e");
+    let html = value.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
+    encodings
+        .extend([go, json.replace('/', r"\/"), html].into_iter().filter(|text| text != value).map(Vec::from));
     let reversed: Vec<u8> = bytes.iter().rev().copied().collect();
     encodings.push(reversed);
     encodings.extend((0..3).filter_map(|offset| base64_infix(bytes, offset)));

@@ -205,7 +205,7 @@ async fn invoke(
     is_test: bool,
 ) -> CallReport<Verdict> {
     let caller = if is_test {
-        PluginCaller::for_validation(&call.settings)
+        PluginCaller::for_test(&call.settings)
     } else {
         PluginCaller::for_check(&call.target, &call.settings, &plugin.manifest.grants.privileged_settings)
     };

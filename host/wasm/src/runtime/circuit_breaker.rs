@@ -58,6 +58,10 @@ impl PluginCaller {
     pub(crate) fn for_validation(settings: &Settings) -> Self {
         Self::Validation(hash_of(settings))
     }
+
+    pub(crate) fn for_test(settings: &Settings) -> Self {
+        Self::Validation(hash_of(&("test", settings)))
+    }
 }
 
 fn hash_of(value: &impl Hash) -> u64 {
