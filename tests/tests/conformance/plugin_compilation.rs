@@ -49,6 +49,8 @@ fn every_check_is_ready_for_a_second_opinion() {
     let node = Node::with(with_cache(cache.path()).set("health", "second-opinions", "1"));
     let plugins = node.get("/nacos/v3/admin/muster/plugins").data();
     let checks = plugins.as_array().expect("a list").iter().filter(|plugin| plugin["kind"] == "health-check");
+    // The interpreter takes too long, so it waits for its first use.
+    let checks = checks.filter(|plugin| plugin["name"] != "SCRIPT");
     assert_eq!(compiled(cache.path()), checks.count() + 1, "the checks and the lookup");
 }
 

@@ -331,16 +331,11 @@ impl RolloutTask {
 
     /// Handles the withdrawal of the active version.
     async fn withdraw_active(&mut self, identity: &PluginIdentity, withdrawn: Option<&RolledBackVersion>) {
+        let reason = withdrawn.map_or(RollbackReason::Operator, withdrawal_reason);
         if self.candidate(identity).is_some_and(|item| item.rollout.stage() == RolloutStage::Probation) {
-            self.abort_candidate(identity, withdrawn.map_or(RollbackReason::Operator, withdrawal_reason))
-                .await;
-        } else {
-            self.roll_back_active(identity).await;
+            return self.abort_candidate(identity, reason).await;
         }
-    }
-
-    async fn roll_back_active(&mut self, identity: &PluginIdentity) {
-        match self.restore_previous(identity).await {
+        match self.restore_previous(identity, reason).await {
             Ok(()) => tracing::warn!(plugin = identity.1, "rolled back the active version"),
             Err(error) => {
                 tracing::error!(plugin = identity.1, %error, "failed to roll back; the version stays active")

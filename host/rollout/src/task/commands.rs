@@ -179,7 +179,7 @@ impl RolloutTask {
             self.abort_candidate(identity, RollbackReason::Operator).await;
             return Ok(None);
         }
-        self.restore_previous(identity).await?;
+        self.restore_previous(identity, RollbackReason::Operator).await?;
         tracing::warn!(plugin = identity.1, "operator rolled back the active version");
         Ok(None)
     }

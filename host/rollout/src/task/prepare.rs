@@ -105,7 +105,12 @@ impl RolloutTask {
             return;
         };
         let next = match result {
-            Err(message) => Err(message),
+            Err(message) => {
+                // A failed validation counts for all members, as it would have before. Other failures are this member's.
+                let failing = unreviewed.filter(|_| candidate.rollout.stage() == RolloutStage::Compiled);
+                candidate.scope = failing.map_or(candidate.scope, RolloutScope::Cluster);
+                Err(message)
+            }
             // The member that received the version may have different settings.
             Ok(StepOutput::Fetched(_)) if is_reserved => {
                 Err(RolloutError::Bundled { name: identity.1.clone() }.to_string())

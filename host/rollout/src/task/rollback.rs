@@ -88,7 +88,7 @@ impl RolloutTask {
         self.record_rollback(identity, failure);
         if is_active {
             // The trial supervises the version until the previous one is back.
-            if let Err(error) = self.restore_previous(identity).await {
+            if let Err(error) = self.restore_previous(identity, reason).await {
                 self.end_trial(identity);
                 tracing::error!(plugin = identity.1, %error, "failed to roll back; the version stays active");
             }
@@ -108,7 +108,11 @@ impl RolloutTask {
     }
 
     /// Reactivates the previous version.
-    pub(crate) async fn restore_previous(&mut self, identity: &PluginIdentity) -> Result<(), RolloutError> {
+    pub(crate) async fn restore_previous(
+        &mut self,
+        identity: &PluginIdentity,
+        reason: RollbackReason,
+    ) -> Result<(), RolloutError> {
         let no_previous = || RolloutError::NoPrevious { name: identity.1.clone() };
         let entry = self.store.get(identity).filter(|entry| entry.has_previous).ok_or_else(no_previous)?;
         let (previous_digests, replaced) = (entry.previous.clone(), entry.active.clone());
@@ -119,7 +123,7 @@ impl RolloutTask {
             None => self.load(identity, previous_digests.as_ref()).await?,
         };
         drop(self.switch(identity, &version, None).await);
-        self.record_deactivation(identity, replaced, version_name);
+        self.record_deactivation(identity, replaced, version_name, reason);
         let date = self.context.clock.date();
         if let (Some(previous_digests), Some(plugin)) = (&previous_digests, self.plugins.get_mut(identity)) {
             plugin.history.record(previous_digests, date, HistoryEvent::Restored);
@@ -141,6 +145,7 @@ impl RolloutTask {
         identity: &PluginIdentity,
         replaced: Option<PluginDigests>,
         version: Option<String>,
+        reason: RollbackReason,
     ) {
         let plugin = self.plugins.entry(identity.clone()).or_default();
         let Some(digests) =
@@ -148,7 +153,7 @@ impl RolloutTask {
         else {
             return;
         };
-        let (stage, reason, at) = (RolloutStage::Active, RollbackReason::Operator, self.context.clock.now());
+        let (stage, at) = (RolloutStage::Active, self.context.clock.now());
         self.record_rollback(identity, RollbackRecord { digests, version, stage, reason, example: None, at });
     }
 

@@ -5,6 +5,7 @@
 //! redacted.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD_NO_PAD};
+use std::collections::BTreeSet;
 
 /// Redacts the secrets of one call. Deliberately not `Debug`.
 #[derive(Clone, Default)]
@@ -77,17 +78,37 @@ fn encodings(value: &str) -> Vec<Vec<u8>> {
         })
         .collect();
     encodings.push(percent.into_bytes());
-    // JSON as Go and PHP write it, and HTML.
-    let json = value.replace('\\', r"\\").replace('"', r#"\""#);
-    let go = json.replace('&', r"\u0026").replace('<', r"\u003c").replace('>', r"\u003e");
-    let html = value.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
-    encodings
-        .extend([go, json.replace('/', r"\/"), html].into_iter().filter(|text| text != value).map(Vec::from));
+    // JSON as most libraries, Go, PHP and Python write it, also within JSON again; and HTML.
+    let styles: [fn(char) -> bool; 4] = [
+        |_| false,
+        |letter| "&<>".contains(letter),
+        |letter| letter == '/' || !letter.is_ascii(),
+        |letter| !letter.is_ascii(),
+    ];
+    let mut escaped = BTreeSet::new();
+    for style in styles {
+        let json = json_escape(value, style);
+        escaped.extend([json_escape(&json, style), json]);
+    }
+    escaped
+        .insert(value.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;"));
+    encodings.extend(escaped.into_iter().filter(|text| text != value).map(Vec::from));
     let reversed: Vec<u8> = bytes.iter().rev().copied().collect();
     encodings.push(reversed);
     encodings.extend((0..3).filter_map(|offset| base64_infix(bytes, offset)));
     encodings.dedup();
     encodings
+}
+
+/// Escapes quotes, backslashes and the characters that `is_escaped` selects.
+fn json_escape(text: &str, is_escaped: fn(char) -> bool) -> String {
+    let escape = |letter: char| match letter {
+        '"' | '\\' => format!("\\{letter}"),
+        _ if !is_escaped(letter) => letter.to_string(),
+        '/' => r"\/".to_owned(),
+        _ => letter.encode_utf16(&mut [0; 2]).iter().map(|unit| format!("\\u{unit:04x}")).collect(),
+    };
+    text.chars().map(escape).collect()
 }
 
 /// Returns the base64 encoding of `bytes` at `offset` in a longer input, without the digits that depend on
@@ -105,6 +126,20 @@ fn base64_infix(bytes: &[u8], offset: usize) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn escaped_secrets_are_redacted() {
+        let redactor = SecretRedactor::new(["a&/\u{e4}\"b".to_owned()]);
+        for echo in [
+            r#"a&/\u00e4\"b"#,
+            r#"a&/\\u00e4\\\"b"#,
+            r#"a&\/\u00e4\"b"#,
+            "a\\u0026/\u{e4}\\\"b",
+            "a&amp;/\u{e4}&quot;b",
+        ] {
+            assert_eq!(redactor.redact_text(echo), "*".repeat(echo.len()), "{echo}");
+        }
+    }
     use base64::engine::general_purpose::STANDARD;
 
     #[test]
