@@ -65,7 +65,7 @@ fn member_that_started_alone_has_all_instances_once_it_is_ready() {
 
 #[test]
 fn n317_n336_instances_survive_a_node_crash() {
-    // The restarted node discards its last known instances only if the hold of the others has ended.
+    // The restarted node ignores its last known instances only if the hold of the others has ended.
     let mut cluster = Cluster::start_with(3, |config| config.text("naming", "restart-hold", "30s"));
     wait_all_up(&cluster);
     let service = name("orders");
@@ -100,6 +100,7 @@ fn n317_n336_instances_survive_a_node_crash() {
     cluster.revive(2);
     cluster.wait_all_ready();
     assert_eq!(ports(cluster.node(2), &service), rest);
+    assert!(!cluster.node(2).log().contains("last-known instances"), "{}", cluster.node(2).log());
     wait_all_up(&cluster);
 }
 

@@ -303,6 +303,10 @@ impl Naming {
         self.orphans
             .retain(|row, _| !matches!(row, RowKey::Service(service) if services.contains_key(service)));
         self.end_orphan_facts(now);
+        if !self.is_loaded() {
+            // Their instances may not have arrived yet.
+            return self.orphans.values_mut().for_each(|since| *since = now);
+        }
         for (row, since) in &mut self.orphans {
             if now.since(*since) < expiry {
                 continue;

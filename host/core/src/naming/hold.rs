@@ -33,7 +33,11 @@ impl Naming {
 
     /// Returns when held lists and last-known instances are released, if there are any.
     pub(super) fn release_at(&self) -> Option<Millis> {
-        (!self.held.is_empty() || self.registry.last_known.has_restored()).then(|| self.hold_until())
+        let has_restored = self.registry.last_known.has_restored();
+        if has_restored && self.has_loaded_complete_data() {
+            return Some(Millis(0));
+        }
+        (has_restored || !self.held.is_empty()).then(|| self.hold_until())
     }
 
     pub(super) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {
@@ -43,13 +47,10 @@ impl Naming {
         waiting.extend(to.iter().map(|to| to.client.clone()));
     }
 
-    /// After the hold, drops the last-known instances and pushes the held lists.
+    /// Drops obsolete last-known instances, and pushes the held lists after the hold.
     pub(super) fn release(&mut self, now: Millis) {
-        if now < self.hold_until() {
-            return;
-        }
-        self.expire_last_known(now);
-        if self.held.is_empty() {
+        self.discard_last_known(now);
+        if self.is_in_restart_hold(now) || self.held.is_empty() {
             return;
         }
         let held = std::mem::take(&mut self.held);

@@ -5,14 +5,14 @@
 //! matching instance and a deregistration removes it. The rest are removed when the hold ends, and
 //! subscribers are notified.
 //!
-//! In a cluster this matters only when all members restart together: a node that loads complete data from
-//! another member discards its last-known instances. A deregistration removes one only on the member that
-//! receives it.
+//! A member restores them only if its initial load ends without complete data, as when all members restart
+//! together, and discards them if a later load brings such data. A deregistration removes one only on the member
+//! that receives it.
 //!
 //! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
 use super::seeds::{SeedError, SeedLifetime, Seeded, Seeds};
-use super::{Effect, Naming};
+use super::{Effect, MAX_STEP_ITEMS, Naming};
 use crate::cluster::message::SeededRecords;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
@@ -29,6 +29,8 @@ type OwnedInstanceKey = (ArcStr, u16, ArcStr);
 pub(super) struct LastKnownInstances {
     /// Those from before the restart. Empty after the restart hold.
     services: HashMap<ServiceKey, BTreeMap<OwnedInstanceKey, Arc<Instance>>>,
+    /// Number of those that were removed because they had not registered again.
+    discarded: usize,
     pub(super) seeds: Seeds,
 }
 
@@ -54,8 +56,7 @@ impl LastKnownInstances {
         all.insert(instance_key(&instance), Arc::new(instance));
     }
 
-    /// Removes and returns the instances that a registration replaces. An HTTP client has one instance per
-    /// address, so it matches any service cluster; a connection must match the cluster too.
+    /// Removes and returns the instances and seeds that a registration replaces.
     pub(super) fn remove_registered(
         &mut self,
         now: Millis,
@@ -66,14 +67,47 @@ impl LastKnownInstances {
         let mut replaced = Vec::new();
         for instance in instances {
             replaced.extend(self.seeds.mark_moved(now, service, &instance.ip, instance.port));
-            let Some(all) = self.services.get_mut(service) else { continue };
-            match client {
-                ClientId::Connection(_) => replaced.extend(all.remove(&instance_key(instance))),
-                ClientId::Address { .. } => replaced.extend(take_address(all, &instance.ip, instance.port)),
-            }
-            self.drop_if_empty(service);
+            replaced.extend(self.take_registered(client, service, instance));
         }
         replaced
+    }
+
+    /// Removes and returns the instances that `instance` replaces. An HTTP client has one instance per address, so it
+    /// matches any service cluster; a connection must match the cluster too.
+    fn take_registered(
+        &mut self,
+        client: &ClientId,
+        service: &ServiceKey,
+        instance: &Instance,
+    ) -> Vec<Arc<Instance>> {
+        let Some(all) = self.services.get_mut(service) else { return Vec::new() };
+        let replaced = match client {
+            ClientId::Connection(_) => all.remove(&instance_key(instance)).into_iter().collect(),
+            ClientId::Address { .. } => take_address(all, &instance.ip, instance.port),
+        };
+        self.drop_if_empty(service);
+        replaced
+    }
+
+    /// Removes and returns as many services as one step handles.
+    fn take_batch(&mut self) -> Vec<(ServiceKey, Vec<Arc<Instance>>)> {
+        let (mut batch, mut count) = (Vec::new(), 0);
+        for (service, instances) in self.services.extract_if(|_, _| true) {
+            count += instances.len();
+            batch.push((service, instances.into_values().collect()));
+            if count >= MAX_STEP_ITEMS {
+                break;
+            }
+        }
+        self.discarded += count;
+        if count > 0 && self.services.is_empty() {
+            self.services.shrink_to_fit();
+            tracing::info!(
+                instances = self.discarded,
+                "removed last-known instances that did not register again"
+            );
+        }
+        batch
     }
 
     /// Removes the instances at `ip:port`, and returns whether there were any.
@@ -118,14 +152,20 @@ impl Naming {
         self.registry.last_known.count()
     }
 
-    /// Lists last-known instances until they register again or the restart hold ends. Call this before any
-    /// registration.
+    /// Returns whether last-known instances would be listed: the restart hold lasts, and no member has sent complete
+    /// data.
+    pub fn needs_last_known(&self, now: Millis) -> bool {
+        self.is_in_restart_hold(now) && !self.has_loaded_complete_data()
+    }
+
+    /// Lists last-known instances until they register again or the restart hold ends. Call this after the initial
+    /// load, and before the node serves.
     pub fn restore_last_known(
         &mut self,
         now: Millis,
         lists: impl IntoIterator<Item = (ServiceKey, Vec<Instance>)>,
     ) {
-        if now >= self.hold_until() {
+        if !self.needs_last_known(now) {
             return;
         }
         for (service, instances) in lists {
@@ -134,6 +174,12 @@ impl Naming {
             }
             for instance in instances {
                 self.registry.last_known.add(&service, Instance { ephemeral: true, ..instance });
+            }
+            let entry = self.registry.services.get(&service);
+            for (client, publication) in entry.into_iter().flat_map(|entry| entry.publications.iter()) {
+                for instance in publication.instances.iter() {
+                    self.registry.last_known.take_registered(client, &service, instance);
+                }
             }
             self.registry.invalidate_draft(&service);
             self.mark_changed(now, &service);
@@ -241,29 +287,16 @@ impl Naming {
         self.mark_changed(now, service);
     }
 
-    /// Removes the last-known instances at the end of the hold, and reports them as lost. The kind of their clients
-    /// is not stored, so the cause is that they were not heard from.
-    pub(super) fn expire_last_known(&mut self, now: Millis) {
-        for (service, instances) in &self.registry.last_known.services {
-            let instances = instances.values().cloned().collect();
-            self.effects.push(Effect::Lost(service.clone(), instances, Cause::Heartbeat));
-        }
-        self.clear_last_known(now);
-    }
-
-    /// Removes all last-known instances from before the restart.
-    pub(super) fn clear_last_known(&mut self, now: Millis) {
-        if !self.registry.last_known.has_restored() {
+    /// Removes a batch of last-known instances, if they are no longer needed. Unless complete data has replaced them,
+    /// they are reported as lost. The kind of their clients is not stored, so the cause is that they were not heard from.
+    pub(super) fn discard_last_known(&mut self, now: Millis) {
+        if self.needs_last_known(now) {
             return;
         }
-        let remaining = std::mem::take(&mut self.registry.last_known.services);
-        let instances: usize = remaining.values().map(BTreeMap::len).sum();
-        tracing::info!(
-            services = remaining.len(),
-            instances,
-            "removed last-known instances that did not register again"
-        );
-        for service in remaining.into_keys() {
+        for (service, instances) in self.registry.last_known.take_batch() {
+            if !self.has_loaded_complete_data() {
+                self.effects.push(Effect::Lost(service.clone(), instances, Cause::Heartbeat));
+            }
             if !self.registry.services.contains_key(&service) {
                 self.effects.push(Effect::Unpublish(service.clone()));
             }

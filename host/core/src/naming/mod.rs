@@ -93,6 +93,10 @@ use registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// Maximum number of services or instances that one step handles of a job that grows with the registry. The rest
+/// is due at once, so that requests run in between.
+const MAX_STEP_ITEMS: usize = 1_024;
+
 #[derive(Debug)]
 enum Timer {
     Heartbeat(ClientId, ServiceKey),

@@ -2,7 +2,7 @@
 
 use muster_core::cluster::{DistroMessage, MemberView, NodeId};
 use muster_core::naming::{
-    CLIENT_EXPIRY, Effect, Heartbeat, Naming, RECONNECT_GRACE, ServiceSnapshot, Subscription,
+    CLIENT_EXPIRY, Effect, Heartbeat, Naming, NamingOptions, RECONNECT_GRACE, ServiceSnapshot, Subscription,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
@@ -348,6 +348,43 @@ fn a_node_that_started_alone_loads_from_a_member_that_it_reaches_later() {
     pair.step(1, |naming, now| naming.resume_load(now, &IDS[..1]));
     assert!(pair.nodes[1].is_loaded());
     pair.assert_both(&[(80, true)]);
+}
+
+#[test]
+fn last_known_instances_are_listed_only_until_complete_data_arrives() {
+    let mut pair = Pair::new();
+    pair.register(0, 80);
+    pair.deliver(|_, _| true);
+    pair.nodes[1] = Naming::new(NamingOptions { started: pair.now, ..NamingOptions::default() });
+    pair.nodes[1].join(IDS[1]);
+    pair.step(1, |naming, now| naming.load(now));
+    let restore = |naming: &mut Naming, now| {
+        naming.restore_last_known(now, [(orders(), vec![Instance::new("10.0.0.5", 81)])]);
+    };
+    pair.step(1, restore);
+    assert_eq!(pair.listed(1), [(81, true)]);
+    pair.step(1, |naming, now| naming.resume_load(now, &IDS[..1]));
+    pair.settle();
+    assert!(!pair.nodes[1].needs_last_known(pair.now));
+    pair.step(1, restore);
+    pair.assert_both(&[(80, true)]);
+}
+
+#[test]
+fn metadata_does_not_expire_during_the_initial_load() {
+    let start = Millis::from_secs(1_000);
+    let mut naming = Naming::default();
+    naming.join(IDS[0]);
+    let key = RowKey::Overlay(orders(), Instance::new("10.0.0.5", 80).metadata_id());
+    naming.apply_committed(start, RowChange { key, row: Some(Row::Overlay(Default::default())) });
+    let proposes = |naming: &mut Naming, seconds| {
+        let now = start + Millis::from_secs(seconds);
+        naming.tick(now);
+        naming.take_effects(now).iter().any(|effect| matches!(effect, Effect::Propose { .. }))
+    };
+    assert!(!proposes(&mut naming, 0) && !proposes(&mut naming, 100));
+    naming.load(start + Millis::from_secs(100));
+    assert!(!proposes(&mut naming, 150) && proposes(&mut naming, 160));
 }
 
 #[test]

@@ -9,7 +9,7 @@ mod file;
 #[cfg(test)]
 mod tests;
 
-use crate::naming::PublishedServices;
+use crate::naming::{NamingError, NamingHandle, PublishedServices};
 use file::{ListFile, LoadedLists, ReadError};
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskResult, Tasks};
@@ -28,9 +28,34 @@ const DUTY_CYCLE_DIVISOR: u32 = 10;
 const MAX_AGE: Millis = Millis::from_secs(3_600);
 /// How often the file is touched when nothing changes.
 const TOUCH_INTERVAL: Millis = Millis::from_secs(60);
+/// Number of services that are restored in one step of the naming state.
+const RESTORE_BATCH: usize = 256;
+
+/// Lists the stored instances, unless another member has sent complete data, and stores the published lists from
+/// then on. Call this after the initial load: until then the file is neither read nor written.
+///
+/// # Errors
+/// After a [`NamingError`], the file is unchanged.
+pub async fn start(
+    tasks: &Tasks,
+    path: PathBuf,
+    naming: &NamingHandle,
+    clock: Clock,
+) -> Result<(), NamingError> {
+    if naming.step(|naming, now| naming.needs_last_known(now)).await? {
+        let mut lists = load(path.clone(), clock.system_date()).await;
+        while !lists.is_empty() {
+            let batch = lists.split_off(lists.len().saturating_sub(RESTORE_BATCH));
+            naming.step(move |naming, now| naming.restore_last_known(now, batch)).await?;
+            tokio::task::yield_now().await;
+        }
+    }
+    start_writer(tasks, path, naming.published().clone(), clock);
+    Ok(())
+}
 
 /// Loads the last-known instances, unless the file is missing, unreadable or too old.
-pub async fn load(path: PathBuf, now: Millis) -> Vec<(ServiceKey, Vec<Instance>)> {
+async fn load(path: PathBuf, now: Millis) -> Vec<(ServiceKey, Vec<Instance>)> {
     let read = tokio::task::spawn_blocking(move || (file::read(&path), path)).await;
     match read {
         Ok((read, path)) => usable_lists(read, &path, now),
@@ -72,7 +97,7 @@ fn usable_lists(
 }
 
 /// Spawns the task that stores the published lists.
-pub fn start(tasks: &Tasks, path: PathBuf, published: Arc<PublishedServices>, clock: Clock) {
+fn start_writer(tasks: &Tasks, path: PathBuf, published: Arc<PublishedServices>, clock: Clock) {
     let writer = ListWriter {
         file: ListFile::new(path),
         published,

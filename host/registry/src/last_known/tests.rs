@@ -142,7 +142,7 @@ async fn shutdown_writes_the_latest_lists() {
     let path = directory.path().join("lists");
     let published = Arc::new(PublishedServices::default());
     let tasks = Tasks::new();
-    start(&tasks, path.clone(), published.clone(), Clock::system());
+    start_writer(&tasks, path.clone(), published.clone(), Clock::system());
     published.publish(service("a", 1, &[80]).snapshot.clone());
     tasks.drain(Instant::now() + Duration::from_secs(20)).await.unwrap();
     assert_eq!(read(&path), [entry("a", &[80])]);

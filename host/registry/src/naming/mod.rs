@@ -107,7 +107,11 @@ async fn run(executor: &NamingExecutor, clock: &Clock, stop: &CancellationToken)
             more = poll_fn(|cx| executor.poll(cx)) => if !more? {
                 return Ok(());
             },
-            () = clock.sleep_until(until) => executor.tick()?,
+            () = clock.sleep_until(until) => {
+                executor.tick()?;
+                // The next batch of a long job is due at once.
+                tokio::task::yield_now().await;
+            }
             () = executor.reschedule() => {}
             () = stop.cancelled() => if executor.close()? {
                 return Ok(());

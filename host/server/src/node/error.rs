@@ -19,6 +19,9 @@ use std::path::PathBuf;
 /// Why a node did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    /// The naming state did not take the last-known instances.
+    #[error("cannot restore the last-known instances: {0}")]
+    LastKnown(muster_registry::naming::NamingError),
     /// The data directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
@@ -146,9 +149,12 @@ impl StartError {
             | Self::NoClusterSecret { .. }
             | Self::MemberData { .. } => true,
             Self::Lookup(error) => !matches!(error, LookupError::NoMembers(_)),
-            Self::DataDir(_) | Self::Cluster(_) | Self::Store(_) | Self::Bind { .. } | Self::File { .. } => {
-                false
-            }
+            Self::DataDir(_)
+            | Self::Cluster(_)
+            | Self::LastKnown(_)
+            | Self::Store(_)
+            | Self::Bind { .. }
+            | Self::File { .. } => false,
         }
     }
 }

@@ -5,7 +5,7 @@ use super::error::StartError;
 use super::ports::{self, BoundPort};
 use super::registry::RunningRegistry;
 use super::renewals;
-use super::setup::StartContext;
+use super::setup::{self, StartContext};
 use crate::status::{STATUS, StatusCollector};
 use crate::survey::agreement::{AgreementMonitor, AgreementSources};
 use muster_cluster::{ClusterHub, HubOptions, MemberLinks, Psk, RequestHandlers};
@@ -18,7 +18,8 @@ use muster_rollout::{FETCH_FILE, PLUGIN_VERSIONS, VersionsRequest};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
-/// Connects to the other members and waits until this node has caught up. Does nothing on a standalone node.
+/// Connects to the other members and waits until this node has caught up. A node that gets no complete list of
+/// instances from them, or is standalone, restores its last-known ones.
 pub(super) async fn join(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
@@ -27,7 +28,9 @@ pub(super) async fn join(
     agreement: &Arc<AgreementMonitor>,
     cluster: Option<(BoundPort, Psk, MemberLinks)>,
 ) -> Result<Option<Arc<ClusterHub>>, StartError> {
-    let Some(((socket, address), psk, links)) = cluster else { return Ok(None) };
+    let Some(((socket, address), psk, links)) = cluster else {
+        return setup::start_last_known(context, &registry.naming).await.map(|()| None);
+    };
     let id = NodeId(context.store.node_id());
     shutdown::announce_on_stop(&context.stages.front, id, links.clone(), registry.naming.clone());
     let options = HubOptions {
@@ -43,6 +46,7 @@ pub(super) async fn join(
     let replication = Arc::new(registry.naming.clone());
     let hub = ClusterHub::new(options, replication, context.clock.clone(), context.stages.work.clone());
     hub.start(ports::listen("cluster.bind", socket, address)?).await.map_err(StartError::Cluster)?;
+    setup::start_last_known(context, &registry.naming).await?;
     renewals::start_sending(&context.stages.work, context.access.clone(), registry.services.peers.clone());
     hub.wait_until_current().await;
     // An unfit member must know of the fit ones before its first client arrives.

@@ -266,7 +266,7 @@ async fn start_tasks(
     };
     let member = links.is_some().then_some(NodeId(store.node_id()));
     let inputs = setup::NamingInputs { rows, inbox, executors, member };
-    setup::start_naming(settings, stages, context.data_dir, clock, inputs).await?;
+    setup::start_naming(settings, stages, clock, inputs).await?;
     rollout_context.compile_checks(settings).await;
     push.start(&stages.push);
     grpc_naming.start(&stages.push);

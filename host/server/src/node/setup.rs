@@ -25,7 +25,7 @@ use muster_registry::last_known;
 use muster_registry::lookup::{
     self, LookupHandle, LookupOptions, LookupSchedule, LookupTask, PluginSource, PluginSourceFactory,
 };
-use muster_registry::naming::{self, EffectExecutors, NamingInbox};
+use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingInbox};
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_rollout::plugins::{self, PluginsError};
 use muster_rollout::{PluginSelection, PluginStore, RolloutHandle};
@@ -309,7 +309,6 @@ pub(super) struct NamingInputs {
 pub(super) async fn start_naming(
     settings: &Settings,
     stages: &ShutdownStages,
-    data_dir: &DataDir,
     clock: &Clock,
     inputs: NamingInputs,
 ) -> Result<(), OpenError> {
@@ -322,17 +321,24 @@ pub(super) async fn start_naming(
         seed: rand::random(),
         ..settings.naming.options()
     };
-    let now = options.started;
     let mut naming = Naming::new(options);
     if let Some(id) = member {
         naming.join(id);
     }
-    if !settings.naming.restart_hold.is_zero() {
-        let file = data_dir.file("remembered.jsonl");
-        naming.restore_last_known(now, last_known::load(file.clone(), clock.system_date()).await);
-        last_known::start(&stages.last_known, file, executors.published.clone(), clock.clone());
-    }
     naming::start(&stages.naming, clock.clone(), naming, rows, inbox, executors).await
+}
+
+/// Restores the last-known instances if they are needed, and starts storing them.
+pub(super) async fn start_last_known(
+    context: &StartContext<'_>,
+    naming: &NamingHandle,
+) -> Result<(), StartError> {
+    if context.settings.naming.restart_hold.is_zero() {
+        return Ok(());
+    }
+    let file = context.data_dir.file("remembered.jsonl");
+    let started = last_known::start(&context.stages.last_known, file, naming, context.clock.clone()).await;
+    started.map_err(StartError::LastKnown)
 }
 
 /// Runs the first member lookup and spawns the periodic one.

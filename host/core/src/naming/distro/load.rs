@@ -183,8 +183,7 @@ impl Naming {
         if complete {
             distro.is_complete = true;
             tried.extend(distro.view.others.keys());
-            // The sender's data is complete, so the last-known instances are obsolete.
-            self.clear_last_known(now);
+            self.discard_last_known(now);
         }
         self.load_from_next(now, tried);
     }

@@ -170,3 +170,25 @@ fn last_known_instances_need_a_restart_hold() {
     node.step(|naming, now| naming.restore_last_known(now, [(web(), vec![at(80)])]));
     assert_eq!((node.listed(), last_known_count(&node)), (vec![], 0));
 }
+
+#[test]
+fn instance_that_has_registered_is_not_restored() {
+    let mut node = node();
+    node.register(at(80));
+    node.step(|naming, now| naming.restore_last_known(now, [(web(), vec![at(80), at(81)])]));
+    assert_eq!((node.listed().len(), last_known_count(&node)), (2, 1));
+    node.step(|naming, now| naming.disconnect(now, &ClientId::address(IP, 80, true)));
+    assert_eq!(node.listed(), [(81, true)]);
+}
+
+#[test]
+fn many_last_known_instances_are_removed_in_several_steps() {
+    let mut node = node();
+    let list = |index: usize| (ServiceKey::new("", "", &index.to_string()), vec![at(80)]);
+    node.step(|naming, now| naming.restore_last_known(now, (0..3 * MAX_STEP_ITEMS).map(list)));
+    node.now = RESTART_HOLD;
+    node.step(Naming::tick);
+    assert_eq!(node.published.len(), 2 * MAX_STEP_ITEMS);
+    node.run_to(RESTART_HOLD.0);
+    assert_eq!((node.published.len(), last_known_count(&node)), (0, 0));
+}

@@ -21,10 +21,6 @@ impl World {
         let started = self.millis(skew);
         let mut naming = Naming::new(NamingOptions { seed, started, ..NamingOptions::default() });
         naming.join(NodeId(node as u64 + 1));
-        let last_known = std::mem::take(&mut self.last_known[node]);
-        if !self.has_bug(InjectedBug::DropsLastKnown) {
-            naming.restore_last_known(started, last_known);
-        }
         let mut members = MemberList::new(NodeId(node as u64 + 1), &address(node));
         let all: Vec<String> = (0..self.plan.nodes).map(address).collect();
         members.set_addresses(&all);
@@ -62,7 +58,9 @@ impl World {
             let ephemeral = snapshot.instances.iter().filter(|instance| instance.ephemeral);
             (key, ephemeral.map(|instance| Instance::clone(instance)).collect())
         });
-        self.last_known[node] = lists.filter(|(_, list): &(_, Vec<Instance>)| !list.is_empty()).collect();
+        if previous.ready {
+            self.last_known[node] = lists.filter(|(_, list): &(_, Vec<Instance>)| !list.is_empty()).collect();
+        }
         self.crashes.push(self.now);
         let downtime = 500 + self.up_to(max_downtime);
         self.schedule(downtime, Event::Restart(node));
@@ -82,7 +80,9 @@ impl World {
         let now = self.time(node);
         let sim_node = self.nodes[node].as_mut()?;
         let result = work(&mut sim_node.naming, now);
-        let effects = sim_node.naming.take_effects(now);
+        let mut effects = sim_node.naming.take_effects(now);
+        // A real node goes on with its start after the step.
+        effects.sort_by_key(|effect| matches!(effect, Effect::Loaded));
         for effect in effects {
             self.execute(node, effect);
         }
@@ -91,6 +91,10 @@ impl World {
 
     fn execute(&mut self, node: usize, effect: Effect) {
         self.execute_check_effect(node, &effect);
+        if matches!(effect, Effect::Loaded) && !self.has_bug(InjectedBug::DropsLastKnown) {
+            let last_known = std::mem::take(&mut self.last_known[node]);
+            self.step(node, |naming, now| naming.restore_last_known(now, last_known));
+        }
         let calm = !self.plan.partitions && self.plan.loss == 0;
         let (now, twice) = (self.now, self.has_bug(InjectedBug::PublishesTwice));
         let Some(sim_node) = &mut self.nodes[node] else { return };
