@@ -5,7 +5,7 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::hash::{BuildHasher, BuildHasherDefault, Hash, Hasher, RandomState};
 use std::str::FromStr;
@@ -78,7 +78,10 @@ impl Hasher for PassThroughHasher {
     }
 }
 
-pub(crate) type ServiceMap<T> = HashMap<ServiceKey, T, BuildHasherDefault<PassThroughHasher>>;
+/// A map by service that hashes no text.
+pub type ServiceMap<T> = HashMap<ServiceKey, T, BuildHasherDefault<PassThroughHasher>>;
+/// A set of services that hashes no text.
+pub type ServiceKeySet = HashSet<ServiceKey, BuildHasherDefault<PassThroughHasher>>;
 
 impl Ord for ServiceKey {
     fn cmp(&self, other: &Self) -> Ordering {

@@ -5,6 +5,7 @@ use super::record::{PublicationKey, RemovalReason};
 use super::version::Version;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
@@ -35,6 +36,20 @@ pub struct LedgerEntry {
     bucket: u8,
 }
 
+/// Position of a publication in the ledger. Those of a service are adjacent, so a member that loads them builds each list
+/// once, and a search compares few texts. The order survives a restart, because another member may be paging through it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    service_hash: u64,
+    key: PublicationKey,
+}
+
+impl From<&PublicationKey> for Position {
+    fn from(key: &PublicationKey) -> Self {
+        Self { service_hash: key.service_hash(), key: key.clone() }
+    }
+}
+
 #[derive(Debug)]
 struct WriterDigests {
     total: Digest,
@@ -44,7 +59,7 @@ struct WriterDigests {
 /// Versions, tombstones and per-writer digests of all publications.
 #[derive(Debug, Default)]
 pub struct VersionLedger {
-    entries: BTreeMap<PublicationKey, LedgerEntry>,
+    entries: BTreeMap<Position, LedgerEntry>,
     digests: BTreeMap<NodeId, WriterDigests>,
     /// Removals in order of arrival.
     tombstones: VecDeque<(Millis, PublicationKey, Version)>,
@@ -64,12 +79,7 @@ impl VersionLedger {
 
     /// Returns the entry for `key`.
     pub fn get(&self, key: &PublicationKey) -> Option<LedgerEntry> {
-        self.entries.get(key).copied()
-    }
-
-    /// Returns whether `version` is newer than the known version of `key`.
-    pub fn is_newer(&self, key: &PublicationKey, version: Version) -> bool {
-        self.entries.get(key).is_none_or(|known| known.version < version)
+        self.entries.get(&Position::from(key)).copied()
     }
 
     /// Stores a version. Returns `false` and changes nothing if it is not newer.
@@ -80,12 +90,16 @@ impl VersionLedger {
         version: Version,
         removed: Option<RemovalReason>,
     ) -> bool {
-        if !self.is_newer(key, version) {
-            return false;
-        }
         let hash = key.hash();
-        let previous =
-            self.entries.insert(key.clone(), LedgerEntry { version, removed, bucket: bucket(hash) });
+        let new = LedgerEntry { version, removed, bucket: bucket(hash) };
+        let previous = match self.entries.entry(key.into()) {
+            Entry::Occupied(known) if known.get().version >= version => return false,
+            Entry::Occupied(mut known) => Some(known.insert(new)),
+            Entry::Vacant(unknown) => {
+                unknown.insert(new);
+                None
+            }
+        };
         if let Some(LedgerEntry { version: previous, removed: None, .. }) = previous {
             self.update_digest(hash, previous, false);
         }
@@ -115,8 +129,10 @@ impl VersionLedger {
             && (now.since(*removed_at) >= self.tombstone_ttl() || self.tombstones.len() > MAX_TOMBSTONES)
         {
             let Some((_, key, version)) = self.tombstones.pop_front() else { return };
-            if self.entries.get(&key).is_some_and(|entry| entry.version == version) {
-                self.entries.remove(&key);
+            if let Entry::Occupied(entry) = self.entries.entry(Position::from(&key))
+                && entry.get().version == version
+            {
+                entry.remove();
             }
         }
     }
@@ -160,16 +176,16 @@ impl VersionLedger {
         let matches = |(_, entry): &(&PublicationKey, &LedgerEntry)| {
             entry.version.node == writer && entry.removed.is_none() && buckets.contains(&entry.bucket)
         };
-        self.entries.iter().filter(matches).map(|(key, entry)| (key.clone(), entry.version)).collect()
+        self.entries_after(None).filter(matches).map(|(key, entry)| (key.clone(), entry.version)).collect()
     }
 
-    /// Returns the keys after `after`, including tombstones.
-    pub fn keys_after<'a>(
-        &'a self,
-        after: Option<&'a PublicationKey>,
-    ) -> impl Iterator<Item = &'a PublicationKey> {
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        self.entries.range((from, Bound::Unbounded)).map(|(key, _)| key)
+    /// Returns the entries after `after`, including tombstones. Those of a service are adjacent.
+    pub fn entries_after(
+        &self,
+        after: Option<&PublicationKey>,
+    ) -> impl Iterator<Item = (&PublicationKey, &LedgerEntry)> + use<'_> {
+        let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(Position::from(key)));
+        self.entries.range((from, Bound::Unbounded)).map(|(position, entry)| (&position.key, entry))
     }
 
     /// Returns the live publications last written by `writer`.
@@ -177,7 +193,7 @@ impl VersionLedger {
         let matches = |(_, entry): &(&PublicationKey, &LedgerEntry)| {
             entry.version.node == writer && entry.removed.is_none()
         };
-        self.entries.iter().filter(matches).map(|(key, _)| key.clone()).collect()
+        self.entries_after(None).filter(matches).map(|(key, _)| key.clone()).collect()
     }
 }
 
@@ -208,6 +224,18 @@ mod tests {
         assert!(!ledger.put(Millis(0), &key(1), version(9, 2), None));
         assert_eq!(ledger.get(&key(1)).unwrap().removed, Some(RemovalReason::Withdrawn));
         assert_eq!(ledger.len(), (0, 1));
+    }
+
+    #[test]
+    fn publications_of_a_service_are_adjacent() {
+        let mut ledger = VersionLedger::default();
+        for port in 0..100 {
+            let service = ServiceKey::new("", "", &(port % 10).to_string());
+            ledger.put(Millis(0), &PublicationKey { service, ..key(port) }, version(1, 1), None);
+        }
+        let keys: Vec<_> = ledger.entries_after(None).map(|(key, _)| key).collect();
+        assert_eq!(keys.chunk_by(|a, b| a.service == b.service).count(), 10);
+        assert!(ledger.entries_after(Some(keys[41])).map(|(key, _)| key).eq(keys[42..].iter().copied()));
     }
 
     #[test]

@@ -140,7 +140,7 @@ pub enum DistroMessage {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         seeds_after: Option<ServiceKey>,
     },
-    /// A page of all data, in key order.
+    /// A page of all data, in an order that the sender chooses.
     Page {
         /// The key from the request.
         after: Option<PublicationKey>,

@@ -24,9 +24,17 @@ impl PublicationKey {
 
     /// Returns a hash that is identical on every node.
     pub fn hash(&self) -> u64 {
+        let client = match &self.client {
+            ClientId::Connection(id) => hash(id.as_bytes()),
+            address @ ClientId::Address { .. } => hash(address.to_string().as_bytes()),
+        };
+        mix(self.service_hash() ^ client)
+    }
+
+    /// Returns a hash of the service that is identical on every node.
+    pub(super) fn service_hash(&self) -> u64 {
         let parts = [self.service.namespace(), self.service.group(), self.service.name()];
-        let service = parts.iter().fold(0, |sum, part| mix(sum ^ hash(part.as_bytes())));
-        mix(service ^ hash(self.client.to_string().as_bytes()))
+        parts.iter().fold(0, |sum, part| mix(sum ^ hash(part.as_bytes())))
     }
 }
 

@@ -257,10 +257,10 @@ impl HealthHistory {
     }
 
     fn service_key(&self, service: &ServiceKey) -> u64 {
-        self.hasher.hash_one((service.namespace(), service.as_grouped()))
+        self.hasher.hash_one(service)
     }
 
     fn instance_key(&self, service: &ServiceKey, instance: &Instance) -> u64 {
-        self.hasher.hash_one((service.namespace(), service.as_grouped(), instance.sort_key()))
+        self.hasher.hash_one((service, instance.sort_key()))
     }
 }

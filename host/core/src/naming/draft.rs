@@ -26,7 +26,8 @@ pub(super) fn with_overlay(overlays: Option<&Overlays>, instance: &Arc<Instance>
 pub(super) struct ListDraft {
     pub instances: InstanceList,
     /// Addresses that several clients publish. Only one instance is shown, so a change may reveal another.
-    pub contested: InstanceList,
+    /// `None` if there are none, as in most services.
+    pub contested: Option<Box<InstanceList>>,
     /// Overlays whose instance was added (`true`) or removed since the last snapshot.
     pub overlay_presence: BTreeMap<String, bool>,
 }
@@ -39,12 +40,15 @@ impl ListDraft {
     ) -> Self {
         let (instances, contested) =
             InstanceList::deduplicate(published.map(|instance| with_overlay(overlays, instance)).collect());
+        let contested = (!contested.is_empty()).then(|| Box::new(contested));
         Self { instances, contested, overlay_presence: BTreeMap::new() }
     }
 
     /// Returns whether another client also publishes one of `instances`.
     pub(super) fn is_contested(&self, instances: &[Arc<Instance>]) -> bool {
-        instances.iter().any(|instance| self.contested.get(instance.sort_key()).is_some())
+        self.contested
+            .as_ref()
+            .is_some_and(|all| instances.iter().any(|one| all.get(one.sort_key()).is_some()))
     }
 
     /// Replaces a client's instances. Returns `false` if other clients are affected; the draft must then be
@@ -61,7 +65,7 @@ impl ListDraft {
             }
             let [removed, new] =
                 [removed, new].map(|instance| instance.map(|instance| with_overlay(overlays, instance)));
-            self.contested.get(changed.sort_key()).is_none()
+            self.contested.as_ref().is_none_or(|all| all.get(changed.sort_key()).is_none())
                 && self.instances.put(changed.sort_key(), new) == removed
         };
         match (removed, new) {

@@ -252,13 +252,12 @@ impl Naming {
     fn clean_empty(&mut self, now: Millis) {
         let expiry = self.options.empty_service_expiry;
         let expired = |key: &&crate::ServiceKey| {
-            let since = self.registry.services.get(key).and_then(|service| service.empty_since);
-            since.is_some_and(|since| now.since(since) >= expiry)
+            self.registry.empty.get(key).is_some_and(|since| now.since(*since) >= expiry)
                 && !self.registry.last_known.seeds.contains_service(key)
                 && self.registry.metadata.get(key).and_then(|stored| stored.metadata.get(KEY_KEEP))
                     != Some("true")
         };
-        let expired: Vec<ServiceKey> = self.registry.empty.iter().filter(expired).cloned().collect();
+        let expired: Vec<ServiceKey> = self.registry.empty.keys().filter(expired).cloned().collect();
         for service in expired {
             self.drop_service(&service);
             if self.registry.metadata.contains_key(&service) {

@@ -8,6 +8,7 @@ mod causes;
 mod census;
 mod check_rules;
 mod checks;
+mod client_map;
 mod committed;
 mod distro;
 mod draft;
@@ -79,7 +80,7 @@ use crate::audit::ResourceChange;
 use crate::cluster::fitness::Fitness;
 use crate::facts::FactSelection;
 use crate::health::CheckProfile;
-use crate::ids::{ClientId, ServiceKey, ServiceMap};
+use crate::ids::{ClientId, ServiceKey, ServiceKeySet, ServiceMap};
 use crate::instance::Metadata;
 use crate::persist::{Command, HealthTransition, MetadataEdit, RowKey};
 use crate::service::{CheckerSettings, ClusterSettings};
@@ -132,7 +133,7 @@ pub struct Naming {
     /// Targets without a timer.
     parked_targets: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
     checks: ServiceMap<BTreeMap<String, Arc<ResolvedCheck>>>,
-    dirty: BTreeSet<ServiceKey>,
+    dirty: ServiceKeySet,
     pending_transitions: Vec<(HealthTransition, ResourceChange)>,
     /// Check results waiting to be proposed as overlays.
     findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<CheckFinding>>,
@@ -182,7 +183,7 @@ impl Naming {
             pushes: PushScheduler::default(),
             parked_targets: BTreeMap::new(),
             checks: ServiceMap::default(),
-            dirty: BTreeSet::new(),
+            dirty: ServiceKeySet::default(),
             pending_transitions: Vec::new(),
             findings: BTreeMap::new(),
             pending_facts: BTreeMap::new(),
@@ -278,7 +279,7 @@ impl Naming {
     /// Returns the effects of the steps since the last call, in order. Snapshots are published before
     /// responses are sent.
     pub fn take_effects(&mut self, now: Millis) -> Vec<Effect> {
-        while let Some(service) = self.dirty.pop_first() {
+        for service in std::mem::take(&mut self.dirty) {
             self.refresh(now, &service);
         }
         self.suspect_replaced(now);

@@ -165,7 +165,7 @@ impl Naming {
     /// Returns the connections that publish an instance at `ip:port`, including those that have ended.
     pub fn connections_at(&self, service: &ServiceKey, ip: &str, port: u16) -> Vec<ClientId> {
         let entry = self.registry.services.get(service).filter(|entry| entry.may_list(ip, port));
-        let publications = entry.into_iter().flat_map(|entry| &entry.publications);
+        let publications = entry.into_iter().flat_map(|entry| entry.publications.iter());
         let found = publications.filter(|(client, publication)| {
             matches!(client, ClientId::Connection(_))
                 && publication.instances.iter().any(|instance| instance.ip == ip && instance.port == port)

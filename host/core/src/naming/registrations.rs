@@ -58,12 +58,13 @@ impl Naming {
                 departed: self.registry.last_known.seeds.departed(key).cloned().collect(),
             }
         };
+        let services = self.registry.services.iter().map(|(key, entry)| (key, &**entry));
         Some(Registrations {
             run,
             revision: self.revision,
             is_delta: after.is_some(),
             is_complete: !self.is_in_restart_hold(now) || self.has_loaded_complete_data(),
-            services: self.registry.services.iter().filter(has_changed).map(view).collect(),
+            services: services.filter(has_changed).map(view).collect(),
         })
     }
 }

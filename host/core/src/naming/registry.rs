@@ -1,5 +1,6 @@
 //! Publications and subscriptions, indexed by service and by client.
 
+use super::client_map::{ClientMap, shrink};
 use super::draft::{ListDraft, Overlays, with_overlay};
 use super::effect::{Subscription, TargetId};
 use super::fact_mask::{FactMasks, with_masks};
@@ -13,9 +14,7 @@ use crate::instance::Instance;
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
 use std::cmp::Reverse;
-use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::hash::{BuildHasher, Hash};
+use std::collections::{BTreeMap, HashMap};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
@@ -165,8 +164,7 @@ impl Publication {
 #[derive(Debug)]
 pub(super) struct ServiceEntry {
     pub ephemeral: bool,
-    pub publications: HashMap<ClientId, Publication>,
-    pub empty_since: Option<Millis>,
+    pub publications: ClientMap<Publication>,
     /// Whether it has had an instance since this node started.
     pub ever_published: bool,
     pub snapshot: Option<Arc<ServiceSnapshot>>,
@@ -191,7 +189,7 @@ impl ServiceEntry {
 
     /// Returns the publications that share an instance with another one; none while the list is being rebuilt.
     pub(super) fn contested_publications(&self) -> impl Iterator<Item = (&ClientId, &Publication)> {
-        let draft = self.draft.iter().filter(|draft| !draft.contested.is_empty());
+        let draft = self.draft.iter().filter(|draft| draft.contested.is_some());
         draft.flat_map(|draft| {
             self.publications.iter().filter(|(_, publication)| draft.is_contested(&publication.instances))
         })
@@ -277,7 +275,8 @@ impl ClientEntry {
 
 #[derive(Debug, Default)]
 pub(super) struct Registry {
-    pub services: ServiceMap<ServiceEntry>,
+    /// Boxed, because up to half of a table is unused.
+    pub services: ServiceMap<Box<ServiceEntry>>,
     pub clients: HashMap<ClientId, ClientEntry>,
     pub subscribers: ServiceMap<BTreeMap<ClientId, Arc<Subscription>>>,
     /// Stored metadata, including that of services that were removed from memory.
@@ -285,56 +284,52 @@ pub(super) struct Registry {
     pub overlays: ServiceMap<Overlays>,
     /// Applied after the overlays.
     pub fact_masks: ServiceMap<FactMasks>,
-    /// Services without publishers.
-    pub empty: HashSet<ServiceKey>,
+    /// Services without publishers, and since when.
+    pub empty: ServiceMap<Millis>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
     pub last_known: LastKnownInstances,
     /// What counts against the quotas.
     pub usage: UsageTable,
 }
 
-fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
-    if map.len() < map.capacity() / 4 {
-        map.shrink_to(map.len() * 2);
-    }
-}
-
 /// Stores `new` and returns the previous publication. It stays charged to the original usage, so that neither
 /// another address nor a copy from another member frees the quota.
-fn replace_publication(entry: Entry<'_, ClientId, Publication>, mut new: Publication) -> Option<Publication> {
-    let mut charged = 0;
-    if let Entry::Occupied(previous) = &entry
-        && let Some(usage) = &previous.get().usage
+fn replace_publication(
+    all: &mut ClientMap<Publication>,
+    client: &ClientId,
+    mut new: Publication,
+) -> Option<Publication> {
+    let (previous, mut charged) = (all.get_mut(client), 0);
+    if let Some(previous) = &previous
+        && let Some(usage) = &previous.usage
     {
-        charged = previous.get().weight();
+        charged = previous.weight();
         new.usage = Some(usage.clone());
     }
     if let Some(usage) = &new.usage {
         usage.adjust(QuotaResource::Instances, charged, new.weight());
     }
-    match entry {
-        Entry::Occupied(mut previous) => Some(previous.insert(new)),
-        Entry::Vacant(empty) => {
-            empty.insert(new);
-            None
-        }
+    if let Some(previous) = previous {
+        return Some(std::mem::replace(previous, new));
     }
+    all.add(client.clone(), new);
+    None
 }
 
 impl Registry {
     /// Returns the service, creating it if needed.
     pub(super) fn service(&mut self, now: Millis, key: &ServiceKey, ephemeral: bool) -> &mut ServiceEntry {
-        if !self.services.contains_key(key) {
-            self.empty.insert(key.clone());
+        self.services.entry(key.clone()).or_insert_with(|| {
+            self.empty.insert(key.clone(), now);
             self.usage.namespace_mut(key.namespace()).services += 1;
-        }
-        self.services.entry(key.clone()).or_insert_with(|| ServiceEntry {
-            ephemeral,
-            publications: HashMap::new(),
-            empty_since: Some(now),
-            ever_published: false,
-            snapshot: None,
-            draft: None,
+            let publications = ClientMap::default();
+            Box::new(ServiceEntry {
+                ephemeral,
+                publications,
+                ever_published: false,
+                snapshot: None,
+                draft: None,
+            })
         })
     }
 
@@ -373,6 +368,7 @@ impl Registry {
         self.usage.prune();
         shrink(&mut self.clients);
         shrink(&mut self.services);
+        shrink(&mut self.empty);
         shrink(&mut self.subscribers);
     }
 
@@ -392,7 +388,7 @@ impl Registry {
             self.last_known.drop_service(key);
             Vec::new()
         };
-        if self.service(now, key, ephemeral).empty_since.take().is_some() {
+        if self.service(now, key, ephemeral).publications.is_empty() {
             self.empty.remove(key);
         }
         let (service, overlays) = (self.services.get_mut(key)?, self.overlays.get(key));
@@ -408,7 +404,7 @@ impl Registry {
                 .for_each(|new| new.share_allocations(other));
         }
         let (new, heartbeat_state) = (publication.instances.clone(), publication.heartbeat_state());
-        let previous = replace_publication(service.publications.entry(id.clone()), publication);
+        let previous = replace_publication(&mut service.publications, id, publication);
         if previous.is_none() && !id.is_ephemeral() {
             self.usage.namespace_mut(key.namespace()).persistent_instances += 1;
         }
@@ -431,11 +427,9 @@ impl Registry {
         if !id.is_ephemeral() {
             self.usage.namespace_mut(key.namespace()).persistent_instances -= 1;
         }
-        shrink(&mut service.publications);
         service.update_draft(&previous.instances, &[], self.overlays.get(key));
         if service.publications.is_empty() {
-            service.empty_since = Some(now);
-            self.empty.insert(key.clone());
+            self.empty.insert(key.clone(), now);
         }
         if let Some(client) = self.clients.get_mut(id) {
             client.services.remove(key);

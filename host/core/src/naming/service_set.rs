@@ -1,16 +1,15 @@
 //! Compact set of the services in which a client publishes.
 
-use crate::ids::ServiceKey;
-use std::collections::HashSet;
+use crate::ids::{ServiceKey, ServiceKeySet};
 
 /// Stores the usual single service inline, which saves a tenth of an instance's memory.
 #[derive(Debug, Default)]
-#[expect(clippy::box_collection, reason = "without the box each client would have the size of a set")]
 pub(super) enum ServiceSet {
     #[default]
     None,
     One(ServiceKey),
-    Many(Box<HashSet<ServiceKey>>),
+    /// Without the box each client would have the size of a set.
+    Many(Box<ServiceKeySet>),
 }
 
 impl ServiceSet {
@@ -18,7 +17,7 @@ impl ServiceSet {
         *self = match std::mem::take(self) {
             Self::None => Self::One(key.clone()),
             Self::One(one) if one == *key => Self::One(one),
-            Self::One(one) => Self::Many(Box::new([one, key.clone()].into())),
+            Self::One(one) => Self::Many(Box::new([one, key.clone()].into_iter().collect())),
             Self::Many(mut many) => {
                 many.insert(key.clone());
                 Self::Many(many)
@@ -58,6 +57,7 @@ impl ServiceSet {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use std::collections::HashSet;
 
     proptest! {
         #[test]

@@ -134,7 +134,7 @@ impl Naming {
     /// Returns the numbers of clients and of instances that this node is responsible for.
     pub fn responsible_counts(&self) -> (usize, usize) {
         let clients = self.registry.clients.keys().filter(|id| self.is_responsible_for(id)).count();
-        let publications = self.registry.services.values().flat_map(|service| &service.publications);
+        let publications = self.registry.services.values().flat_map(|service| service.publications.iter());
         let owned = publications.filter(|(id, _)| self.is_responsible_for(id));
         (clients, owned.map(|(_, publication)| publication.instances.len()).sum())
     }
@@ -159,7 +159,8 @@ impl Naming {
     pub fn clients_of(&self, is_visible: impl Fn(&ServiceKey) -> bool) -> Vec<ClientId> {
         let services = self.registry.services.iter().filter(|(key, _)| is_visible(key));
         let subscribed = self.registry.subscribers.iter().filter(|(key, _)| is_visible(key));
-        let publishers = services.flat_map(|(_, service)| service.publications.keys());
+        let publishers =
+            services.flat_map(|(_, service)| service.publications.iter().map(|(client, _)| client));
         publishers.chain(subscribed.flat_map(|(_, all)| all.keys())).cloned().collect()
     }
 

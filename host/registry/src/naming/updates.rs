@@ -4,17 +4,15 @@
 //! slow reader costs no more memory than a fast one.
 
 use muster_core::events::ServiceUpdate;
-use muster_core::ids::PassThroughHasher;
+use muster_core::ids::ServiceMap;
 use muster_core::instance::Cause;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::{Instance, ServiceKey};
 use parking_lot::{Mutex, MutexGuard};
-use std::collections::HashMap;
-use std::hash::BuildHasherDefault;
 use std::sync::Arc;
 
 /// Updates by service.
-pub type UpdateBatch = HashMap<ServiceKey, ServiceUpdate, BuildHasherDefault<PassThroughHasher>>;
+pub type UpdateBatch = ServiceMap<ServiceUpdate>;
 
 /// The updates that have not been taken yet. Nothing is collected before the first [`take`](Self::take).
 #[derive(Debug, Default)]

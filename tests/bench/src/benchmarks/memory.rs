@@ -25,20 +25,21 @@ const MAX_SAMPLES: usize = 10;
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     // Fills the plugin cache. A node that compiled plugins would reuse the compiler's memory, which hides growth.
     drop(context.nodes.start(&temp_dir()?, "")?);
-    instances(context).await?;
+    instances(context, "ephemeral instance", INSTANCES_PER_SERVICE).await?;
+    instances(context, "service of one instance", 1).await?;
     connections(context).await?;
     configurations(context).await
 }
 
-async fn instances(context: &mut Context) -> anyhow::Result<()> {
+async fn instances(context: &mut Context, item: &str, per_service: usize) -> anyhow::Result<()> {
     let (count, dir, metadata) = (context.size(100_000, 2_000), temp_dir()?, lasting_metadata("1.4.2"));
     let node = context.nodes.start(&dir, "")?;
     let before = settled_heap(context, &node).await?;
-    let register = |i| requests::register(&format!("orders-{}", i / INSTANCES_PER_SERVICE), i, 1, &metadata);
+    let register = |i| requests::register(&format!("orders-{}", i / per_service), i, 1, &metadata);
     Load::new(&node, Protocol::Http, 32, (0..count).map(register).collect(), "ok").send_all().await?;
     let after = settled_heap(context, &node).await?;
     Metrics::scrape(&node).await?.ensure("muster_instances", count)?;
-    report(context, "ephemeral instance", count, before, after)
+    report(context, item, count, before, after)
 }
 
 async fn connections(context: &mut Context) -> anyhow::Result<()> {

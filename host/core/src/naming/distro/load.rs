@@ -137,8 +137,8 @@ impl Naming {
         let held = now < self.hold_until();
         let Some(distro) = &self.distro else { return };
         let (mut records, mut weight, mut last) = (Vec::new(), 0, None);
-        let mut keys =
-            distro.ledger.keys_after(after.as_ref()).take_while(|_| seeds_after.is_none()).peekable();
+        let keys = distro.ledger.entries_after(after.as_ref()).map(|(key, _)| key);
+        let mut keys = keys.take_while(|_| seeds_after.is_none()).peekable();
         while records.len() < MAX_RECORDS
             && weight < MAX_INSTANCES
             && let Some(key) = keys.next()

@@ -138,15 +138,12 @@ impl Naming {
         let (client, service) = (&key.client, &key.service);
         self.arm_idle(now, client);
         self.inherit_overrides(service, &instances, false);
-        let is_alive_locally = self.is_alive_locally(now, key);
         let known = self.registry.publication(client, service);
         let is_unchanged = known.as_ref().is_some_and(|known| *known.instances == instances[..]);
-        let target = known.as_ref().and_then(|known| known.target);
-        let beat = match &known {
-            Some(known) if is_alive_locally || !alive => known.beat,
-            _ => LastContact::new(now, ContactSource::Relayed),
-        };
-        let beat_due = known.map(|known| known.beat_due).unwrap_or_default();
+        let (target, beat_due) =
+            known.as_ref().map(|known| (known.target, known.beat_due)).unwrap_or_default();
+        let beat = known.map(|known| known.beat).filter(|_| !alive || self.is_alive_locally(now, key));
+        let beat = beat.unwrap_or(LastContact::new(now, ContactSource::Relayed));
         let publication = Publication {
             instances: instances.into(),
             beat,
@@ -156,7 +153,7 @@ impl Naming {
             usage: None,
         };
         let heartbeat_state = self.registry.publish(now, client, service, true, publication);
-        if !is_unchanged {
+        if !is_unchanged && (target.is_some() || self.may_have_check(service)) {
             self.sync_target(now, client, service);
         }
         if !is_unchanged || self.registry.set_precedence(client, service, version.stamp) {
