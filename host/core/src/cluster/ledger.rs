@@ -6,7 +6,7 @@ use super::version::Version;
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::btree_map::Entry;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
 /// Minimum time for which a tombstone is kept. It exceeds the longest message delay.
@@ -33,7 +33,7 @@ pub struct LedgerEntry {
     /// Why it was removed, or `None` if it is live.
     pub removed: Option<RemovalReason>,
     /// The bucket of its key. Stored, so that a scan hashes nothing.
-    bucket: u8,
+    pub bucket: u8,
 }
 
 /// Position of a publication in the ledger. Those of a service are adjacent, so a member that loads them builds each list
@@ -171,14 +171,6 @@ impl VersionLedger {
         (0..BUCKETS).map(|bucket| u32::try_from(checksum(bucket) >> 32).unwrap_or_default()).collect()
     }
 
-    /// Returns the live publications in `buckets` last written by `writer`. Scans all publications.
-    pub fn versions(&self, writer: NodeId, buckets: &BTreeSet<u8>) -> Vec<(PublicationKey, Version)> {
-        let matches = |(_, entry): &(&PublicationKey, &LedgerEntry)| {
-            entry.version.node == writer && entry.removed.is_none() && buckets.contains(&entry.bucket)
-        };
-        self.entries_after(None).filter(matches).map(|(key, entry)| (key.clone(), entry.version)).collect()
-    }
-
     /// Returns the entries after `after`, including tombstones. Those of a service are adjacent.
     pub fn entries_after(
         &self,
@@ -186,14 +178,6 @@ impl VersionLedger {
     ) -> impl Iterator<Item = (&PublicationKey, &LedgerEntry)> + use<'_> {
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(Position::from(key)));
         self.entries.range((from, Bound::Unbounded)).map(|(position, entry)| (&position.key, entry))
-    }
-
-    /// Returns the live publications last written by `writer`.
-    pub fn written_by(&self, writer: NodeId) -> Vec<PublicationKey> {
-        let matches = |(_, entry): &(&PublicationKey, &LedgerEntry)| {
-            entry.version.node == writer && entry.removed.is_none()
-        };
-        self.entries_after(None).filter(matches).map(|(key, _)| key.clone()).collect()
     }
 }
 
@@ -206,6 +190,7 @@ mod tests {
     use super::*;
     use crate::ids::{ClientId, ServiceKey};
     use proptest::prelude::*;
+    use std::collections::BTreeSet;
 
     fn key(port: u16) -> PublicationKey {
         PublicationKey::new(&ClientId::address("10.0.0.5", port, true), &ServiceKey::new("", "", "orders"))
@@ -272,8 +257,8 @@ mod tests {
             for writer in [1, 2, 3].map(NodeId) {
                 prop_assert_eq!(left.digest(writer), right.digest(writer));
                 prop_assert_eq!(left.buckets(writer), right.buckets(writer));
-                let all: BTreeSet<u8> = (0..=255).collect();
-                prop_assert_eq!(left.versions(writer, &all).len() as u64, left.digest(writer).count);
+                let live = left.entries.values().filter(|entry| entry.version.node == writer && entry.removed.is_none());
+                prop_assert_eq!(live.count() as u64, left.digest(writer).count);
             }
             prop_assert_eq!(left.writers().collect::<Vec<_>>(), right.writers().collect::<Vec<_>>());
         }
@@ -291,7 +276,7 @@ mod tests {
             let differing: BTreeSet<u8> = (0..=255).filter(|at| a[usize::from(*at)] != b[usize::from(*at)]).collect();
             prop_assert_eq!(differing.len(), 1);
             prop_assert_ne!(left.checksums(), right.checksums());
-            prop_assert!(right.versions(NodeId(1), &differing).iter().any(|(found, _)| *found == key(1_000)));
+            prop_assert!(differing.contains(&right.get(&key(1_000)).unwrap().bucket));
         }
     }
 }

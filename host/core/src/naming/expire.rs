@@ -2,7 +2,7 @@
 
 use super::distro::WriteOrigin;
 use super::registry::{ClientEntry, HeartbeatState, OptionalDeadline, Publication};
-use super::{Effect, Naming, Timer};
+use super::{Effect, MAX_STEP_ITEMS, Naming, Timer};
 use crate::cluster::PublicationKey;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{
@@ -229,7 +229,7 @@ impl Naming {
     /// Removes a client that has no publications or subscriptions.
     pub(super) fn drop_empty_client(&mut self, id: &ClientId) {
         if self.registry.clients.get(id).is_some_and(ClientEntry::is_unused) {
-            self.registry.clients.remove(id);
+            self.registry.remove_client(id);
         }
     }
 
@@ -239,6 +239,9 @@ impl Naming {
         let first = Millis(interval.0 / FIRST_CLEAN_DIVISOR);
         if now >= *self.clean_at.get_or_insert(now + first) {
             self.clean_at = Some(now + interval);
+            self.to_clean = self.registry.empty.keys().cloned().collect();
+            self.clean_empty(now);
+        } else if !self.to_clean.is_empty() {
             self.clean_empty(now);
         }
         let sweep = Millis(SWEEP_INTERVAL.0.min(self.options.metadata_expiry.0.max(1)));
@@ -251,21 +254,24 @@ impl Naming {
 
     fn clean_empty(&mut self, now: Millis) {
         let expiry = self.options.empty_service_expiry;
-        let expired = |key: &&crate::ServiceKey| {
+        let mut batch = self.to_clean.split_off(self.to_clean.len().saturating_sub(MAX_STEP_ITEMS));
+        batch.retain(|key| {
             self.registry.empty.get(key).is_some_and(|since| now.since(*since) >= expiry)
                 && !self.registry.last_known.seeds.contains_service(key)
                 && self.registry.metadata.get(key).and_then(|stored| stored.metadata.get(KEY_KEEP))
                     != Some("true")
-        };
-        let expired: Vec<ServiceKey> = self.registry.empty.keys().filter(expired).cloned().collect();
-        for service in expired {
+        });
+        for service in batch {
             self.drop_service(&service);
             if self.registry.metadata.contains_key(&service) {
                 self.orphans.insert(RowKey::Service(service.clone()), now);
             }
             self.find_orphan_overlays(now, &service);
         }
-        self.registry.shrink_to_fit();
+        if self.to_clean.is_empty() {
+            self.to_clean.shrink_to_fit();
+            self.registry.shrink_to_fit();
+        }
     }
 
     /// Updates which of a service's overlays have no instance.

@@ -149,6 +149,8 @@ pub struct Naming {
     /// Overlays that were inherited from seeds and are not committed yet, by `ip:port:cluster`.
     inherited: BTreeSet<(ServiceKey, String)>,
     clean_at: Option<Millis>,
+    /// The empty services that the running cleanup has yet to look at.
+    to_clean: Vec<ServiceKey>,
     sweep_at: Option<Millis>,
     revision: u64,
     /// Orders the registrations of a standalone node, which has no versions.
@@ -194,6 +196,7 @@ impl Naming {
             orphans: BTreeMap::new(),
             inherited: BTreeSet::new(),
             clean_at: None,
+            to_clean: Vec::new(),
             sweep_at: None,
             revision: 0,
             client_writes: 0,
@@ -237,8 +240,8 @@ impl Naming {
     pub fn next_deadline(&self) -> Option<Millis> {
         let (timer, push) = (self.wheel.next_deadline(), self.pushes.next_deadline());
         let seeds = self.registry.last_known.seeds.next_expiry();
-        let all =
-            [timer, push, seeds, self.clean_at, self.sweep_at, self.release_at(), self.distro_deadline()];
+        let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(Millis(0)) };
+        let all = [timer, push, seeds, clean_at, self.sweep_at, self.release_at(), self.distro_deadline()];
         all.iter().flatten().copied().min()
     }
 

@@ -197,7 +197,7 @@ impl Naming {
         for service in subscriptions {
             self.unsubscribe(id, &service);
         }
-        self.registry.clients.remove(id);
+        self.registry.remove_client(id);
     }
 
     /// Checks that `service` accepts ephemeral or persistent instances.

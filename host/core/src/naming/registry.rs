@@ -273,6 +273,26 @@ impl ClientEntry {
     }
 }
 
+/// Running totals, so that statistics need no scan.
+#[derive(Debug, Default)]
+pub(super) struct Totals {
+    pub instances: usize,
+    pub subscriptions: usize,
+    pub connections: usize,
+    pub ephemeral_addresses: usize,
+    pub persistent_addresses: usize,
+}
+
+impl Totals {
+    fn clients_like(&mut self, client: &ClientId) -> &mut usize {
+        match client {
+            ClientId::Connection(_) => &mut self.connections,
+            ClientId::Address { ephemeral: true, .. } => &mut self.ephemeral_addresses,
+            ClientId::Address { ephemeral: false, .. } => &mut self.persistent_addresses,
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Registry {
     /// Boxed, because up to half of a table is unused.
@@ -290,6 +310,7 @@ pub(super) struct Registry {
     pub last_known: LastKnownInstances,
     /// What counts against the quotas.
     pub usage: UsageTable,
+    pub totals: Totals,
 }
 
 /// Stores `new` and returns the previous publication. It stays charged to the original usage, so that neither
@@ -352,6 +373,7 @@ impl Registry {
         let mut new = false;
         let client = self.clients.entry(id.clone()).or_insert_with(|| {
             new = true;
+            *self.totals.clients_like(id) += 1;
             ClientEntry {
                 last_contact: LastContact::new(now, ContactSource::Relayed),
                 idle_due: OptionalDeadline::default(),
@@ -361,6 +383,12 @@ impl Registry {
         });
         client.last_contact = LastContact::new(now, client.last_contact.source());
         (client, new)
+    }
+
+    pub(super) fn remove_client(&mut self, id: &ClientId) {
+        if self.clients.remove(id).is_some() {
+            *self.totals.clients_like(id) -= 1;
+        }
     }
 
     /// Shrinks the maps that are mostly unused.
@@ -405,6 +433,8 @@ impl Registry {
         }
         let (new, heartbeat_state) = (publication.instances.clone(), publication.heartbeat_state());
         let previous = replace_publication(&mut service.publications, id, publication);
+        self.totals.instances += new.len();
+        self.totals.instances -= previous.as_ref().map_or(0, |previous| previous.instances.len());
         if previous.is_none() && !id.is_ephemeral() {
             self.usage.namespace_mut(key.namespace()).persistent_instances += 1;
         }
@@ -421,6 +451,7 @@ impl Registry {
     pub(super) fn unpublish(&mut self, now: Millis, id: &ClientId, key: &ServiceKey) -> Option<Publication> {
         let service = self.services.get_mut(key)?;
         let previous = service.publications.remove(id)?;
+        self.totals.instances -= previous.instances.len();
         if let Some(usage) = &previous.usage {
             usage.adjust(QuotaResource::Instances, previous.weight(), 0);
         }

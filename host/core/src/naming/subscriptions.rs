@@ -42,7 +42,9 @@ impl Naming {
         let (client, _) = self.registry.client(now, &id);
         let subscription = Arc::new(subscription);
         client.subscribe(&subscription, usage);
-        self.registry.subscribers.entry(service.clone()).or_default().insert(id.clone(), subscription);
+        let subscribers = self.registry.subscribers.entry(service.clone()).or_default();
+        self.registry.totals.subscriptions +=
+            usize::from(subscribers.insert(id.clone(), subscription).is_none());
         self.pushes.schedule_one(now, self.options.push_delay, &service, &id);
         Ok(())
     }
@@ -53,7 +55,7 @@ impl Naming {
             entry.unsubscribe(service);
         }
         if let Some(all) = self.registry.subscribers.get_mut(service) {
-            all.remove(client);
+            self.registry.totals.subscriptions -= usize::from(all.remove(client).is_some());
             if all.is_empty() {
                 self.registry.subscribers.remove(service);
             }

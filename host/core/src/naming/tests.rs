@@ -896,3 +896,21 @@ fn state_rebuilt_from_rows_equals_the_original() {
         (&new.instances, &new.metadata, new.ephemeral)
     );
 }
+
+#[test]
+fn many_empty_services_are_removed_in_several_steps_and_leave_nothing() {
+    let (mut node, client) = (node(), ClientId::address(IP, 80, true));
+    node.step(|naming, now| {
+        for index in 0..3 * MAX_STEP_ITEMS {
+            naming.register(now, &client, &ServiceKey::new("", "", &index.to_string()), at(80)).unwrap();
+        }
+        naming.disconnect(now, &client);
+    });
+    node.run_to(50_000);
+    node.now = Millis(200_000);
+    node.step(Naming::tick);
+    assert_eq!(node.published.len(), 2 * MAX_STEP_ITEMS);
+    node.run_to(200_000);
+    assert_eq!(node.naming.counters(), NamingCounters::default());
+    assert_eq!((node.published.len(), node.naming.registry.services.capacity()), (0, 0));
+}

@@ -93,11 +93,15 @@ pub struct HealthExplanation {
 impl Naming {
     /// Returns the statistics of this node.
     pub fn counters(&self) -> NamingCounters {
-        let mut counters = NamingCounters {
+        let totals = &self.registry.totals;
+        NamingCounters {
             services: self.registry.services.len(),
-            instances: self.instance_count(),
-            subscriptions: self.registry.subscribers.values().map(std::collections::BTreeMap::len).sum(),
+            instances: totals.instances,
+            subscriptions: totals.subscriptions,
             clients: self.registry.clients.len(),
+            connections: totals.connections,
+            ephemeral_addresses: totals.ephemeral_addresses,
+            persistent_addresses: totals.persistent_addresses,
             targets: self.probes.len(),
             checks_running: self.probes.running(),
             checks_waiting: self.probes.waiting(),
@@ -109,21 +113,7 @@ impl Naming {
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),
             last_known: self.registry.last_known.count(),
-            ..NamingCounters::default()
-        };
-        for id in self.registry.clients.keys() {
-            match id {
-                ClientId::Connection(_) => counters.connections += 1,
-                ClientId::Address { ephemeral: true, .. } => counters.ephemeral_addresses += 1,
-                ClientId::Address { ephemeral: false, .. } => counters.persistent_addresses += 1,
-            }
         }
-        counters
-    }
-
-    fn instance_count(&self) -> usize {
-        let publications = self.registry.services.values().flat_map(|service| service.publications.values());
-        publications.map(|publication| publication.instances.len()).sum()
     }
 
     /// Returns the member that probes `ip:port` or checks its heartbeats, or `None` on a standalone node.

@@ -86,6 +86,9 @@ impl Pair {
             self.now = self.now + Millis::from_secs(1);
             for node in 0..2 {
                 self.step(node, |naming, now| naming.tick(now));
+                while self.nodes[node].next_deadline() == Some(Millis(0)) {
+                    self.step(node, |naming, now| naming.tick(now));
+                }
             }
             self.deliver(&lost);
         }
@@ -385,6 +388,31 @@ fn metadata_does_not_expire_during_the_initial_load() {
     assert!(!proposes(&mut naming, 0) && !proposes(&mut naming, 100));
     naming.load(start + Millis::from_secs(100));
     assert!(!proposes(&mut naming, 150) && proposes(&mut naming, 160));
+}
+
+#[test]
+fn anti_entropy_of_a_large_registry_takes_several_steps() {
+    let mut pair = Pair::new();
+    let connection: ClientId = "1_10.0.0.5_999".parse().unwrap();
+    pair.step(0, |naming, now| {
+        for index in 0..3_000 {
+            let service = ServiceKey::new("", "", &index.to_string());
+            naming.register(now, &connection, &service, Instance::new("10.0.0.5", 80)).unwrap();
+        }
+    });
+    pair.settle();
+    pair.step(0, |naming, now| {
+        naming.receive(now, IDS[1], DistroMessage::Differ { writer: IDS[0], buckets: vec![0; 256] });
+    });
+    assert!(pair.wire.is_empty(), "the scan has only begun");
+    // The second node has lost everything, and misses no sync.
+    pair.nodes[1] = Naming::default();
+    pair.nodes[1].join(IDS[1]);
+    pair.step(1, |naming, now| naming.load(now));
+    pair.set_peer_serving(1, true);
+    pair.advance(1, |_, _| false);
+    assert_eq!(pair.nodes[1].counters().instances, 3_000);
+    assert_eq!(pair.nodes[0].ephemeral_checksums(), pair.nodes[1].ephemeral_checksums());
 }
 
 #[test]

@@ -9,9 +9,12 @@ use muster_base::tasks::TaskError;
 use muster_core::Millis;
 use muster_core::naming::Naming;
 use muster_raft::CommittedChanges;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
+use tokio::time::Instant;
 
 /// Maximum number of queued steps. Further callers wait until their deadline.
 pub(super) const QUEUE_CAPACITY: usize = 4_096;
@@ -36,6 +39,8 @@ pub(super) struct NamingExecutor {
     state: Mutex<Option<ExecutorState>>,
     /// Wakes the loop when an inline step has created an earlier deadline.
     reschedule: Notify,
+    /// The longest time for which an iteration held the state, in microseconds.
+    longest_hold: AtomicU64,
 }
 
 pub(super) struct ExecutorState {
@@ -88,11 +93,23 @@ impl NamingExecutor {
         self.state.lock().map_err(|_| "a step panicked in the naming state".into())
     }
 
+    /// Returns the longest time for which an iteration held the state.
+    pub(super) fn longest_hold(&self) -> Duration {
+        Duration::from_micros(self.longest_hold.load(Ordering::Relaxed))
+    }
+
+    fn record_hold(&self, since: Instant) {
+        let micros = u64::try_from(since.elapsed().as_micros()).unwrap_or(u64::MAX);
+        self.longest_hold.fetch_max(micros, Ordering::Relaxed);
+    }
+
     /// Runs `work` inline, unless the state is locked.
     fn try_run(&self, work: &mut dyn NamingWork) -> bool {
         let Ok(mut state) = self.state.try_lock() else { return false };
         let Some(state) = &mut *state else { return false };
+        let started = Instant::now();
         state.run_iteration(|naming, now| work.run(naming, now));
+        self.record_hold(started);
         let due = state.naming.next_deadline();
         if due.is_some_and(|due| state.sleep_until.is_none_or(|until| due < until)) {
             state.sleep_until = due;
@@ -113,7 +130,7 @@ impl NamingExecutor {
     pub(super) fn poll(&self, cx: &mut Context<'_>) -> Poll<Result<bool, TaskError>> {
         let mut state = self.lock()?;
         let Some(state) = &mut *state else { return Poll::Ready(Ok(false)) };
-        let mut batch = Vec::new();
+        let (mut batch, started) = (Vec::new(), Instant::now());
         if let Poll::Ready(Some(committed)) = state.committed.poll_recv(cx) {
             state.apply(committed);
         } else if ready!(state.requests.poll_recv_many(cx, &mut batch, MAX_BATCH_STEPS)) == 0 {
@@ -121,13 +138,16 @@ impl NamingExecutor {
         }
         state.run_iteration(|naming, now| batch.iter_mut().for_each(|step| step.run(naming, now)));
         batch.into_iter().for_each(QueuedStep::respond);
+        self.record_hold(started);
         Poll::Ready(Ok(true))
     }
 
     /// Runs the due timers.
     pub(super) fn tick(&self) -> Result<(), TaskError> {
         if let Some(state) = &mut *self.lock()? {
+            let started = Instant::now();
             state.run_iteration(|_, _| ());
+            self.record_hold(started);
         }
         Ok(())
     }
@@ -230,6 +250,7 @@ mod tests {
         };
         assert!(requests.try_run(&mut TestStep(register)));
         assert!(!was_free, "the state was locked");
+        assert!(requests.executor.longest_hold() > Duration::ZERO);
         assert_eq!(published.get(&service).unwrap().snapshot.instances.len(), 1);
 
         // An inline step sees earlier commits even if the loop has not run since.
@@ -244,7 +265,7 @@ mod tests {
         );
         assert!(is_seen && published.get(&stored).is_some());
 
-        tasks.drain(tokio::time::Instant::now() + std::time::Duration::from_secs(60)).await.unwrap();
+        tasks.drain(Instant::now() + Duration::from_secs(60)).await.unwrap();
         assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "the executor has stopped");
     }
 
@@ -263,7 +284,7 @@ mod tests {
 
         assert!(requests.queue.try_send(Box::new(TestStep(|_: &mut Naming, _: Millis| ()))).is_ok());
         let ended = async { tokio::join!(requests.queue.closed(), tasks.failed()) };
-        tokio::time::timeout(std::time::Duration::from_secs(60), ended).await.unwrap();
+        tokio::time::timeout(Duration::from_secs(60), ended).await.unwrap();
         assert!(tasks.take_failure().unwrap().to_string().contains("a step panicked"));
     }
 }

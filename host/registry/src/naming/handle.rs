@@ -143,6 +143,11 @@ impl NamingHandle {
         &self.check_lateness
     }
 
+    /// Returns the longest time for which one step, or one batch of steps, has kept all others waiting.
+    pub fn longest_step(&self) -> Duration {
+        self.requests.executor.longest_hold()
+    }
+
     /// Returns the registrations that this node refused.
     pub fn refusals(&self) -> &RefusalLog {
         &self.refusals

@@ -93,6 +93,15 @@ async fn restart(
         ensure_all_complete(member, fleet).await?;
     }
     context.report.add("heap of that member afterwards", heap_mib(restarted)?, "MiB")?;
+    context.report.add("heap of a member that kept running", heap_mib(&cluster.members[1])?, "MiB")?;
+    for (member, name) in
+        [(restarted, "the restarted member"), (&cluster.members[1], "a member that kept running")]
+    {
+        // Releases before 0.5.0 do not measure it.
+        if let Ok(seconds) = Metrics::scrape(member).await?.get("muster_naming_longest_step_seconds") {
+            context.report.add(&format!("longest step of {name}"), seconds * 1e3, "ms")?;
+        }
+    }
     ensure_running(observers)
 }
 

@@ -122,7 +122,7 @@ impl Naming {
         removed: Option<RemovalReason>,
     ) {
         if let Some(distro) = &mut self.distro {
-            distro.ledger.put(now, key, version, removed);
+            distro.put_version(now, key, version, removed);
         }
     }
 

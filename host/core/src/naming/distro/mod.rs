@@ -7,6 +7,7 @@ mod inquiry;
 mod load;
 mod merge;
 mod ownership;
+mod scan;
 mod stale;
 mod verify;
 
@@ -22,6 +23,7 @@ use crate::cluster::{
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
 use load::InitialLoad;
+use scan::Scans;
 use stale::StaleCopies;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,6 +60,7 @@ pub(super) struct Distro {
     /// Until when connections from before this node's restart may stay listed.
     restart_grace_until: Option<Millis>,
     stale: StaleCopies,
+    scans: Scans,
     shutting_down: bool,
     counters: DistroCounters,
 }
@@ -124,6 +127,7 @@ impl Distro {
             sweep_at: None,
             restart_grace_until: None,
             stale: StaleCopies::default(),
+            scans: Scans::default(),
             shutting_down: false,
             counters: DistroCounters::default(),
         }
@@ -143,11 +147,23 @@ impl Distro {
             }
         };
         self.clock.observe(now, version);
-        self.ledger.put(now, &key, version, (!is_live).then_some(origin.removal_reason()));
+        self.put_version(now, &key, version, (!is_live).then_some(origin.removal_reason()));
         for outbox in self.outboxes.values_mut() {
             outbox.add(key.clone());
         }
         version
+    }
+
+    fn put_version(
+        &mut self,
+        now: Millis,
+        key: &PublicationKey,
+        version: Version,
+        removed: Option<RemovalReason>,
+    ) {
+        if self.ledger.put(now, key, version, removed) && removed.is_some() {
+            self.stale.closed.remove(key);
+        }
     }
 
     /// Returns the wall-clock time at `now`.
@@ -163,6 +179,7 @@ impl Distro {
             self.sweep_at,
             self.stale.inquire_at,
             self.load.deadline(),
+            self.scans.deadline(),
             self.ledger.next_purge(),
         ];
         outboxes.chain(timers.into_iter().flatten()).min()
@@ -215,9 +232,9 @@ impl Naming {
             }
             DistroMessage::Ack { seq } => self.handle_ack(from, seq),
             DistroMessage::Verify { writers } => self.handle_verify(from, &writers),
-            DistroMessage::Differ { writer, buckets } => self.handle_differ(from, writer, &buckets),
+            DistroMessage::Differ { writer, buckets } => self.handle_differ(now, from, writer, &buckets),
             DistroMessage::Versions { writer, buckets, known } => {
-                self.handle_versions(from, writer, &buckets, known)
+                self.handle_versions(now, from, writer, &buckets, known)
             }
             DistroMessage::Want { keys } => self.handle_want(from, keys),
             DistroMessage::Renew { inquiry: Some(inquiry), .. } => self.handle_inquiry(now, from, &inquiry),
@@ -307,6 +324,7 @@ impl Naming {
         if distro.renew_at.is_some_and(|at| at <= now) {
             self.flush_renewals(now);
         }
+        self.continue_scan(now);
         self.verify_due(now);
         self.sweep_due(now);
         self.suspects_due(now);

@@ -1,5 +1,6 @@
 //! Client ownership, and its transfer when the members change.
 
+use super::scan::ScanJob;
 use super::stale::Suspicion;
 use crate::cluster::{MemberView, NodeId, PublicationKey, owner};
 use crate::ids::{ClientId, ServiceKey};
@@ -172,44 +173,45 @@ impl Naming {
             return;
         }
         distro.sweep_at = Some(now + SWEEP_INTERVAL);
+        let is_busy = distro.scans.has_cleanup();
         self.update_absent(now);
+        if is_busy {
+            return;
+        }
         if !self.keeps_clients_of_others(now) {
             self.suspect_connections(now);
             self.expire_restarted_connections(now);
             self.expire_closed(now);
         }
-        self.suspect_duplicates(now);
+        if self.distro.as_ref().is_some_and(|distro| !distro.absent.is_empty() && !distro.stale.has_backlog())
+        {
+            self.start_scan(now, ScanJob::SuspectDuplicates);
+        }
     }
 
-    /// Suspects the connections of members that have been absent too long. Each is handled by one serving
-    /// member.
+    /// Suspects the connections of members that have been absent too long.
     fn suspect_connections(&mut self, now: Millis) {
         let Some(distro) = self.distro.as_ref().filter(|distro| !distro.stale.has_backlog()) else { return };
         let expired =
             |(writer, since): (&NodeId, &Millis)| (now.since(*since) >= CLIENT_EXPIRY).then_some(*writer);
-        let expired: Vec<NodeId> = distro.absent.iter().filter_map(expired).collect();
-        let keys = expired.iter().flat_map(|writer| distro.ledger.written_by(*writer));
-        let is_owned = |key: &PublicationKey| match &key.client {
-            ClientId::Connection(id) => owner::owner(&distro.ring, id) == Some(distro.id),
-            ClientId::Address { .. } => false,
-        };
-        for key in keys.filter(is_owned).collect::<Vec<_>>() {
-            self.suspect(now, key, Suspicion::Expired);
+        for writer in distro.absent.iter().filter_map(expired).collect::<Vec<_>>() {
+            self.start_scan(now, ScanJob::SuspectExpired { writer });
+        }
+    }
+
+    /// Suspects an expired connection, if this is the serving member that handles it.
+    pub(super) fn suspect_expired(&mut self, now: Millis, key: &PublicationKey) {
+        if self.is_checking_member(&key.client) {
+            self.suspect(now, key.clone(), Suspicion::Expired);
         }
     }
 
     /// Removes the connections from before this node's restart whose clients have not returned.
     fn expire_restarted_connections(&mut self, now: Millis) {
         let Some(distro) = &self.distro else { return };
-        if distro.restart_grace_until.is_none_or(|until| until > now) {
-            return;
-        }
-        let mut keys = distro.ledger.written_by(distro.id);
-        keys.retain(|key| self.is_copy(&key.client) && !self.is_detached(&key.client));
-        let budget = self.cleanup_budget();
-        keys.iter().take(budget).for_each(|key| self.write_removal(now, key));
-        if let Some(distro) = self.distro.as_mut().filter(|_| keys.len() <= budget) {
-            distro.restart_grace_until = None;
+        if distro.restart_grace_until.is_some_and(|until| until <= now) {
+            let job = ScanJob::RemoveRestarted { writer: distro.id, budget: self.cleanup_budget() };
+            self.start_scan(now, job);
         }
     }
 }

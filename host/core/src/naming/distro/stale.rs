@@ -8,6 +8,7 @@
 //! [inquiries](super::inquiry) about it. If that was wrong, the member that holds the connection overrides
 //! the removal, which restores the copy.
 
+use super::scan::ScanJob;
 use crate::cluster::message::MAX_KEYS;
 use crate::cluster::{NodeId, PublicationKey, Version};
 use crate::ids::{ClientId, ServiceKey};
@@ -33,7 +34,7 @@ pub(super) struct StaleCopies {
     /// Time of the next inquiry.
     pub(super) inquire_at: Option<Millis>,
     /// Copies whose member announced its shutdown, with the end of their reconnect grace.
-    closed: BTreeMap<PublicationKey, Millis>,
+    pub(super) closed: BTreeMap<PublicationKey, Millis>,
     /// Services in which a client has just registered an instance that another client may publish, too.
     pub(super) contested: BTreeSet<ServiceKey>,
 }
@@ -76,11 +77,7 @@ impl Naming {
     /// Records that `member` is shutting down. The instances of its connections stay listed for the reconnect
     /// grace.
     pub fn handle_member_shutdown(&mut self, now: Millis, member: NodeId) {
-        let Some(distro) = &mut self.distro else { return };
-        let until = now + self.options.reconnect_grace;
-        let keys = distro.ledger.written_by(member).into_iter();
-        let connections = keys.filter(|key| matches!(key.client, ClientId::Connection(_)));
-        distro.stale.closed.extend(connections.map(|key| (key, until)));
+        self.start_scan(now, ScanJob::Close { writer: member, until: now + self.options.reconnect_grace });
     }
 
     /// Ends a connection whose client is expected to register again, here or elsewhere. Its publications stay as
@@ -129,8 +126,11 @@ impl Naming {
         let mut closed = std::mem::take(&mut distro.stale.closed);
         let mut budget = self.cleanup_budget();
         closed.retain(|key, until| {
-            if budget > 0 && *until <= now && self.is_holder_down(key) {
-                budget -= 1;
+            if budget == 0 || *until > now {
+                return true;
+            }
+            budget -= 1;
+            if self.is_holder_down(key) {
                 self.remove_copy(now, key, "its member has shut down");
             }
             self.live_version(key).is_some()
@@ -150,13 +150,11 @@ impl Naming {
     }
 
     /// Suspects the copies of members that are down where a live client publishes the same instance, even if it registered first.
-    pub(super) fn suspect_duplicates(&mut self, now: Millis) {
-        if self.distro.as_ref().is_none_or(|distro| distro.absent.is_empty() || distro.stale.has_backlog()) {
-            return;
-        }
-        let duplicates = self.registry.services.keys().flat_map(|service| self.duplicates(now, service));
-        for key in duplicates.filter(|key| self.is_holder_down(key)).collect::<Vec<_>>() {
-            self.suspect(now, key, Suspicion::Replaced);
+    pub(super) fn suspect_duplicates(&mut self, now: Millis, service: &ServiceKey) {
+        for key in self.duplicates(now, service) {
+            if self.is_holder_down(&key) {
+                self.suspect(now, key, Suspicion::Replaced);
+            }
         }
     }
 

@@ -2,6 +2,7 @@
 //!
 //! Each node sends the digest of its own writes, and those of writers that are not serving.
 
+use super::scan::ScanJob;
 use crate::cluster::ledger::{BUCKETS, Digest};
 use crate::cluster::message::MAX_KEYS;
 use crate::cluster::outbox::Outbox;
@@ -17,7 +18,7 @@ impl super::Distro {
     /// Returns `false` while data changes in bulk. All buckets differ then, so each comparison would exchange
     /// every key.
     fn can_verify(&self) -> bool {
-        self.load.is_done() && !self.stale.has_backlog()
+        self.load.is_done() && !self.stale.has_backlog() && !self.scans.has_repair()
     }
 }
 
@@ -58,37 +59,41 @@ impl Naming {
     }
 
     /// Sends the local versions in the buckets that differ.
-    pub(super) fn handle_differ(&mut self, from: NodeId, writer: NodeId, theirs: &[u64]) {
+    pub(super) fn handle_differ(&mut self, now: Millis, from: NodeId, writer: NodeId, theirs: &[u64]) {
         let Some(distro) = &self.distro else { return };
         if theirs.len() != BUCKETS {
             return;
         }
         let ours = distro.ledger.buckets(writer);
-        let differing: BTreeSet<u8> =
-            (0..=u8::MAX).filter(|at| ours[usize::from(*at)] != theirs[usize::from(*at)]).collect();
-        let mut by_bucket: BTreeMap<u8, Vec<(PublicationKey, Version)>> =
-            differing.iter().map(|bucket| (*bucket, Vec::new())).collect();
-        for (key, version) in distro.ledger.versions(writer, &differing) {
-            let bucket = u8::try_from(key.hash() % BUCKETS as u64).unwrap_or_default();
-            by_bucket.entry(bucket).or_default().push((key, version));
-        }
+        let differing = (0..=u8::MAX).filter(|at| ours[usize::from(*at)] != theirs[usize::from(*at)]);
+        let by_bucket = differing.map(|bucket| (bucket, Vec::new())).collect();
+        self.start_scan(now, ScanJob::ListVersions { peer: from, writer, by_bucket });
+    }
+
+    pub(super) fn send_versions(
+        &mut self,
+        to: NodeId,
+        writer: NodeId,
+        by_bucket: BTreeMap<u8, Vec<(PublicationKey, Version)>>,
+    ) {
         let (mut buckets, mut known) = (Vec::new(), Vec::new());
         for (bucket, keys) in by_bucket {
             if !known.is_empty() && known.len() + keys.len() > MAX_KEYS {
                 let (buckets, known) = (std::mem::take(&mut buckets), std::mem::take(&mut known));
-                self.send(from, DistroMessage::Versions { writer, buckets, known });
+                self.send(to, DistroMessage::Versions { writer, buckets, known });
             }
             buckets.push(bucket);
             known.extend(keys);
         }
         if !buckets.is_empty() {
-            self.send(from, DistroMessage::Versions { writer, buckets, known });
+            self.send(to, DistroMessage::Versions { writer, buckets, known });
         }
     }
 
     /// Sends the records that the other member lacks, and requests those that this node lacks.
     pub(super) fn handle_versions(
         &mut self,
+        now: Millis,
         from: NodeId,
         writer: NodeId,
         buckets: &[u8],
@@ -96,23 +101,19 @@ impl Naming {
     ) {
         let Some(distro) = &mut self.distro else { return };
         let Some(outbox) = distro.outboxes.get_mut(&from) else { return };
-        let buckets: BTreeSet<u8> = buckets.iter().copied().collect();
-        let known: BTreeMap<PublicationKey, Version> = known.into_iter().collect();
-        for (key, _) in distro.ledger.versions(writer, &buckets) {
-            if !known.contains_key(&key) {
-                outbox.add(key);
-            }
-        }
         let mut want = Vec::new();
-        for (key, version) in known {
-            match distro.ledger.get(&key) {
-                Some(ours) if ours.version > version => outbox.add(key),
-                Some(ours) if ours.version == version => {}
-                _ => want.push(key),
+        for (key, version) in &known {
+            match distro.ledger.get(key) {
+                Some(ours) if ours.version > *version => outbox.add(key.clone()),
+                Some(ours) if ours.version == *version => {}
+                _ => want.push(key.clone()),
             }
         }
         for keys in want.chunks(MAX_KEYS) {
             self.send(from, DistroMessage::Want { keys: keys.to_vec() });
         }
+        let (buckets, known) =
+            (buckets.iter().copied().collect(), known.into_iter().map(|(key, _)| key).collect());
+        self.start_scan(now, ScanJob::SendMissing { peer: from, writer, buckets, known });
     }
 }

@@ -34,6 +34,7 @@ metrics! { CURRENT:
     PUSHES_PENDING = Gauge "muster_pushes_pending" [] "Services whose push waits for the push delay or for a retry";
     HELD_EMPTY_PUSHES = Counter "muster_held_empty_pushes_total" [] "Pushes of empty lists held back during the restart hold";
     HELD_SERVICES = Gauge "muster_held_services" [] "Services whose empty list is currently held back";
+    LONGEST_STEP = Gauge "muster_naming_longest_step_seconds" [] "Longest time since the start for which one step of the registry delayed all registrations and heartbeats";
     LAST_KNOWN = Gauge "muster_remembered_instances" [] "Last-known instances, from before a restart or seeded by an import, that have not registered yet";
 
     // The DNS interface.

@@ -114,6 +114,7 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
             write_distro(&mut scrape, distro);
         }
     }
+    scrape.add_single(&all::LONGEST_STEP, app.naming.longest_step().as_secs_f64());
     scrape.add_single(&all::UNHEALTHY, health.unhealthy_instances);
     scrape.add_single(&all::SERVICES_DOWN, health.services_down);
     write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), app.naming.check_lateness());
