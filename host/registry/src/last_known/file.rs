@@ -3,8 +3,9 @@
 //! The last line of a service wins. The file is append-only and is compacted atomically once half of it is
 //! outdated. A truncated or damaged line loses only that list.
 
-use crate::naming::PublishedService;
+use crate::naming::{PublishedService, PublishedServices};
 use muster_base::atomic_file::{AtomicFile, DEFAULT_MODE, Fsync};
+use muster_core::ids::{ServiceKeySet, ServiceMap};
 use muster_core::{Instance, Millis, ServiceKey};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
@@ -82,41 +83,24 @@ pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
     Ok(Some(LoadedLists { lists: lists.into_iter().collect(), modified_at, damaged }))
 }
 
-/// A service's latest line in the file.
-#[derive(Clone, Copy, Debug)]
-struct StoredList {
-    revision: u64,
-    bytes: u64,
-    /// The last write round in which the service existed.
-    round: u64,
-}
-
 /// Writer of the file.
 #[derive(Debug)]
 pub(super) struct ListFile {
     path: PathBuf,
     /// `None` if the file must be rewritten.
     file: Option<File>,
-    stored: HashMap<ServiceKey, StoredList>,
+    /// Size of each service's latest line, unless that is an empty list.
+    stored: ServiceMap<u64>,
     /// Size of the file, including outdated lines.
     bytes: u64,
     live_bytes: u64,
-    round: u64,
     warned_full: bool,
 }
 
 impl ListFile {
     /// Creates a writer whose first write replaces the file.
     pub(super) fn new(path: PathBuf) -> Self {
-        Self {
-            path,
-            file: None,
-            stored: HashMap::new(),
-            bytes: 0,
-            live_bytes: 0,
-            round: 0,
-            warned_full: false,
-        }
+        Self { path, file: None, stored: ServiceMap::default(), bytes: 0, live_bytes: 0, warned_full: false }
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -124,12 +108,12 @@ impl ListFile {
     }
 
     /// Writes the changed lists. After an error, the next write replaces the file.
-    pub(super) fn write(&mut self, services: &[Arc<PublishedService>]) -> io::Result<()> {
-        let written = match self.file.take() {
-            Some(file) if self.bytes <= MIN_COMPACTION_BYTES.max(2 * self.live_bytes) => {
-                self.append(file, services)
+    pub(super) fn write(&mut self, published: &PublishedServices) -> io::Result<()> {
+        let written = match self.file.take().zip(published.take_unsaved()) {
+            Some((file, changed)) if self.bytes <= MIN_COMPACTION_BYTES.max(2 * self.live_bytes) => {
+                self.append(file, &changed, published)
             }
-            _ => self.rewrite(services),
+            _ => self.rewrite(&published.all()),
         };
         self.file = Some(written?);
         Ok(())
@@ -143,18 +127,27 @@ impl ListFile {
 
     fn rewrite(&mut self, services: &[Arc<PublishedService>]) -> io::Result<File> {
         (self.bytes, self.live_bytes) = (0, 0);
-        self.stored.clear();
+        self.stored = ServiceMap::with_capacity_and_hasher(services.len(), Default::default());
         let mut out = BufWriter::new(AtomicFile::create(&self.path, DEFAULT_MODE)?);
         out.write_all(HEADER.as_bytes())?;
         out.write_all(b"\n")?;
-        self.write_changes(&mut out, services)?;
+        for service in services {
+            self.write_list(&mut out, &service.snapshot.key, Some(service))?;
+        }
         out.into_inner().map_err(io::IntoInnerError::into_error)?.commit(Fsync::File)
     }
 
-    fn append(&mut self, file: File, services: &[Arc<PublishedService>]) -> io::Result<File> {
+    fn append(
+        &mut self,
+        file: File,
+        changed: &ServiceKeySet,
+        published: &PublishedServices,
+    ) -> io::Result<File> {
         let before = self.bytes;
         let mut out = BufWriter::new(file);
-        self.write_changes(&mut out, services)?;
+        for key in changed {
+            self.write_list(&mut out, key, published.get(key).as_deref())?;
+        }
         let file = out.into_inner().map_err(io::IntoInnerError::into_error)?;
         if self.bytes > before {
             file.sync_data()?;
@@ -162,48 +155,34 @@ impl ListFile {
         Ok(file)
     }
 
-    /// Writes the lists that changed since the last round, and an empty one for each removed service.
-    fn write_changes(&mut self, out: &mut impl Write, services: &[Arc<PublishedService>]) -> io::Result<()> {
-        self.round += 1;
-        let round = self.round;
-        for snapshot in services.iter().map(|service| &service.snapshot) {
-            if !snapshot.ephemeral || snapshot.instances.is_empty() {
-                continue;
-            }
-            let known = self.stored.get_mut(&snapshot.key);
-            let previous = known.as_ref().map_or(0, |stored| stored.bytes);
-            if let Some(stored) = known {
-                stored.round = round;
-                if stored.revision == snapshot.revision {
-                    continue;
-                }
-            }
-            let line = encode(&snapshot.key, &snapshot.instances)?;
-            let (bytes, revision) = (line.len() as u64, snapshot.revision);
-            if self.live_bytes - previous + bytes > MAX_LIVE_BYTES {
-                self.drop_oversized(&snapshot.key);
-                continue;
-            }
-            out.write_all(&line)?;
-            self.bytes += bytes;
-            self.live_bytes = self.live_bytes - previous + bytes;
-            self.stored.insert(snapshot.key.clone(), StoredList { revision, bytes, round });
+    /// Writes the list of a service. If it has none to store, or that does not fit, an empty one replaces its last line.
+    fn write_list(
+        &mut self,
+        out: &mut impl Write,
+        key: &ServiceKey,
+        service: Option<&PublishedService>,
+    ) -> io::Result<()> {
+        let previous = self.stored.remove(key);
+        self.live_bytes -= previous.unwrap_or(0);
+        let snapshot = service.map(|service| &service.snapshot).filter(|one| one.has_ephemeral_instances());
+        let mut line = snapshot.map(|snapshot| encode(key, &snapshot.instances)).transpose()?;
+        if line.take_if(|line| self.live_bytes + line.len() as u64 > MAX_LIVE_BYTES).is_some() {
+            self.warn_full(key);
         }
-        let removed: Vec<_> = self.stored.extract_if(|_, stored| stored.round != round).collect();
-        for (service, stored) in removed {
-            let line = encode(&service, &[])?;
-            out.write_all(&line)?;
-            self.bytes += line.len() as u64;
-            self.live_bytes -= stored.bytes;
-        }
-        Ok(())
+        let line = match line {
+            Some(line) => {
+                self.stored.insert(key.clone(), line.len() as u64);
+                self.live_bytes += line.len() as u64;
+                line
+            }
+            None if previous.is_some() => encode(key, &[])?,
+            None => return Ok(()),
+        };
+        self.bytes += line.len() as u64;
+        out.write_all(&line)
     }
 
-    /// Skips a list that does not fit, and has its outdated line removed in this round.
-    fn drop_oversized(&mut self, service: &ServiceKey) {
-        if let Some(stored) = self.stored.get_mut(service) {
-            stored.round = 0;
-        }
+    fn warn_full(&mut self, service: &ServiceKey) {
         if !self.warned_full {
             self.warned_full = true;
             tracing::warn!(limit = MAX_LIVE_BYTES, %service, "last-known instances exceed the size limit; some lists will be empty after a restart");

@@ -1,7 +1,7 @@
 //! Stores the ephemeral instances in the data directory, so that a restarted node can serve them until their
 //! providers return.
 //!
-//! One task polls the published snapshots at most once a second and writes the changed lists. It writes once
+//! One task writes the lists that have changed, at most once a second. It writes once
 //! more at shutdown, before connections are closed. I/O errors are only logged: without the file, the node
 //! starts empty.
 
@@ -98,14 +98,7 @@ fn usable_lists(
 
 /// Spawns the task that stores the published lists.
 fn start_writer(tasks: &Tasks, path: PathBuf, published: Arc<PublishedServices>, clock: Clock) {
-    let writer = ListWriter {
-        file: ListFile::new(path),
-        published,
-        clock,
-        written_changes: None,
-        touched_at: None,
-        failing: false,
-    };
+    let writer = ListWriter { file: ListFile::new(path), published, clock, touched_at: None, failing: false };
     tasks.spawn("last-known", |stop| run(writer, stop));
 }
 
@@ -135,7 +128,6 @@ struct ListWriter {
     file: ListFile,
     published: Arc<PublishedServices>,
     clock: Clock,
-    written_changes: Option<u64>,
     /// By the system clock, so that correcting it also corrects the age of the file.
     touched_at: Option<Millis>,
     failing: bool,
@@ -143,27 +135,30 @@ struct ListWriter {
 
 impl ListWriter {
     fn write_once(mut self) -> Self {
-        let (changes, date) = (self.published.change_count(), self.clock.system_date());
-        let changed = self.written_changes != Some(changes);
-        if !changed && self.touched_at.is_some_and(|at| at.0.abs_diff(date.0) < TOUCH_INTERVAL.0) {
-            return self;
-        }
-        let result = if changed { self.file.write(&self.published.all()) } else { self.file.touch(date) };
-        match result {
+        match self.file.write(&self.published).and_then(|()| self.touch_if_due()) {
             Ok(()) => {
                 if self.failing {
                     tracing::info!("storing last-known instances again");
                 }
-                (self.failing, self.written_changes, self.touched_at) = (false, Some(changes), Some(date));
+                self.failing = false;
             }
             Err(error) => {
                 if !self.failing {
                     let file = self.file.path().display();
                     tracing::warn!(%file, %error, "failed to store last-known instances; a restart now would serve outdated or empty lists");
                 }
-                (self.failing, self.written_changes) = (true, None);
+                self.failing = true;
             }
         }
         self
+    }
+
+    fn touch_if_due(&mut self) -> std::io::Result<()> {
+        let date = self.clock.system_date();
+        if self.touched_at.is_none_or(|at| at.0.abs_diff(date.0) >= TOUCH_INTERVAL.0) {
+            self.file.touch(date)?;
+            self.touched_at = Some(date);
+        }
+        Ok(())
     }
 }

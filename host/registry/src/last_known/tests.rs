@@ -1,23 +1,32 @@
 use super::file::ListFile;
 use super::*;
-use crate::naming::PublishedService;
 use muster_core::naming::ServiceSnapshot;
 use std::io::Write as _;
 
-fn service(name: &str, revision: u64, ports: &[u16]) -> Arc<PublishedService> {
+fn service(name: &str, revision: u64, ports: &[u16]) -> ServiceSnapshot {
     service_of_kind(name, revision, ports, true)
 }
 
-fn service_of_kind(name: &str, revision: u64, ports: &[u16], ephemeral: bool) -> Arc<PublishedService> {
+fn service_of_kind(name: &str, revision: u64, ports: &[u16], ephemeral: bool) -> ServiceSnapshot {
     let instances = ports.iter().map(|port| Arc::new(Instance::new("10.0.0.5", *port))).collect();
     let key = ServiceKey::new("", "", name);
-    Arc::new(PublishedService::new(Arc::new(ServiceSnapshot {
-        key,
-        ephemeral,
-        revision,
-        metadata: None,
-        instances,
-    })))
+    ServiceSnapshot { key, ephemeral, revision, metadata: None, instances }
+}
+
+/// A file with the services that it stores.
+struct Stored(ListFile, PublishedServices);
+
+impl Stored {
+    fn new(path: &Path) -> Self {
+        Self(ListFile::new(path.to_owned()), PublishedServices::default())
+    }
+
+    fn write(&mut self, changed: impl IntoIterator<Item = ServiceSnapshot>) {
+        for snapshot in changed {
+            self.1.publish(Arc::new(snapshot));
+        }
+        self.0.write(&self.1).unwrap();
+    }
 }
 
 fn read(path: &Path) -> Vec<(String, Vec<u16>)> {
@@ -42,20 +51,20 @@ fn entry(name: &str, ports: &[u16]) -> (String, Vec<u16>) {
 fn only_the_latest_non_empty_ephemeral_lists_are_read() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("lists");
-    let mut file = ListFile::new(path.clone());
-    file.write(&[service("a", 1, &[80]), service("b", 2, &[]), service_of_kind("c", 3, &[1], false)])
-        .unwrap();
+    let mut file = Stored::new(&path);
+    file.write([service("a", 1, &[80]), service("b", 2, &[]), service_of_kind("c", 3, &[1], false)]);
     assert_eq!(read(&path), [entry("a", &[80])]);
-    let (first, size) = (service("a", 4, &[80, 81]), || std::fs::metadata(&path).unwrap().len());
-    file.write(&[first.clone(), service("b", 5, &[82])]).unwrap();
-    assert_eq!(read(&path), [entry("a", &[80, 81]), entry("b", &[82])]);
+    file.write([service("a", 4, &[80, 81]), service("b", 5, &[82]), service("d", 6, &[83])]);
+    assert_eq!(read(&path), [entry("a", &[80, 81]), entry("b", &[82]), entry("d", &[83])]);
+    let size = || std::fs::metadata(&path).unwrap().len();
     let before = size();
-    file.write(&[first.clone(), service("b", 5, &[82])]).unwrap();
+    file.write([service_of_kind("c", 7, &[2], false)]);
     assert_eq!(size(), before, "unchanged lists are not rewritten");
-    file.write(&[first]).unwrap();
+    file.1.remove(&ServiceKey::new("", "", "b"));
+    file.write([service("d", 8, &[])]);
     assert_eq!(read(&path), [entry("a", &[80, 81])]);
     // A new process replaces the file.
-    ListFile::new(path.clone()).write(&[service("a", 1, &[90])]).unwrap();
+    Stored::new(&path).write([service("a", 1, &[90])]);
     assert_eq!(read(&path), [entry("a", &[90])]);
 }
 
@@ -80,7 +89,7 @@ fn list_round_trips() {
         metadata: None,
         instances: vec![Arc::new(instance.clone())].into(),
     };
-    ListFile::new(path.clone()).write(&[Arc::new(PublishedService::new(Arc::new(snapshot)))]).unwrap();
+    Stored::new(&path).write([snapshot]);
     let read = file::read(&path).unwrap().unwrap();
     assert_eq!(read.lists, [(ServiceKey::new("n", "g", "s"), vec![instance])]);
 }
@@ -89,11 +98,11 @@ fn list_round_trips() {
 fn mostly_outdated_file_is_compacted() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("lists");
-    let mut file = ListFile::new(path.clone());
+    let mut file = Stored::new(&path);
     let ports: Vec<u16> = (0..2_000).collect();
     let mut largest = 0;
     for revision in 1..30 {
-        file.write(&[service("a", revision, &ports), service("b", 1, &[1])]).unwrap();
+        file.write([service("a", revision, &ports), service("b", 1, &[1])]);
         largest = largest.max(std::fs::metadata(&path).unwrap().len());
     }
     let final_size = std::fs::metadata(&path).unwrap().len();
@@ -105,7 +114,7 @@ fn mostly_outdated_file_is_compacted() {
 fn truncated_line_loses_only_its_list() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("lists");
-    ListFile::new(path.clone()).write(&[service("a", 1, &[80])]).unwrap();
+    Stored::new(&path).write([service("a", 1, &[80])]);
     let mut file = std::fs::File::options().append(true).open(&path).unwrap();
     file.write_all(br#"{"service":{"namespace":"public","group":"DEFAULT_GROUP","name":"b"},"inst"#).unwrap();
     let read = file::read(&path).unwrap().unwrap();
@@ -127,12 +136,12 @@ async fn unreadable_or_old_file_is_ignored() {
     std::fs::create_dir(&path).unwrap();
     assert!(load(path.clone(), now).await.is_empty());
     std::fs::remove_dir(&path).unwrap();
-    let mut file = ListFile::new(path.clone());
-    file.write(&[service("a", 1, &[80])]).unwrap();
+    let mut file = Stored::new(&path);
+    file.write([service("a", 1, &[80])]);
     assert_eq!(sorted(load(path.clone(), now).await), [entry("a", &[80])]);
     assert!(load(path.clone(), now + MAX_AGE + Millis::from_secs(60)).await.is_empty());
     // A touched file is not too old.
-    file.touch(now + MAX_AGE).unwrap();
+    file.0.touch(now + MAX_AGE).unwrap();
     assert_eq!(load(path, now + MAX_AGE + Millis::from_secs(60)).await.len(), 1);
 }
 
@@ -143,7 +152,7 @@ async fn shutdown_writes_the_latest_lists() {
     let published = Arc::new(PublishedServices::default());
     let tasks = Tasks::new();
     start_writer(&tasks, path.clone(), published.clone(), Clock::system());
-    published.publish(service("a", 1, &[80]).snapshot.clone());
+    published.publish(Arc::new(service("a", 1, &[80])));
     tasks.drain(Instant::now() + Duration::from_secs(20)).await.unwrap();
     assert_eq!(read(&path), [entry("a", &[80])]);
 }

@@ -9,13 +9,15 @@ use arc_swap::ArcSwap;
 use dashmap::DashMap;
 use muster_core::ServiceKey;
 use muster_core::health::CheckRules;
-use muster_core::ids::PassThroughHasher;
+use muster_core::ids::{PassThroughHasher, ServiceKeySet};
 use muster_core::naming::ServiceSnapshot;
 use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasherDefault;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+
+/// Maximum number of changed services that wait to be stored, as they do while the disk hangs. Beyond it, all count as changed.
+const MAX_UNSAVED: usize = 250_000;
 
 /// All services of this node.
 #[derive(Debug, Default)]
@@ -24,7 +26,8 @@ pub struct PublishedServices {
     namespaces: Mutex<BTreeMap<String, NamespaceIndex>>,
     /// Present if the DNS interface is on.
     dns_names: OnceLock<RwLock<NameIndex>>,
-    change_count: AtomicU64,
+    /// The services that have changed since they were last stored; `None` means all.
+    unsaved: Mutex<Option<ServiceKeySet>>,
     check_rules: ArcSwap<CheckRules>,
     updates: ServiceUpdates,
 }
@@ -93,9 +96,13 @@ impl PublishedServices {
         self.lock_index().keys().cloned().collect()
     }
 
-    /// Returns a counter that increases with every change, for polling.
-    pub fn change_count(&self) -> u64 {
-        self.change_count.load(Ordering::Acquire)
+    /// Returns the services that have changed since the last call, or `None` if any may have.
+    pub(crate) fn take_unsaved(&self) -> Option<ServiceKeySet> {
+        self.unsaved.lock().replace(ServiceKeySet::default())
+    }
+
+    fn mark_unsaved(&self, key: &ServiceKey) {
+        self.unsaved.lock().take_if(|unsaved| unsaved.insert(key.clone()) && unsaved.len() > MAX_UNSAVED);
     }
 
     /// Returns the changes that events are derived from.
@@ -122,17 +129,17 @@ impl PublishedServices {
             self.update_index(&key, true, has_instances);
             self.update_dns_names(&key, had_instances, Some(has_instances));
         }
-        self.change_count.fetch_add(1, Ordering::Release);
+        self.mark_unsaved(&key);
         had_instances == Some(true)
     }
 
     /// Returns whether the service had instances before.
-    pub(super) fn remove(&self, key: &ServiceKey) -> bool {
+    pub(crate) fn remove(&self, key: &ServiceKey) -> bool {
         self.update_index(key, false, false);
         let previous = self.services.remove(key);
         let had_instances = previous.map(|(_, previous)| !previous.snapshot.instances.is_empty());
         self.update_dns_names(key, had_instances, None);
-        self.change_count.fetch_add(1, Ordering::Release);
+        self.mark_unsaved(key);
         had_instances == Some(true)
     }
 
