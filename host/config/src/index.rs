@@ -369,6 +369,18 @@ impl ConfigIndex {
         (listing.len(), matching.map(|((_, key), config)| (key.clone(), config.clone())).collect())
     }
 
+    /// Returns the configurations of `namespace` that have a formal version and whose key matches, oldest first. Writes
+    /// wait meanwhile, so `predicate` must be cheap.
+    pub(crate) fn list_matching(
+        &self,
+        namespace: &str,
+        predicate: impl Fn(&ConfigKey) -> bool,
+    ) -> Vec<(ConfigKey, Arc<Config>)> {
+        let Some(listing) = self.listings.get(namespace) else { return Vec::new() };
+        let matching = listing.iter().filter(|((_, key), _)| predicate(key));
+        matching.map(|((_, key), config)| (key.clone(), config.clone())).collect()
+    }
+
     /// Returns the configurations whose key matches, including those that have only gray versions, in no order.
     pub(crate) fn find_all(&self, predicate: impl Fn(&ConfigKey) -> bool) -> Vec<(ConfigKey, Arc<Config>)> {
         let matching = self.configs.iter().filter(|entry| predicate(entry.key()));

@@ -30,6 +30,10 @@ impl WildcardPattern {
         let Some((last, middle)) = rest.split_last() else { return text == first };
         let Some(mut remaining) = text.strip_prefix(first.as_str()) else { return false };
         for piece in middle {
+            // Preparing a search takes time in proportion to the piece.
+            if piece.len() > remaining.len() {
+                return false;
+            }
             let Some(at) = remaining.find(piece.as_str()) else { return false };
             remaining = &remaining[at + piece.len()..];
         }

@@ -87,7 +87,7 @@ pub(super) async fn find_readable(
         if matches_all {
             return index.list(&search.namespace, range);
         }
-        let (_, mut all) = index.list(&search.namespace, ALL);
+        let mut all = index.list_matching(&search.namespace, |key| search.matches_name(key));
         all.retain(|(key, config)| {
             search.matches(key, config) && principal.allows(Action::Read, &key.into())
         });

@@ -29,12 +29,16 @@ impl ConfigSearch {
             && self.kinds.is_empty()
     }
 
+    /// Returns whether the data id and the group match.
+    pub fn matches_name(&self, key: &ConfigKey) -> bool {
+        self.data_id.matches(key.data_id()) && self.group.matches(key.group())
+    }
+
     /// Returns whether the configuration matches. One without a formal version never does.
     pub fn matches(&self, key: &ConfigKey, config: &Config) -> bool {
         let Some(formal) = &config.formal else { return false };
         key.namespace() == self.namespace
-            && self.data_id.matches(key.data_id())
-            && self.group.matches(key.group())
+            && self.matches_name(key)
             && (self.app.is_empty() || *formal.app == *self.app)
             && (self.kinds.is_empty() || self.kinds.contains(&formal.kind))
             && (self.tags.is_empty()
