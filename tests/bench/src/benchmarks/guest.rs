@@ -2,16 +2,12 @@
 
 use crate::check_target::ADDRESSES;
 use crate::context::Context;
-use crate::http1::fetch;
 use crate::load::{Load, Protocol};
 use crate::metrics::Metrics;
 use crate::node::temp_dir;
 use crate::process::Server;
-use crate::requests::{address, encode, request, with_body};
+use crate::requests::{address, encode, request};
 use crate::wait::eventually;
-use anyhow::Context as _;
-use muster_trust::PackageStatement;
-use serde_json::Value;
 use std::time::Duration;
 use tempfile::TempDir;
 
@@ -19,20 +15,12 @@ const MANIFEST: &str =
     "[plugin]\nname = \"guest\"\nkind = \"health-check\"\n[limits]\ncpu = \"10s\"\n[grants]\ndial = true\n";
 const LATENESS: &str = "muster_check_lateness_seconds";
 
-/// Rollouts advance by the number of checks alone, and no timeout is close enough for a slow machine to reach it.
 const SETTINGS: &str = r#"
 fall = 1
 max-in-flight-per-host = 512
 [plugins]
 directory = "plugins"
 unsigned = "warn"
-[plugins.rollout]
-shadow-share = 0.2
-shadow-runs = 50
-shadow-time = "0s"
-patience = "2s"
-probation = "100ms"
-slack = "60s"
 "#;
 
 pub(super) struct GuestNode {
@@ -52,30 +40,6 @@ impl GuestNode {
         std::fs::write(plugins.join("guest.toml"), MANIFEST)?;
         let server = context.nodes.start(&dir, &(health_settings(seconds) + SETTINGS))?;
         Ok(Self { server, interval: Duration::from_secs(seconds), _dir: dir })
-    }
-
-    /// Installs `component` as the next version and waits until it is active.
-    pub(super) async fn install(&self, component: &str) -> anyhow::Result<()> {
-        let wasm = muster_test_guests::component(component);
-        let digest = PackageStatement::new(&wasm, MANIFEST.as_bytes()).digest();
-        let query = format!("manifest={}&approve={}", encode(MANIFEST), encode(&digest));
-        let path = format!("/nacos/v3/admin/muster/plugins/install?{query}");
-        fetch(self.server.http, &with_body("POST", &path, "application/wasm", &wasm)).await?;
-        eventually("a rollout", async || {
-            let versions = self.admin("plugins/versions?name=guest").await?;
-            let guest = versions.get(0).context("the plugin is not listed")?;
-            anyhow::ensure!(guest["failed"].is_null(), "a good version was rolled back: {guest}");
-            let stage = &guest["rollout"]["stage"];
-            Ok(stage.is_null() || stage == "probation")
-        })
-        .await
-    }
-
-    /// Returns the data of a `GET` from Muster's admin API.
-    pub(super) async fn admin(&self, path: &str) -> anyhow::Result<Value> {
-        let body =
-            fetch(self.server.http, &request("GET", &format!("/nacos/v3/admin/muster/{path}"))).await?;
-        Ok(serde_json::from_slice::<Value>(&body)?["data"].take())
     }
 
     /// Registers `services` services of `size` instances, checked at `check_port`, and waits until all are scheduled.
@@ -130,14 +94,14 @@ pub(super) async fn register_checked(
 }
 
 /// Returns the name of a service.
-pub(super) fn name(service: usize) -> String {
+fn name(service: usize) -> String {
     format!("checked-{service}")
 }
 
 /// Returns the query that identifies an instance.
 ///
 /// Instances are spread over the addresses of the check target.
-pub(super) fn instance(service: usize, index: usize) -> String {
+fn instance(service: usize, index: usize) -> String {
     format!("serviceName={}&ip={}&port={}", name(service), address(index % usize::from(ADDRESSES)), index + 1)
 }
 

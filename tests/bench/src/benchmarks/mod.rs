@@ -1,10 +1,8 @@
 //! The benchmarks, one per file.
 
-mod access;
 mod checks;
 mod consul;
 mod guest;
-mod hooks;
 mod http;
 mod lists;
 mod memory;
@@ -12,11 +10,7 @@ mod notify;
 mod publish;
 mod restart;
 mod scale;
-mod secrets;
-mod swap;
 mod targets;
-mod tokens;
-mod validator;
 
 use crate::context::Context;
 use clap::ValueEnum;
@@ -40,24 +34,12 @@ pub(crate) enum Benchmark {
     Memory,
     /// Three members with a million instances
     Scale,
-    /// Concurrent logins after a start
-    Access,
     /// All clients reconnect to a node that was killed
     Restart,
     /// Lateness of checks with many targets
     Targets,
-    /// Rollouts of a health check plugin under load
-    Swap,
-    /// Pushes and checks while a hook hangs
-    Hooks,
     /// Lists and searches at ten times the usual size
     Lists,
-    /// Requests with a token against requests without
-    Tokens,
-    /// Reads of an encrypted configuration against reads of a plain one
-    Secrets,
-    /// The schema validator against native code
-    Validator,
 }
 
 impl Benchmark {
@@ -80,15 +62,9 @@ impl Benchmark {
             Self::Consul => Runtime::new()?.block_on(consul::run(context)),
             Self::Memory => Runtime::new()?.block_on(memory::run(context)),
             Self::Scale => Runtime::new()?.block_on(scale::run(context)),
-            Self::Access => Runtime::new()?.block_on(access::run(context)),
             Self::Restart => Runtime::new()?.block_on(restart::run(context)),
             Self::Targets => Runtime::new()?.block_on(targets::run(context)),
-            Self::Swap => Runtime::new()?.block_on(swap::run(context)),
-            Self::Hooks => Runtime::new()?.block_on(hooks::run(context)),
             Self::Lists => Runtime::new()?.block_on(lists::run(context)),
-            Self::Tokens => Runtime::new()?.block_on(tokens::run(context)),
-            Self::Secrets => Runtime::new()?.block_on(secrets::run(context)),
-            Self::Validator => validator::run(context),
         }
     }
 }

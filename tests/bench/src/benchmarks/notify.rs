@@ -19,7 +19,7 @@ const NAME: &str = "watched";
 const INSTANCES: usize = 10;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Topic {
+enum Topic {
     Service,
     Configuration,
 }
@@ -56,7 +56,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
 }
 
 /// Clients that watch one topic, each on its own connection.
-pub(super) struct Audience<'a> {
+struct Audience<'a> {
     server: &'a Server,
     topic: Topic,
     /// Clients wait for the next change at all times, so that they respond to the server's liveness checks.
@@ -65,7 +65,7 @@ pub(super) struct Audience<'a> {
 }
 
 impl<'a> Audience<'a> {
-    pub(super) async fn connect(server: &'a Server, topic: Topic, count: usize) -> anyhow::Result<Self> {
+    async fn connect(server: &'a Server, topic: Topic, count: usize) -> anyhow::Result<Self> {
         let watch = match topic {
             Topic::Service => {
                 for index in 0..INSTANCES {
@@ -86,7 +86,7 @@ impl<'a> Audience<'a> {
     }
 
     /// Makes one change and returns the milliseconds from before its request until the last notification.
-    pub(super) async fn change(&mut self) -> anyhow::Result<f64> {
+    async fn change(&mut self) -> anyhow::Result<f64> {
         self.changes += 1;
         let (topic, next_marker, marker) = (self.topic, marker(self.changes + 1), marker(self.changes));
         let (request, pause) = match topic {
