@@ -139,6 +139,9 @@ pub enum DistroMessage {
         /// The last service whose seeds were received. All records have been received then.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         seeds_after: Option<ServiceKey>,
+        /// Number of further pages to send without a request. Older members send none.
+        #[serde(default)]
+        read_ahead: u8,
     },
     /// A page of all data, in an order that the sender chooses.
     Page {
@@ -153,6 +156,9 @@ pub enum DistroMessage {
         /// The seeds, which follow the last record.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         seeds: Option<SeedPage>,
+        /// Whether the next page follows without a request.
+        #[serde(default)]
+        is_followed: bool,
     },
 }
 

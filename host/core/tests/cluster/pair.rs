@@ -323,12 +323,28 @@ fn a_busy_member_delays_the_initial_load_instead_of_ending_it() {
     let mut pair = loading_pair();
     pair.advance(10, |_, message| {
         assert!(!matches!(message, DistroMessage::Differ { .. }), "anti-entropy duplicates the load");
-        matches!(message, DistroMessage::Load { after: Some(_), .. })
+        matches!(message, DistroMessage::Page { after: Some(_), .. })
     });
     assert!(!pair.nodes[1].is_loaded() && pair.listed(1).len() < 1_300);
     pair.advance(3, |_, message| matches!(message, DistroMessage::Load { after: None, .. }));
     assert!(pair.nodes[1].is_loaded());
     assert_eq!(pair.listed(1).len(), 1_300);
+}
+
+#[test]
+fn one_request_loads_several_pages_unless_the_member_is_older() {
+    for (is_older, expected) in [(false, 1), (true, 3)] {
+        let (mut pair, mut requests) = (loading_pair(), 0);
+        while let Some((from, mut message)) = pair.wire.pop_front() {
+            if let DistroMessage::Load { read_ahead, .. } = &mut message {
+                requests += 1;
+                *read_ahead = if is_older { 0 } else { *read_ahead };
+            }
+            pair.step(1 - from, |naming, now| naming.receive(now, IDS[from], message));
+        }
+        assert!(pair.nodes[1].is_loaded());
+        assert_eq!((requests, pair.listed(1).len()), (expected, 1_300));
+    }
 }
 
 #[test]

@@ -13,6 +13,9 @@ use std::collections::BTreeSet;
 pub const LOAD_TIMEOUT: Millis = Millis::from_secs(3);
 /// Maximum repetitions of the request for one page. A starting node may not learn that a member is down.
 const MAX_RETRIES: u8 = 9;
+/// Number of pages that follow the requested one. A member that takes over the clients of this node is slow to respond,
+/// so the time of a load depends on its round trips.
+const READ_AHEAD: u8 = 7;
 
 /// Progress of the initial load.
 #[derive(Debug)]
@@ -41,6 +44,7 @@ pub(super) struct LoadedPage {
     pub next: Option<PublicationKey>,
     pub complete: bool,
     pub seeds: Option<SeedPage>,
+    pub is_followed: bool,
 }
 
 impl InitialLoad {
@@ -100,7 +104,7 @@ impl Naming {
         let Some(distro) = &mut self.distro else { return };
         distro.load =
             InitialLoad::Loading { from, tried, after: None, until: now + LOAD_TIMEOUT, retries: 0 };
-        self.send(from, DistroMessage::Load { after: None, seeds_after: None });
+        self.send(from, DistroMessage::Load { after: None, seeds_after: None, read_ahead: READ_AHEAD });
     }
 
     /// Tries the next member after a timeout. A member that still serves is asked again instead, if it has begun to
@@ -117,7 +121,8 @@ impl Naming {
             distro.view.others.iter().any(|(id, is_serving)| *is_serving && !tried.contains(id));
         if distro.view.is_serving(from) && (after.is_some() || !has_alternative) && *retries < MAX_RETRIES {
             (*until, *retries) = (now + LOAD_TIMEOUT, *retries + 1);
-            let request = DistroMessage::Load { after: after.clone(), seeds_after: None };
+            // If the first response is only late, two overlapping series of pages would each cause further requests.
+            let request = DistroMessage::Load { after: after.clone(), seeds_after: None, read_ahead: 0 };
             return self.send(from, request);
         }
         tracing::warn!(member = from.0, "a member did not send its ephemeral instances");
@@ -125,17 +130,35 @@ impl Naming {
         self.load_from_next(now, tried);
     }
 
-    /// Sends a page of all data. A node that found no member to load from counts as complete once the restart
-    /// hold has passed.
-    pub(super) fn send_page(
+    /// Sends the page after `after`, and up to `read_ahead` further ones.
+    pub(super) fn send_pages(
+        &mut self,
+        now: Millis,
+        to: NodeId,
+        mut after: Option<PublicationKey>,
+        seeds_after: Option<&ServiceKey>,
+        read_ahead: u8,
+    ) {
+        for remaining in (0..=read_ahead.min(READ_AHEAD)).rev() {
+            after = self.send_page(now, to, after, seeds_after, remaining > 0);
+            if after.is_none() {
+                return;
+            }
+        }
+    }
+
+    /// Sends a page of all data, and returns its last key if there are more. A node that found no member to load from
+    /// counts as complete once the restart hold has passed.
+    fn send_page(
         &mut self,
         now: Millis,
         to: NodeId,
         after: Option<PublicationKey>,
         seeds_after: Option<&ServiceKey>,
-    ) {
+        may_follow: bool,
+    ) -> Option<PublicationKey> {
         let held = now < self.hold_until();
-        let Some(distro) = &self.distro else { return };
+        let distro = self.distro.as_ref()?;
         let (mut records, mut weight, mut last) = (Vec::new(), 0, None);
         let keys = distro.ledger.entries_after(after.as_ref()).map(|(key, _)| key);
         let mut keys = keys.take_while(|_| seeds_after.is_none()).peekable();
@@ -153,11 +176,16 @@ impl Naming {
         drop(keys);
         let complete = distro.load.is_done() && (distro.is_complete || !held);
         let seeds = next.is_none().then(|| self.registry.last_known.seeds.page(now, seeds_after)).flatten();
-        self.send(to, DistroMessage::Page { after, records, next, complete, seeds });
+        let is_followed = may_follow && next.is_some();
+        self.send(
+            to,
+            DistroMessage::Page { after, records, next: next.clone(), complete, seeds, is_followed },
+        );
+        next
     }
 
     pub(super) fn receive_page(&mut self, now: Millis, sender: NodeId, page: LoadedPage) {
-        let LoadedPage { after: requested, records, next, complete, seeds } = page;
+        let LoadedPage { after: requested, records, next, complete, seeds, is_followed } = page;
         // Late pages are valid too.
         for record in records {
             self.merge(now, sender, record);
@@ -175,8 +203,12 @@ impl Naming {
         if next.is_some() || seeds_after.is_some() {
             *after = next.or(requested);
             (*until, *retries) = (now + LOAD_TIMEOUT, 0);
-            let request = DistroMessage::Load { after: after.clone(), seeds_after };
-            return self.send(sender, request);
+            if !is_followed {
+                let request =
+                    DistroMessage::Load { after: after.clone(), seeds_after, read_ahead: READ_AHEAD };
+                self.send(sender, request);
+            }
+            return;
         }
         tried.insert(sender);
         let mut tried = std::mem::take(tried);

@@ -242,11 +242,15 @@ impl Naming {
                 self.send(originator, DistroMessage::renew(heartbeats))
             }
             DistroMessage::Renew { heartbeats, .. } => self.apply_renewals(now, heartbeats),
-            DistroMessage::Load { after, seeds_after } => {
-                self.send_page(now, from, after, seeds_after.as_ref())
+            DistroMessage::Load { after, seeds_after, read_ahead } => {
+                self.send_pages(now, from, after, seeds_after.as_ref(), read_ahead)
             }
-            DistroMessage::Page { after, records, next, complete, seeds } => {
-                self.receive_page(now, from, load::LoadedPage { after, records, next, complete, seeds });
+            DistroMessage::Page { after, records, next, complete, seeds, is_followed } => {
+                self.receive_page(
+                    now,
+                    from,
+                    load::LoadedPage { after, records, next, complete, seeds, is_followed },
+                );
             }
         }
     }
