@@ -432,6 +432,29 @@ fn anti_entropy_of_a_large_registry_takes_several_steps() {
 }
 
 #[test]
+fn restarted_member_keeps_its_former_connections_while_their_clients_return() {
+    let mut pair = Pair::new();
+    let register = |pair: &mut Pair, node, connection: &str, port| {
+        let (client, instance) = (connection.parse().unwrap(), Instance::new("10.0.0.5", port));
+        pair.step(node, |naming, now| naming.register(now, &client, &orders(), instance)).unwrap();
+        pair.settle();
+    };
+    register(&mut pair, 0, "1_10.0.0.5_1", 80);
+    register(&mut pair, 0, "1_10.0.0.5_2", 81);
+    pair.nodes[0] = Naming::default();
+    pair.nodes[0].join(IDS[0]);
+    pair.set_peer_serving(0, true);
+    pair.step(0, |naming, now| naming.load(now));
+    pair.settle();
+    pair.advance(24, |_, _| false);
+    register(&mut pair, 1, "2_10.0.0.5_3", 80);
+    pair.advance(11, |_, _| false);
+    pair.assert_both(&[(80, true), (81, true)]);
+    pair.advance(10, |_, _| false);
+    pair.assert_both(&[(80, true)]);
+}
+
+#[test]
 fn anti_entropy_repairs_lost_records() {
     let mut pair = Pair::new();
     pair.settle();
