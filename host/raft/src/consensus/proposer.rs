@@ -131,7 +131,8 @@ fn fail_batch(batch: Vec<Proposal>, reason: &ProposeError) {
 }
 
 async fn write(raft: &Raft, metrics: &mut watch::Receiver<Metrics>, batch: Vec<Proposal>) {
-    if has_lost_quorum(&metrics.borrow()) {
+    // A Raft that has failed reports its own error.
+    if metrics.borrow().running_state.is_ok() && !is_leading(&metrics.borrow()) {
         return fail_batch(batch, &ProposeError::NoLeader);
     }
     let commands = batch.iter().map(|proposal| proposal.command.clone()).collect();
@@ -156,10 +157,14 @@ async fn write(raft: &Raft, metrics: &mut watch::Receiver<Metrics>, batch: Vec<P
     }
 }
 
+fn is_leading(metrics: &Metrics) -> bool {
+    metrics.state == ServerState::Leader && !has_lost_quorum(metrics)
+}
+
 /// Waits until this node has lost leadership or its quorum. openraft never answers a write whose entry is
 /// superseded by a snapshot, which would block the proposer forever.
 async fn wait_for_lost_leadership(metrics: &mut watch::Receiver<Metrics>) {
-    let lost = metrics.wait_for(|metrics| metrics.state != ServerState::Leader || has_lost_quorum(metrics));
+    let lost = metrics.wait_for(|metrics| !is_leading(metrics));
     if lost.await.is_err() {
         // Raft has stopped, so the write fails by itself.
         std::future::pending::<()>().await;
@@ -169,11 +174,13 @@ async fn wait_for_lost_leadership(metrics: &mut watch::Receiver<Metrics>) {
 
 fn propose_error(error: &RaftError<NodeId, ClientWriteError<NodeId, Node>>) -> ProposeError {
     match error {
-        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => ProposeError::NoLeader,
+        // The entry may have been appended. Even if it was then removed here, another member can commit its copy.
+        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) | RaftError::Fatal(Fatal::Stopped) => {
+            ProposeError::LeaderLost
+        }
         RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
             ProposeError::Storage { reason: error.to_string() }
         }
-        RaftError::Fatal(Fatal::Stopped) => ProposeError::ShuttingDown,
         RaftError::Fatal(error) => ProposeError::Storage { reason: error.to_string() },
     }
 }

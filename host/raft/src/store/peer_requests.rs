@@ -21,6 +21,8 @@ use tokio::time::Instant;
 pub(super) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for the leader to confirm its leadership.
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
+/// Time for a replaced leader to respond. One that handed over still knows the outcome; a frozen one never tells.
+const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Response delay when the disk is full; shorter than the leader's timeout.
 const DISK_FULL_DELAY: Duration = Duration::from_millis(100);
@@ -207,7 +209,9 @@ impl Store {
         let after = self.0.context.options.propose_timeout;
         let sent_at = Instant::now();
         tracing::debug!(leader, "forwarding a proposal to the leader");
-        match self.0.context.network.request(leader, RaftRequest::Write(command.clone()), after).await {
+        // The leader may have replicated the command, so it must not be sent to the next one.
+        let response = self.ask_leader(leader, RaftRequest::Write(command.clone()), after).await;
+        match response.ok_or(ProposeError::LeaderLost)? {
             Ok(RaftResponse::Write(written)) => written,
             Ok(_) => Err(ProposeError::LeaderLost),
             Err(PeerCallError::Call { reason: CallError::Overloaded, .. }) => Err(ProposeError::Overloaded),
@@ -217,6 +221,28 @@ impl Store {
             }
             Err(_) if sent_at.elapsed() >= after => Err(ProposeError::Timeout { after }),
             Err(_) => Err(ProposeError::LeaderLost),
+        }
+    }
+
+    /// Sends `request` to `leader`. Returns `None` if it is replaced and does not respond.
+    async fn ask_leader(
+        &self,
+        leader: NodeId,
+        request: RaftRequest,
+        timeout: Duration,
+    ) -> Option<Result<RaftResponse, PeerCallError>> {
+        let mut metrics = self.0.engine.load().metrics.clone();
+        let replaced = async {
+            let elected = metrics.wait_for(|metrics| metrics.current_leader.is_some_and(|id| id != leader));
+            // This fails if Raft has stopped here. The leader may still respond.
+            elected.await.ok()?;
+            tokio::time::sleep(REPLACED_LEADER_GRACE).await;
+            Some(())
+        };
+        tokio::select! {
+            biased;
+            response = self.0.context.network.request(leader, request, timeout) => Some(response),
+            Some(()) = replaced => None,
         }
     }
 
@@ -238,26 +264,30 @@ impl Store {
     pub fn read_barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
         Box::pin(async move {
             self.ensure_intact()?;
-            let after = READ_INDEX_TIMEOUT;
-            let index = match self.remote_leader() {
-                None => self.local_read_index().await?,
-                Some(leader) => {
-                    match self.0.context.network.request(leader, RaftRequest::ReadIndex, after).await {
-                        Ok(RaftResponse::ReadIndex(index)) => index?,
-                        Err(PeerCallError::Call { reason: CallError::Overloaded, .. }) => {
-                            return Err(ProposeError::Overloaded);
-                        }
-                        Ok(_) | Err(_) => return Err(ProposeError::NoLeader),
-                    }
-                }
-            };
-            match index {
+            match self.read_index().await? {
                 Some(index) if !self.wait_for_applied(index, CATCH_UP_TIMEOUT).await => {
-                    Err(ProposeError::Timeout { after })
+                    Err(ProposeError::Timeout { after: CATCH_UP_TIMEOUT })
                 }
                 _ => Ok(()),
             }
         })
+    }
+
+    /// Asks the leader for its commit index, and the next leader if that one is replaced meanwhile.
+    async fn read_index(&self) -> Result<Option<u64>, ProposeError> {
+        let deadline = Instant::now() + READ_INDEX_TIMEOUT;
+        while let Some(leader) = self.remote_leader() {
+            let timeout = deadline.saturating_duration_since(Instant::now());
+            match self.ask_leader(leader, RaftRequest::ReadIndex, timeout).await {
+                None => {}
+                Some(Ok(RaftResponse::ReadIndex(index))) => return index,
+                Some(Err(PeerCallError::Call { reason: CallError::Overloaded, .. })) => {
+                    return Err(ProposeError::Overloaded);
+                }
+                Some(_) => return Err(ProposeError::NoLeader),
+            }
+        }
+        self.local_read_index().await
     }
 
     async fn local_read_index(&self) -> Result<Option<u64>, ProposeError> {

@@ -340,12 +340,12 @@ async fn entries_that_a_partitioned_leader_appended_are_never_applied() {
 async fn leader_partitioned_during_a_write_accepts_writes_after_reelection() {
     let directory = tempfile::tempdir().unwrap();
     let network = MemoryNetwork::default();
-    let [first, mut second, third] = start_three(&network, directory.path()).await;
+    let [first, second, third] = start_three(&network, directory.path()).await;
     wait_for_leadership(&first).await;
     network.net.partition(1);
     let service = ServiceKey::new("", "", "cut off");
     let instance = Instance { ephemeral: false, ..Instance::new("10.9.9.9", 1) };
-    let command = Command::RegisterInstance { service: service.clone(), instance };
+    let command = Command::RegisterInstance { service, instance };
     let (response, ()) = tokio::join!(first.store.propose(command), async {
         // Enough writes that it receives a snapshot and never learns its entry's outcome.
         write(&second.store, &mut MemoryRows::default(), "meanwhile").await;
@@ -353,17 +353,7 @@ async fn leader_partitioned_during_a_write_accepts_writes_after_reelection() {
         write(&third.store, &mut MemoryRows::default(), "later").await;
         network.net.heal(1);
     });
-    match response {
-        Err(ProposeError::LeaderLost | ProposeError::Timeout { .. }) => {}
-        // Its entry was truncated, and it retried through the new leader.
-        Ok(_) => {
-            second.store.read_barrier().await.unwrap();
-            second.drain_changes();
-            let row = RowKey::Instance(service, "10.9.9.9:1".into());
-            assert!(second.rows.contains_key(&row), "acknowledged and lost");
-        }
-        Err(error) => panic!("{error}"),
-    }
+    assert!(matches!(response, Err(ProposeError::LeaderLost | ProposeError::Timeout { .. })), "{response:?}");
 
     while first.store.status().role != RaftRole::Leader {
         for other in [&second, &third] {
@@ -376,6 +366,32 @@ async fn leader_partitioned_during_a_write_accepts_writes_after_reelection() {
     });
     write_again.await.expect("the reelected leader accepts writes");
     for member in [first, second, third] {
+        member.stop(&network).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requests_to_a_frozen_leader_end_when_it_is_replaced() {
+    let directory = tempfile::tempdir().unwrap();
+    let (network, mut model) = (MemoryNetwork::default(), MemoryRows::default());
+    let mut members = start_three(&network, directory.path()).await;
+    for member in &members {
+        member.store.read_barrier().await.unwrap();
+    }
+    network.net.freeze(1);
+    let (second, third) = (&members[1].store, &members[2].store);
+    let instance = Instance { ephemeral: false, ..Instance::new("127.0.0.1", 1) };
+    let command = Command::RegisterInstance { service: ServiceKey::new("", "", "unknown"), instance };
+    let responses =
+        tokio::join!(second.propose(command.clone()), third.propose(command), third.read_barrier());
+    assert_eq!(responses, (Err(ProposeError::LeaderLost), Err(ProposeError::LeaderLost), Ok(())));
+    write(second, &mut model, "afterwards").await;
+    network.net.heal(1);
+    // The writes of unknown outcome were not sent again.
+    for member in &mut members {
+        member.wait_for_rows(&model).await;
+    }
+    for member in members {
         member.stop(&network).await;
     }
 }

@@ -31,6 +31,8 @@ struct State {
     /// The links of each address, by member id.
     links: BTreeMap<(Slot, u64), Link>,
     partitioned: BTreeSet<Slot>,
+    /// Calls from and to these addresses hang, while their links stay up.
+    frozen: BTreeSet<Slot>,
     /// Extra latency per kilobyte sent to these addresses.
     latency: BTreeMap<Slot, Duration>,
     /// Handshakes in progress.
@@ -66,6 +68,9 @@ impl Transport for TestTransport {
         Box::pin(async move {
             let (to, delay) = net.route(from, target).ok_or(CallError::NotSent)?;
             let exchange = async {
+                while net.is_frozen(from, target) {
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                }
                 tokio::time::sleep(
                     delay * u32::try_from((request.get().len() + attachment.len()) >> 10).unwrap(),
                 )
@@ -92,6 +97,12 @@ impl TestNetwork {
         let reverse = state.stores.get(&from)?.node_id();
         state.links.get(&(link.to, reverse)).filter(|reverse| reverse.to == from)?;
         Some((state.stores.get(&link.to)?.clone(), state.latency.get(&link.to).copied().unwrap_or_default()))
+    }
+
+    fn is_frozen(&self, from: Slot, target: u64) -> bool {
+        let state = self.state();
+        let to = state.links.get(&(from, target)).map(|link| link.to);
+        state.frozen.iter().any(|slot| *slot == from || Some(*slot) == to)
     }
 
     pub(super) fn set_identity_check(&self, identity_check: IdentityCheck) {
@@ -131,8 +142,14 @@ impl TestNetwork {
         state.links.retain(|(from, _), link| *from != slot && link.to != slot);
     }
 
+    pub(super) fn freeze(&self, slot: Slot) {
+        self.state().frozen.insert(slot);
+    }
+
     pub(super) fn heal(&self, slot: Slot) {
-        self.state().partitioned.remove(&slot);
+        let mut state = self.state();
+        state.partitioned.remove(&slot);
+        state.frozen.remove(&slot);
     }
 
     pub(super) fn set_latency(&self, slot: Slot, per_kilobyte: Duration) {
