@@ -1,6 +1,6 @@
 //! Suppresses repeated log lines of the Raft library.
 //!
-//! While a member is unreachable, the library logs several lines per heartbeat: 135 MB a day. The first line
+//! While a member is unreachable, the library logs several lines per attempt to reach it. The first line
 //! of each kind is written; repeats are counted and summarized once a minute. A kind expires after two
 //! minutes without a line. Other targets are unaffected, and suppression is off if the log directives mention
 //! `openraft`.
@@ -27,9 +27,8 @@ const MAX_COMPARED_BYTES: usize = 400;
 /// Numbers with at least this many digits distinguish kinds. Member ids nearly always have more; indexes,
 /// counts and durations have fewer.
 const MIN_ID_DIGITS: usize = 9;
-/// Warnings that say nothing: one follows every failure to reach a member, the other a vote that arrives after the
-/// election is decided.
-const ROUTINE_MESSAGES: [&str; 2] = ["backoff mode: drain events", "; when (VoteResponse)"];
+/// A warning that says nothing: a vote arrived after the election was decided.
+const ROUTINE_MESSAGE: &str = "; when (VoteResponse)";
 /// Text after the member id in the error of a failed call. Source: `muster_raft::CallError`.
 const UNREACHABLE_SUFFIXES: [&str; 2] = [": not connected", ": no answer in time"];
 
@@ -78,7 +77,7 @@ impl<S: Subscriber> Layer<S> for LogDedupLayer {
         }
         let mut line = LogLine::default();
         event.record(&mut line);
-        let should_log = !ROUTINE_MESSAGES.iter().any(|message| line.0.contains(message))
+        let should_log = !line.0.contains(ROUTINE_MESSAGE)
             && kinds(|kinds| kinds.should_log(Instant::now(), kind(&line.0)));
         if !should_log {
             SUPPRESSED.fetch_add(1, Ordering::Relaxed);

@@ -8,16 +8,17 @@
 //!
 //! 1. [`Store::propose`] encodes the command, checks that it decodes, and queues it.
 //! 2. The proposer puts up to 512 queued commands into one log entry, so that they share an fsync (group
-//!    commit). openraft 0.9 would otherwise append and wait once per write.
-//! 3. The entry is appended in one transaction with an fsync. With one voter, this commits it.
-//! 4. The entry is applied to a write-back cache, which later flushes rows and the last applied id together,
-//!    without an fsync.
+//!    commit).
+//! 3. The entry is appended in one transaction with an fsync, and meanwhile sent to the other members. It is
+//!    committed once a quorum has synced it.
+//! 4. Once it is also synced here, the entry is applied to a write-back cache, which later flushes rows and the
+//!    last applied id together, without an fsync.
 //! 5. The changes are sent to the channel in log order, with backpressure. Then the proposers get their
 //!    results.
 //!
 //! # Durability
 //!
-//! - Votes, appends and truncations are synced before openraft continues.
+//! - Votes and truncations are synced before openraft continues, and entries before they are acknowledged.
 //! - Rows and the last applied id are not synced; they are replayed from the log.
 //! - The commit index is written with the next append; it only shortens recovery.
 //! - Purges are not synced and never pass the rows. Installing a snapshot purges in the same transaction.

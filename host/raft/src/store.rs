@@ -36,7 +36,7 @@ use crate::membership::identity::IdentityRegistry;
 use crate::space::snapshot_space::InstallSpace;
 use crate::state::change_feed::{ChangeFeed, ChangePublisher};
 use crate::state::initial_rows::InitialRows;
-use crate::state::recovery::{applied_index, close_gap, recover, step_down};
+use crate::state::recovery::{applied_index, close_gap, recover};
 use crate::storage::db::{Db, blocking};
 use crate::storage::rows;
 use crate::types::{EncodedCommand, Metrics, Node, State};
@@ -257,7 +257,7 @@ impl Store {
         let silence = self.0.context.node_state.since_leader_contact();
         let engine = self.0.engine.load();
         let mut status = RaftStatus::new(&engine.metrics.borrow(), silence);
-        if status.role == RaftRole::Leader && status.members.len() > 1 && engine.elections.is_disk_stalled() {
+        if status.role == RaftRole::Leader && status.members.len() > 1 && engine.elections.log.is_stalled() {
             // It has stopped sending heartbeats, so the others have no leader either.
             status.leader = None;
         }
@@ -266,7 +266,7 @@ impl Store {
 
     /// Returns whether a write to the log has been in progress for several seconds.
     pub fn is_disk_stalled(&self) -> bool {
-        self.0.engine.load().elections.is_disk_stalled()
+        self.0.engine.load().elections.log.is_stalled()
     }
 
     /// Waits for a permanent failure, after which the node should stop. Failures that reopening the file
@@ -513,7 +513,6 @@ async fn open_file(options: &RaftOptions, feed: &ChangeFeed) -> Result<OpenedFil
         }
         let db = Arc::new(db);
         close_gap(&db, node)?;
-        step_down(&db, node)?;
         let rows = recover(&db, node, &feed)?;
         let (applied, quarantined) = (applied_index(&db)?, db.count_quarantined()?);
         if quarantined > 0 {

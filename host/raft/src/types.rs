@@ -1,39 +1,78 @@
 //! openraft's type configuration and the payload of log entries.
 
 use muster_core::persist::{Command, Reply};
+use openraft::async_runtime::WatchReceiver;
+use openraft::type_config::alias::WatchReceiverOf;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use std::fmt;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 openraft::declare_raft_types!(
-    /// Node ids are `u64`, a node is its address, a snapshot is a file.
+    /// Node ids are `u64`, and a node is its address.
     pub(crate) TypeConfig:
         D = CommandBatch,
         R = BatchReplies,
-        SnapshotData = tokio::fs::File,
 );
 
-pub(crate) type Raft = openraft::Raft<TypeConfig>;
 pub(crate) type NodeId = u64;
 pub(crate) type Node = openraft::BasicNode;
-pub(crate) type Entry = openraft::Entry<TypeConfig>;
-pub(crate) type LogId = openraft::LogId<NodeId>;
-pub(crate) type Vote = openraft::Vote<NodeId>;
+// Spelled out: openraft's aliases are projections, and a `From` for one conflicts with those of other crates.
+pub(crate) type LeaderId = openraft::impls::leader_id_adv::LeaderId<u64, NodeId>;
+pub(crate) type LogId = openraft::LogId<LeaderId>;
+pub(crate) type Vote = openraft::Vote<LeaderId>;
 pub(crate) type Membership = openraft::Membership<NodeId, Node>;
-pub(crate) type StoredMembership = openraft::StoredMembership<NodeId, Node>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<NodeId, Node>;
-pub(crate) type Snapshot = openraft::Snapshot<TypeConfig>;
-pub(crate) type StorageError = openraft::StorageError<NodeId>;
-pub(crate) type StorageIOError = openraft::StorageIOError<NodeId>;
-pub(crate) type Metrics = openraft::RaftMetrics<NodeId, Node>;
-pub(crate) type State = openraft::RaftState<NodeId, Node, openraft::TokioInstant>;
-pub(crate) type Fatal = openraft::error::Fatal<NodeId>;
+pub(crate) type Entry = openraft::Entry<LeaderId, openraft::EntryPayload<CommandBatch, Membership>>;
+pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, Membership>;
+pub(crate) type Snapshot = openraft::Snapshot<LeaderId, Membership, SnapshotFile>;
+pub(crate) type Metrics = openraft::RaftMetrics<TypeConfig>;
+pub(crate) type State = openraft::RaftState<TypeConfig>;
+pub(crate) type Fatal = openraft::errors::Fatal<TypeConfig>;
+
+/// The contents of a snapshot.
+#[derive(Debug)]
+pub(crate) struct SnapshotFile {
+    /// Ends with the checksum of the file.
+    pub(crate) id: String,
+    pub(crate) file: std::fs::File,
+}
+
+/// Follows Raft's metrics.
+#[derive(Clone)]
+pub(crate) struct MetricsWatch(pub(crate) WatchReceiverOf<TypeConfig, Metrics>);
+
+impl MetricsWatch {
+    /// Raft cannot publish new metrics while the result is held.
+    pub(crate) fn borrow(&self) -> watch::Ref<'_, Metrics> {
+        self.0.borrow_watched()
+    }
+
+    /// Waits until the metrics meet `condition`, and returns the latest. Fails if Raft ends first.
+    pub(crate) async fn wait_for(
+        &mut self,
+        condition: impl Fn(&Metrics) -> bool,
+    ) -> Result<watch::Ref<'_, Metrics>, Fatal> {
+        while !condition(&self.0.borrow_and_update()) {
+            self.0.changed().await.map_err(|_| Fatal::Stopped)?;
+        }
+        Ok(self.borrow())
+    }
+}
 
 /// The commands of one log entry, in order. They share one fsync (group commit; see `proposer`).
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct CommandBatch {
     /// Decoded only when applied, so that any entry can be read and replicated.
     pub(crate) commands: Vec<EncodedCommand>,
+}
+
+/// Omits the commands, which may hold secrets.
+impl fmt::Display for CommandBatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} commands", self.commands.len())
+    }
 }
 
 /// One reply per command of an entry.

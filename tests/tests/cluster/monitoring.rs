@@ -29,7 +29,10 @@ fn wait_status(node: &Node, code: i32, expected: &[&str]) -> String {
 
 /// Counts openraft's lines, except those about a running member that answers late on a busy machine.
 fn openraft_line_count(node: &Node) -> usize {
-    node.log().lines().filter(|line| line.contains("openraft") && !line.contains("timeout after")).count()
+    node.log()
+        .lines()
+        .filter(|line| line.contains("openraft") && !line.contains("no response within"))
+        .count()
 }
 
 #[test]
@@ -51,6 +54,8 @@ fn dead_member_shows_in_status_and_does_not_flood_the_log() {
     let output = wait_status(cluster.node(leader_index), 1, &["Problems:", " is DOWN: unreachable"]);
     assert!(!output.contains("durable writes fail"), "two of three can write: {output}");
     let node = cluster.node(leader_index);
+    // The leader keeps trying to replicate this.
+    node.post("/nacos/v1/cs/configs?dataId=unreplicated&group=g&content=x").is(200, "true");
     eventually(SHORT_TIMEOUT, || {
         let newly_suppressed = node.metric("muster_log_held_lines_total") - suppressed;
         ensure(newly_suppressed > 40.0, || format!("{newly_suppressed} lines were suppressed"))

@@ -1,15 +1,14 @@
 //! Pre-vote, election timeouts and leadership transfer.
 //!
-//! By default, an openraft follower that misses heartbeats campaigns in a new term. A follower on a slow
-//! link, in a partition or with a stalled disk then deposes a healthy leader. So openraft's timer is
-//! disabled, and this module decides:
+//! openraft's own timer and pre-vote are disabled. They judge the leader by messages that pass through the Raft
+//! task, which waits for the disk when it votes, truncates or purges, and they do not order concurrent
+//! candidates. This module decides instead:
 //!
-//! - The leader sends a heartbeat every [`HEARTBEAT_INTERVAL`], outside the Raft task, which blocks whenever
-//!   the disk does.
+//! - The leader sends a heartbeat every [`HEARTBEAT_INTERVAL`], outside the Raft task.
 //! - A voter without a heartbeat for [`ELECTION_TIMEOUT`] runs a pre-vote: it campaigns only if a quorum has
 //!   also lost the leader and would vote for its log. [`tie_break`](crate::consensus::tie_break) orders
 //!   concurrent pre-votes.
-//! - A leader that shuts down or is low on disk space asks an up-to-date member to campaign at once.
+//! - A leader that shuts down or is low on disk space has openraft hand over to an up-to-date member.
 //!
 //! Older releases support none of this. While the group has such a member, the others use its longer election
 //! timeout and count its pre-vote as granted.
@@ -17,27 +16,30 @@
 use crate::consensus::member_state::{MemberReport, NodeState, has_lost_quorum};
 use crate::consensus::network::{Network, RaftRequest, RaftResponse};
 use crate::consensus::proposer::WriteLock;
+use crate::consensus::state_machine::Raft;
 use crate::membership::identity::IdentityRegistry;
 use crate::schema::records::LogIdRecord;
 use crate::storage::log_store::LogStore;
-use crate::types::{LogId, Metrics, NodeId, Raft};
+use crate::types::{LogId, Metrics, MetricsWatch, NodeId, TypeConfig};
 use muster_core::persist::MAX_COMMAND_LEVEL;
 use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::{TransferLeaderRequest, VoteRequest};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 /// Writes stall this long when the leader is killed, but a leader on a busy machine must not be deposed.
 pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
+/// A member votes for no other this long after it has heard the leader. Shorter than the election timeout, so that a
+/// candidate that won the pre-vote is not rejected.
+const FOLLOWER_LEASE: Duration = Duration::from_millis(450);
 const LEGACY_ELECTION_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// Maximum random addition to the timeout, to avoid split votes.
 const ELECTION_JITTER: Duration = Duration::from_millis(150);
-/// A leader stops sending heartbeats once a log write takes this long.
-const MAX_DISK_STALL: Duration = Duration::from_secs(3);
 /// A member that is low on disk space campaigns only as a last resort.
 const LOW_SPACE_ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 const TICK_INTERVAL: Duration = Duration::from_millis(20);
@@ -46,7 +48,7 @@ const PAUSE_THRESHOLD: Duration = Duration::from_millis(150);
 /// Minimum time between pre-votes. Peers may have heard the leader slightly later.
 const PRE_VOTE_INTERVAL: Duration = Duration::from_millis(40);
 const RPC_TIMEOUT: Duration = Duration::from_millis(200);
-/// Covers the election timeout and a few elections.
+/// Covers the write in flight and an election.
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(1_500);
 const MAX_INFLIGHT_HEARTBEATS: usize = 256;
 
@@ -54,7 +56,7 @@ const MAX_INFLIGHT_HEARTBEATS: usize = 256;
 #[derive(Clone)]
 pub(crate) struct ElectionDriver {
     pub(crate) raft: Raft,
-    pub(crate) metrics: watch::Receiver<Metrics>,
+    pub(crate) metrics: MetricsWatch,
     pub(crate) network: Network,
     pub(crate) identity: Arc<IdentityRegistry>,
     pub(crate) node_state: Arc<NodeState>,
@@ -106,7 +108,7 @@ impl ElectionDriver {
             if should_campaign {
                 tracing::info!(term, "no leader; starting an election");
                 // Fails only if Raft has stopped, which ends this task too.
-                let _ = self.raft.trigger().elect().await;
+                let _ = self.raft.trigger().elect(false).await;
             }
             let min_delay = if should_campaign { ELECTION_JITTER } else { PRE_VOTE_INTERVAL };
             next_attempt = Instant::now() + rand::random_range(min_delay..min_delay * 2);
@@ -141,12 +143,7 @@ impl ElectionDriver {
 
     /// Returns whether this leader should keep its leadership.
     fn may_lead(&self) -> bool {
-        !self.is_disk_stalled() && !has_lost_quorum(&self.metrics.borrow())
-    }
-
-    /// Returns whether Raft is blocked on the disk. Its metrics do not change meanwhile.
-    pub(crate) fn is_disk_stalled(&self) -> bool {
-        self.log.current_write_duration().is_some_and(|since| since > MAX_DISK_STALL)
+        !self.log.is_stalled() && !has_lost_quorum(&self.metrics.borrow())
     }
 
     fn send_heartbeats(&self, heartbeats: &mut JoinSet<()>, term: u64) {
@@ -184,7 +181,7 @@ impl ElectionDriver {
     }
 
     async fn run_pre_vote(&self, voters: &[BTreeSet<NodeId>]) -> bool {
-        let last = self.raft.data_metrics().borrow().last_log.map(LogIdRecord::from);
+        let last = self.raft.data_metrics().borrow_watched().last_log.map(LogIdRecord::from);
         let candidate = Some(self.identity.node());
         let mut requests = JoinSet::new();
         let others: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
@@ -214,7 +211,7 @@ impl ElectionDriver {
             let metrics = self.metrics.borrow();
             metrics.state == ServerState::Leader && !has_lost_quorum(&metrics)
         };
-        let own_last = self.raft.data_metrics().borrow().last_log;
+        let own_last = self.raft.data_metrics().borrow_watched().last_log;
         let last = last.map(LogId::from);
         !is_leader
             && self.node_state.since_leader_contact() >= ELECTION_TIMEOUT
@@ -253,57 +250,52 @@ impl ElectionDriver {
 
     /// Transfers leadership. Returns whether this member is no longer the leader.
     pub(crate) async fn transfer_leadership(&self) -> bool {
-        let deadline = Instant::now() + TRANSFER_TIMEOUT;
-        // Stop new entries so that the target catches up, and heartbeats so that the others may vote.
         self.node_state.set_transferring(true);
-        self.raft.runtime_config().heartbeat(false);
-        // Finish the write in flight. Members with an entry that the target lacks would not vote for it, and
-        // its outcome would never be reported.
-        let _ = timeout_at(deadline, self.write_lock.lock()).await;
-        // Query Raft directly: its metrics lag.
-        let last = self.raft.with_raft_state(|state| state.committed.map(|id| id.index)).await;
-        let last = last.ok().flatten();
-        let (mut target, mut heartbeats) = (None, JoinSet::new());
-        while Instant::now() < deadline {
-            let (term, is_leader, new_leader, eligible) = {
-                let metrics = self.metrics.borrow();
-                let is_leader = metrics.state == ServerState::Leader;
-                let new_leader = metrics.current_leader.filter(|leader| *leader != metrics.id);
-                (
-                    metrics.current_term,
-                    is_leader,
-                    new_leader,
-                    transfer_target(&metrics, last, &self.node_state),
-                )
-            };
-            if !is_leader && new_leader.is_some() {
-                break;
-            }
-            target = target.or(eligible.filter(|id| self.supports_pre_vote(*id)));
-            let Some(target) = target else {
-                sleep(TICK_INTERVAL / 4).await;
-                continue;
-            };
-            // If more votes are needed, this takes an election timeout. Keep other members from campaigning
-            // meanwhile.
-            self.send_heartbeats(&mut heartbeats, term);
-            // A premature campaign is rejected and retried.
-            let _ = self.network.request(target, RaftRequest::TimeoutNow, RPC_TIMEOUT).await;
-            let mut metrics = self.metrics.clone();
-            let elected = metrics.wait_for(|metrics| {
-                metrics.state != ServerState::Leader
-                    && metrics.current_leader.is_some_and(|leader| leader != metrics.id)
-            });
-            // On timeout, ask again.
-            let _ = tokio::time::timeout(RPC_TIMEOUT / 2, elected).await;
-        }
-        self.raft.runtime_config().heartbeat(true);
+        let _ = timeout(TRANSFER_TIMEOUT, self.hand_over()).await;
         self.node_state.set_transferring(false);
         self.metrics.borrow().state != ServerState::Leader
     }
+
+    /// Returns once another member leads, or Raft has stopped.
+    async fn hand_over(&self) -> Option<()> {
+        // Finish the write in flight. Members with an entry that the target lacks would not vote for it, and
+        // its outcome would never be reported.
+        drop(self.write_lock.lock().await);
+        // Query Raft directly: its metrics lag.
+        let last =
+            self.raft.with_raft_state(|state| state.local_committed().map(|id| id.index)).await.ok()?;
+        let is_replaced =
+            |metrics: &Metrics| metrics.current_leader.is_some_and(|leader| leader != metrics.id);
+        let mut metrics = self.metrics.clone();
+        let find_target = |metrics: &Metrics| transfer_target(metrics, last, &self.node_state);
+        let ready = metrics.wait_for(|metrics| is_replaced(metrics) || find_target(metrics).is_some());
+        let target = find_target(&*ready.await.ok()?);
+        if let Some(target) = target {
+            // This cannot be undone. If the target fails, this leader loses its quorum and the others elect one.
+            self.raft.trigger().transfer_leader(target).await.ok()?;
+        }
+        metrics.wait_for(is_replaced).await.ok().map(drop)
+    }
+
+    /// Campaigns as the successor of the current leader, whose lease then keeps no member from voting.
+    pub(crate) async fn handle_timeout_now(&self) {
+        let request = TransferLeaderRequest::new(self.metrics.borrow().vote, self.identity.node(), None);
+        // This fails only if Raft has stopped, or there has been an election since.
+        let _ = self.raft.handle_transfer_leader(request).await;
+    }
+
+    /// Lets Raft grant `request` unless this member has just heard a leader.
+    ///
+    /// openraft has one lease for accepting writes and for refusing votes. The first must be long, for a busy
+    /// machine, and the second short. It waives the second for a transfer; reads never rely on either.
+    pub(crate) fn waive_expired_lease(&self, request: &mut VoteRequest<TypeConfig>) {
+        if self.node_state.since_leader_contact() >= FOLLOWER_LEASE {
+            request.leadership_transfer_from = Some(self.metrics.borrow().vote);
+        }
+    }
 }
 
-/// Returns a voter that has replicated up to `last` and has disk space.
+/// Returns a voter that responds, has disk space, and has replicated up to `last`.
 fn transfer_target(metrics: &Metrics, last: Option<u64>, node_state: &NodeState) -> Option<NodeId> {
     let voters: BTreeSet<NodeId> = metrics.membership_config.membership().voter_ids().collect();
     let matched = metrics.replication.iter().flatten();
@@ -311,9 +303,11 @@ fn transfer_target(metrics: &Metrics, last: Option<u64>, node_state: &NodeState)
         **id != metrics.id
             && voters.contains(id)
             && matched.map(|matched| matched.index) >= last
-            && !node_state.recent_report(**id).is_some_and(|report| report.low_on_space)
+            && node_state.recent_report(**id).is_some_and(|report| !report.low_on_space)
     });
-    eligible.map(|(id, _)| *id).next()
+    // One that has just stopped may still be eligible.
+    let acknowledged_at = |id: &NodeId| metrics.heartbeat.as_ref()?.get(id).copied().flatten().map(|at| *at);
+    eligible.map(|(id, _)| *id).max_by_key(acknowledged_at)
 }
 
 /// Requires a majority of each voter set; there are two during joint consensus.

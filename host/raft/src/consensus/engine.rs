@@ -4,22 +4,24 @@ use crate::consensus::elections::ElectionDriver;
 use crate::consensus::member_state::NodeState;
 use crate::consensus::network::Network;
 use crate::consensus::options::RaftOptions;
+use crate::consensus::peer_client::PeerClients;
 use crate::consensus::proposer::{self, Proposal, WriteLock};
-use crate::consensus::state_machine::StateMachine;
+use crate::consensus::snapshot_receiver::SnapshotReceiver;
+use crate::consensus::state_machine::{Raft, StateMachine};
 use crate::error::OpenError;
 use crate::membership::group::RaftGroupId;
 use crate::membership::identity::IdentityRegistry;
 use crate::state::change_feed::ChangePublisher;
 use crate::storage::db::Db;
 use crate::storage::log_store::LogStore;
-use crate::types::{Fatal, Metrics, Node, Raft};
-use openraft::error::{InitializeError, RaftError};
+use crate::types::{Fatal, Metrics, MetricsWatch, Node};
+use openraft::errors::{InitializeError, RaftError};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once};
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -40,7 +42,8 @@ pub(crate) struct EngineContext {
 
 pub(crate) struct RaftEngine {
     pub(crate) raft: Raft,
-    pub(crate) metrics: watch::Receiver<Metrics>,
+    pub(crate) metrics: MetricsWatch,
+    pub(crate) snapshots: SnapshotReceiver,
     pub(crate) elections: ElectionDriver,
     panics: u64,
     running: Mutex<Option<EngineTasks>>,
@@ -74,10 +77,11 @@ impl RaftEngine {
             StateMachine::new(db.clone(), publisher.clone(), node_state.clone());
         let log = LogStore::new(db.clone());
         let panics = PANICS.load(Ordering::Acquire);
-        let raft = Raft::new(node, Arc::new(config), network.clone(), log.clone(), state_machine).await;
+        let peers = PeerClients { network: network.clone(), log: log.clone() };
+        let raft = Raft::new(node, Arc::new(config), peers, log.clone(), state_machine).await;
         let raft = raft.map_err(|error| raft_error(error.to_string()))?;
         bootstrap_single_node(&raft, context).await?;
-        let metrics = raft.metrics();
+        let metrics = MetricsWatch(raft.metrics());
         let write_lock = WriteLock::default();
         let elections = ElectionDriver {
             raft: raft.clone(),
@@ -102,7 +106,8 @@ impl RaftEngine {
             elections: tokio::spawn(elections.clone().run()),
             state_machine_alive,
         };
-        Ok(Self { raft, metrics, elections, panics, running: Mutex::new(Some(running)) })
+        let snapshots = SnapshotReceiver::default();
+        Ok(Self { raft, metrics, snapshots, elections, panics, running: Mutex::new(Some(running)) })
     }
 
     /// Returns the proposal queue, or `None` once stopping.
@@ -137,7 +142,9 @@ impl RaftEngine {
         elections.abort();
         let stopped = timeout(stop_timeout, self.raft.shutdown()).await.is_ok();
         let exited = timeout(stop_timeout, state_machine_alive.recv()).await.is_ok();
-        StopOutcome { drained, exited: stopped && exited }
+        // An append outlives Raft, and must not reach a reopened file.
+        let is_idle = timeout(stop_timeout, self.elections.log.wait_until_idle()).await.is_ok();
+        StopOutcome { drained, exited: stopped && exited && is_idle }
     }
 
     fn running(&self) -> parking_lot::MutexGuard<'_, Option<EngineTasks>> {

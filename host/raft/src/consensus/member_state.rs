@@ -7,7 +7,7 @@ use crate::membership::identity::IdentityRejection;
 use crate::space::free_space::{Ballast, DiskSpace};
 use crate::space::reservations::SpaceReservations;
 use crate::types::{Metrics, NodeId};
-use openraft::ServerState;
+use openraft::{Instant as _, ServerState};
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 /// Time without a quorum acknowledgement after which a leader may have been replaced. Exceeds occasional disk
 /// stalls.
-const QUORUM_LOSS_TIMEOUT_MS: u64 = 2_000;
+pub(crate) const QUORUM_LOSS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Minimum free space for any write. Each byte of an entry needs [`WRITE_AMPLIFICATION`] more.
 const MIN_FREE_BYTES: u64 = 256 << 10;
@@ -310,12 +310,19 @@ impl NodeState {
     }
 }
 
-/// Returns whether this node leads without a recent quorum acknowledgement. openraft 0.9 leaders never step
+/// On a leader, returns the age of the latest message that a quorum has acknowledged.
+pub(crate) fn since_quorum_ack(metrics: &Metrics) -> Option<Duration> {
+    if metrics.state == ServerState::Leader
+        && metrics.membership_config.voter_ids().all(|id| id == metrics.id)
+    {
+        return Some(Duration::ZERO);
+    }
+    metrics.last_quorum_acked.map(|at| at.elapsed())
+}
+
+/// Returns whether this node leads without a recent quorum acknowledgement. openraft's leaders never step
 /// down by themselves.
 pub(crate) fn has_lost_quorum(metrics: &Metrics) -> bool {
-    let has_other_voters = metrics.membership_config.membership().voter_ids().any(|id| id != metrics.id);
-    let since_quorum_ack = metrics.millis_since_quorum_ack;
     metrics.state == ServerState::Leader
-        && has_other_voters
-        && since_quorum_ack.is_none_or(|since| since > QUORUM_LOSS_TIMEOUT_MS)
+        && since_quorum_ack(metrics).is_none_or(|since| since > QUORUM_LOSS_TIMEOUT)
 }

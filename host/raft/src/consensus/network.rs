@@ -1,40 +1,21 @@
-//! Raft's network layer: requests over a [`Transport`] that the node provides.
+//! The messages between members, and their exchange over a [`Transport`] that the node provides.
 //!
 //! Every request names its [`RaftGroupId`], so that two clusters connected by a wrong member list never mix their
 //! logs.
 
-#![allow(clippy::result_large_err, reason = "openraft's error type")]
-
 use crate::consensus::member_state::MemberReport;
 use crate::consensus::peer_progress::ProgressReport;
-use crate::consensus::snapshot_progress::{Chunk, TransferLog};
 use crate::error::ProposeError;
-use crate::failures::FailureKind;
 use crate::membership::group::RaftGroupId;
 use crate::schema::records::LogIdRecord;
-use crate::types::{EncodedCommand, Fatal, LogId, Node, NodeId, Snapshot, TypeConfig, Vote};
+use crate::types::{EncodedCommand, LogId, NodeId, StoredMembership, TypeConfig, Vote};
 use muster_core::persist::Reply;
-use openraft::error::{
-    InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, ReplicationClosed, StreamingError,
-    Unreachable,
-};
-use openraft::network::snapshot_transport::{Chunked, SnapshotTransport};
-use openraft::network::{Backoff, RPCOption};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    SnapshotResponse, VoteRequest, VoteResponse,
-};
-use openraft::{RaftNetwork, RaftNetworkFactory};
-use parking_lot::Mutex;
+use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
-
-const RECONNECT_BACKOFF: Duration = Duration::from_millis(50);
-/// Allows for one entry on the slowest usable link. A closed connection fails at once.
-const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Carries calls to other nodes.
 pub trait Transport: Send + Sync + 'static {
@@ -86,9 +67,9 @@ pub(crate) struct RaftEnvelope {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RaftRequest {
     Append(AppendEntriesRequest<TypeConfig>),
-    Vote(VoteRequest<NodeId>),
+    Vote(VoteRequest<TypeConfig>),
     /// The data travels as an attachment if the receiver supports it; JSON triples its size.
-    Snapshot(InstallSnapshotRequest<TypeConfig>),
+    Snapshot(SnapshotChunk),
     /// A write forwarded to the leader.
     Write(EncodedCommand),
     /// Asks for the index that a linearizable read must wait for.
@@ -117,9 +98,9 @@ pub(crate) enum RaftRequest {
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum RaftResponse {
-    Append(Result<AppendEntriesResponse<NodeId>, RaftError<NodeId>>),
-    Vote(Result<VoteResponse<NodeId>, RaftError<NodeId>>),
-    Snapshot(Result<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>>),
+    Append(Result<AppendResponse, RemoteError>),
+    Vote(Result<VoteResponse<TypeConfig>, RemoteError>),
+    Snapshot(Result<ChunkResponse, RemoteError>),
     Write(Result<CommittedWrite, ProposeError>),
     ReadIndex(Result<Option<u64>, ProposeError>),
     #[serde(rename = "sign")]
@@ -134,6 +115,68 @@ pub(crate) enum RaftResponse {
     /// The receiver belongs to another group, or is rejected by its peers.
     #[serde(rename = "stranger")]
     WrongGroup,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum AppendResponse {
+    Success,
+    /// Only the entries up to this one were stored.
+    PartialSuccess(Option<LogId>),
+    /// The receiver lacks the previous entry.
+    Conflict,
+    HigherVote(Vote),
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct SnapshotChunk {
+    pub(crate) vote: Vote,
+    pub(crate) meta: ChunkMeta,
+    pub(crate) offset: u64,
+    pub(crate) data: Vec<u8>,
+    pub(crate) done: bool,
+}
+
+/// The snapshot that a chunk belongs to.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct ChunkMeta {
+    pub(crate) last_log_id: Option<LogId>,
+    pub(crate) last_membership: StoredMembership,
+    pub(crate) snapshot_id: String,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ChunkResponse {
+    /// The receiver's vote. If it is higher than the sender's, the chunk was ignored.
+    pub(crate) vote: Vote,
+}
+
+/// Why the receiver's Raft did not handle a request.
+#[derive(Debug, Serialize, Deserialize, thiserror::Error)]
+pub(crate) enum RemoteError {
+    #[error("it lacks the earlier chunks of the snapshot")]
+    #[serde(rename = "APIError")]
+    Chunk(ChunkError),
+    /// Older releases send the cause in openraft's own layout.
+    #[error("its store has stopped or failed: {0}")]
+    Fatal(serde_json::Value),
+}
+
+impl RemoteError {
+    /// Returns a cause that every release decodes. The receiver's log has the real one.
+    pub(crate) fn stopped() -> Self {
+        Self::Fatal("Stopped".into())
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum ChunkError {
+    SnapshotMismatch { expect: ChunkPosition, got: ChunkPosition },
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ChunkPosition {
+    pub(crate) id: String,
+    pub(crate) offset: u64,
 }
 
 /// A write that is committed.
@@ -156,6 +199,8 @@ pub(crate) enum PeerCallError {
     WrongGroup { target: NodeId },
     #[error("node {target} is out of disk space")]
     DiskFull { target: NodeId },
+    #[error("node {target}: {reason}")]
+    Remote { target: NodeId, reason: RemoteError },
     #[error("protocol error with node {target}: {reason}")]
     Protocol { target: NodeId, reason: String },
 }
@@ -163,7 +208,14 @@ pub(crate) enum PeerCallError {
 impl PeerCallError {
     /// Returns whether the request certainly had no effect.
     pub(crate) fn had_no_effect(&self) -> bool {
-        !matches!(self, Self::Call { reason: CallError::NoResponse, .. } | Self::Protocol { .. })
+        !matches!(
+            self,
+            Self::Call { reason: CallError::NoResponse, .. } | Self::Remote { .. } | Self::Protocol { .. }
+        )
+    }
+
+    pub(crate) fn unexpected_response(target: NodeId) -> Self {
+        Self::Protocol { target, reason: "unexpected response type".to_owned() }
     }
 }
 
@@ -185,7 +237,8 @@ impl Network {
         self.call(target, request, None, timeout).await
     }
 
-    async fn call(
+    /// Like [`Network::request`], and announces the size of a snapshot.
+    pub(crate) async fn call(
         &self,
         target: NodeId,
         mut ask: RaftRequest,
@@ -212,6 +265,9 @@ impl Network {
         match serde_json::from_str(response.get()).map_err(protocol_error)? {
             RaftResponse::WrongGroup => Err(PeerCallError::WrongGroup { target }),
             RaftResponse::DiskFull => Err(PeerCallError::DiskFull { target }),
+            RaftResponse::Append(Err(reason))
+            | RaftResponse::Vote(Err(reason))
+            | RaftResponse::Snapshot(Err(reason)) => Err(PeerCallError::Remote { target, reason }),
             response => Ok(response),
         }
     }
@@ -233,170 +289,42 @@ impl Network {
     }
 }
 
-impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = PeerClient;
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde::de::DeserializeOwned;
 
-    async fn new_client(&mut self, target: NodeId, _: &Node) -> PeerClient {
-        let (network, transfer) = (self.clone(), TransferLog::default());
-        PeerClient { network, target, inflight: Mutex::new(None), snapshot_bytes: None, transfer }
-    }
-}
-
-/// Raft's client for one peer.
-pub(crate) struct PeerClient {
-    network: Network,
-    target: NodeId,
-    /// The lock is never contended.
-    inflight: Mutex<Option<InflightAppend>>,
-    /// Length of the snapshot that is being sent.
-    snapshot_bytes: Option<u64>,
-    transfer: TransferLog,
-}
-
-/// An unacknowledged append.
-///
-/// openraft resends entries after one heartbeat interval, so over a slow link they would never arrive. A
-/// resend therefore awaits the original response.
-struct InflightAppend {
-    vote: Vote,
-    prev_log_id: Option<LogId>,
-    last: LogId,
-    response: Pin<Box<dyn Future<Output = Result<RaftResponse, PeerCallError>> + Send>>,
-}
-
-impl InflightAppend {
-    fn is_prefix_of(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
-        self.vote == request.vote
-            && self.prev_log_id == request.prev_log_id
-            && request.entries.iter().any(|entry| entry.log_id == self.last)
-    }
-}
-
-type RpcResult<T, E = RaftError<NodeId>> = Result<T, RPCError<NodeId, Node, E>>;
-
-impl PeerClient {
-    async fn request<E: std::error::Error>(
-        &self,
-        request: RaftRequest,
-        option: &RPCOption,
-    ) -> RpcResult<RaftResponse, E> {
-        self.network.request(self.target, request, option.hard_ttl()).await.map_err(rpc_error)
+    /// Checks that `message` is written as it was read, with these abbreviations expanded.
+    fn assert_round_trip<T: Serialize + DeserializeOwned>(message: &str) {
+        let message = message
+            .replace("VOTE", r#"{"leader_id":{"term":2,"node_id":7},"committed":true}"#)
+            .replace("MEMBERS", r#"{"configs":[[7]],"nodes":{"7":{"addr":"127.0.0.1:7848"}}}"#)
+            .replace("ID", r#"{"leader_id":{"term":2,"node_id":7},"index":5}"#);
+        assert_eq!(serde_json::to_string(&serde_json::from_str::<T>(&message).unwrap()).unwrap(), message);
     }
 
-    /// Sends entries, or resumes waiting for those in flight.
-    async fn send(
-        &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
-    ) -> RpcResult<AppendEntriesResponse<NodeId>> {
-        let request_last = request.entries.last().map(|entry| entry.log_id);
-        let inflight = self.inflight.get_mut();
-        if !inflight.as_ref().is_some_and(|inflight| inflight.is_prefix_of(&request)) {
-            let Some(last) = request_last else { return self.unexpected_response() };
-            let (vote, prev_log_id) = (request.vote, request.prev_log_id);
-            let (network, target) = (self.network.clone(), self.target);
-            let response = Box::pin(async move {
-                network.request(target, RaftRequest::Append(request), APPEND_TIMEOUT).await
-            });
-            *inflight = Some(InflightAppend { vote, prev_log_id, last, response });
+    #[test]
+    fn messages_keep_the_layout_of_older_releases() {
+        for payload in [r#""Blank""#, r#"{"Normal":{"commands":[{"New":1}]}}"#, r#"{"Membership":MEMBERS}"#] {
+            assert_round_trip::<RaftRequest>(&format!(
+                r#"{{"append":{{"vote":VOTE,"prev_log_id":null,"entries":[{{"log_id":ID,"payload":{payload}}}],"leader_commit":ID}}}}"#
+            ));
         }
-        let Some(pending) = inflight else { return self.unexpected_response() };
-        let response = pending.response.as_mut().await;
-        let last = pending.last;
-        *inflight = None;
-        match response.map_err(rpc_error)? {
-            RaftResponse::Append(Ok(AppendEntriesResponse::Success)) if Some(last) != request_last => {
-                Ok(AppendEntriesResponse::PartialSuccess(Some(last)))
-            }
-            RaftResponse::Append(response) => self.remote(response),
-            _ => self.unexpected_response(),
-        }
-    }
-
-    fn remote<T, E: std::error::Error>(&self, response: Result<T, E>) -> RpcResult<T, E> {
-        response.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
-    }
-
-    fn unexpected_response<T, E: std::error::Error>(&self) -> RpcResult<T, E> {
-        let reason = "unexpected response type".to_owned();
-        Err(RPCError::Unreachable(Unreachable::new(&PeerCallError::Protocol { target: self.target, reason })))
-    }
-}
-
-fn rpc_error<E: std::error::Error>(error: PeerCallError) -> RPCError<NodeId, Node, E> {
-    match error {
-        // openraft retries at once.
-        PeerCallError::Call { reason: CallError::NoResponse, .. } => {
-            RPCError::Network(NetworkError::new(&error))
-        }
-        // openraft retries after a backoff.
-        error => RPCError::Unreachable(Unreachable::new(&error)),
-    }
-}
-
-impl RaftNetwork<TypeConfig> for PeerClient {
-    /// Short, because a missing connection is detected at once and a returning member may be needed for a
-    /// quorum.
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(RECONNECT_BACKOFF))
-    }
-
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<NodeId>> {
-        if !request.entries.is_empty() {
-            return self.send(request).await.inspect_err(|error| match error {
-                RPCError::Unreachable(_) => FailureKind::MemberUnreachable.record(),
-                _ => FailureKind::Replication.record(),
-            });
-        }
-        let response = self.request(RaftRequest::Append(request), &option).await;
-        match response.inspect_err(|_| FailureKind::Heartbeat.record())? {
-            RaftResponse::Append(response) => self.remote(response),
-            _ => self.unexpected_response(),
-        }
-    }
-
-    async fn full_snapshot(
-        &mut self,
-        vote: Vote,
-        snapshot: Snapshot,
-        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
-        option: RPCOption,
-    ) -> Result<SnapshotResponse<NodeId>, StreamingError<TypeConfig, Fatal>> {
-        self.snapshot_bytes = snapshot.snapshot.metadata().await.ok().map(|file| file.len());
-        Chunked::send_snapshot(self, vote, snapshot, cancel, option).await
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        request: InstallSnapshotRequest<TypeConfig>,
-        option: RPCOption,
-    ) -> RpcResult<InstallSnapshotResponse<NodeId>, RaftError<NodeId, InstallSnapshotError>> {
-        let (vote, total) = (request.vote, self.snapshot_bytes);
-        let chunk = Chunk { offset: request.offset, len: request.data.len(), is_last: request.done, total };
-        let response =
-            self.network.call(self.target, RaftRequest::Snapshot(request), total, option.hard_ttl()).await;
-        match response.map_err(rpc_error)? {
-            RaftResponse::Snapshot(response) => {
-                if response.as_ref().is_ok_and(|response| response.vote == vote) {
-                    self.transfer.sent(self.target, chunk);
-                }
-                self.remote(response)
-            }
-            _ => self.unexpected_response(),
-        }
-    }
-
-    async fn vote(
-        &mut self,
-        request: VoteRequest<NodeId>,
-        option: RPCOption,
-    ) -> RpcResult<VoteResponse<NodeId>> {
-        match self.request(RaftRequest::Vote(request), &option).await? {
-            RaftResponse::Vote(response) => self.remote(response),
-            _ => self.unexpected_response(),
+        assert_round_trip::<RaftRequest>(
+            r#"{"snapshot":{"vote":VOTE,"meta":{"last_log_id":ID,"last_membership":{"log_id":ID,"membership":MEMBERS},"snapshot_id":"a"},"offset":0,"data":[1],"done":true}}"#,
+        );
+        for response in [
+            r#"{"append":{"Ok":"Success"}}"#,
+            r#"{"append":{"Ok":"Conflict"}}"#,
+            r#"{"append":{"Ok":{"PartialSuccess":ID}}}"#,
+            r#"{"append":{"Ok":{"HigherVote":VOTE}}}"#,
+            r#"{"append":{"Err":{"Fatal":"Stopped"}}}"#,
+            r#"{"vote":{"Ok":{"vote":VOTE,"vote_granted":true,"last_log_id":ID}}}"#,
+            r#"{"vote":{"Err":{"Fatal":{"StorageError":{"IO":{}}}}}}"#,
+            r#"{"snapshot":{"Ok":{"vote":VOTE}}}"#,
+            r#"{"snapshot":{"Err":{"APIError":{"SnapshotMismatch":{"expect":{"id":"a","offset":0},"got":{"id":"a","offset":9}}}}}}"#,
+        ] {
+            assert_round_trip::<RaftResponse>(response);
         }
     }
 }

@@ -1,12 +1,8 @@
 //! Options of a store.
 
-use crate::consensus::elections::ELECTION_TIMEOUT;
+use crate::consensus::member_state::QUORUM_LOSS_TIMEOUT;
 use std::path::PathBuf;
 use std::time::Duration;
-
-/// Raft starts the leader lease when it processes a message, possibly after a disk wait. Shortening the lease
-/// avoids rejecting a candidate that won the pre-vote.
-const LEASE_MARGIN: Duration = Duration::from_millis(150);
 
 /// Options for opening a [`Store`](crate::Store).
 #[derive(Clone, Debug)]
@@ -57,21 +53,24 @@ impl Default for RaftOptions {
 
 impl RaftOptions {
     pub(crate) fn config(&self) -> openraft::Config {
-        let lease = u64::try_from((ELECTION_TIMEOUT - LEASE_MARGIN).as_millis()).unwrap_or(u64::MAX);
+        let lease = u64::try_from(QUORUM_LOSS_TIMEOUT.as_millis()).unwrap_or(u64::MAX);
         openraft::Config {
             cluster_name: "muster".into(),
             heartbeat_interval: 250,
-            // `elections` decides when to campaign. These two only set the vote timeout and the leader lease.
+            // `elections` decides when to campaign, and when a follower's lease ends. These two only set the
+            // timeout of a vote, and how long after a quorum's acknowledgement the leader accepts writes.
             enable_elect: false,
-            election_timeout_min: lease - 1,
+            election_timeout_min: 450,
             election_timeout_max: lease,
+            // A restarted leader must not campaign before its peers have verified its identity.
+            enable_leader_restore: Some(false),
+            removed_leader_step_down: openraft::StepDownPolicy::After(0),
             snapshot_policy: openraft::SnapshotPolicy::LogsSinceLast(self.snapshot_after.max(1)),
             max_in_snapshot_log_to_keep: self.keep_entries,
             // `log_store` also limits the payload by bytes.
             max_payload_entries: 64,
             // Covers one chunk; for the last chunk, also the installation.
             install_snapshot_timeout: 300_000,
-            snapshot_max_chunk_size: 512 << 10,
             ..openraft::Config::default()
         }
     }

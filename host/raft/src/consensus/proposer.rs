@@ -1,18 +1,19 @@
 //! Group commit.
 //!
-//! openraft 0.9 fsyncs once per write, so proposals that queue up during one append share the next entry. The
-//! batch lingers briefly for writers that were just answered; otherwise two writers would alternate and each
-//! wait for two fsyncs.
+//! Proposals that queue up during one write share the next entry, and so its fsync. The batch lingers briefly for
+//! writers that were just answered; otherwise two writers would alternate and each wait for two fsyncs.
+//! openraft's own batching lingers for a fixed time, which a lone writer would wait too.
 
 use crate::consensus::member_state::{NodeState, has_lost_quorum};
 use crate::consensus::network::CommittedWrite;
+use crate::consensus::state_machine::Raft;
 use crate::error::ProposeError;
-use crate::types::{CommandBatch, EncodedCommand, Fatal, Metrics, Node, NodeId, Raft};
+use crate::types::{CommandBatch, EncodedCommand, Fatal, MetricsWatch, TypeConfig};
 use openraft::ServerState;
-use openraft::error::{ClientWriteError, RaftError};
+use openraft::errors::{ClientWriteError, RaftError};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, mpsc, oneshot, watch};
+use tokio::sync::{Mutex, mpsc, oneshot};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -49,7 +50,7 @@ pub(crate) async fn run(
     raft: Raft,
     node_state: Arc<NodeState>,
     write_lock: WriteLock,
-    mut metrics: watch::Receiver<Metrics>,
+    mut metrics: MetricsWatch,
     mut queue: mpsc::Receiver<Proposal>,
 ) {
     let (mut pending, mut window) =
@@ -130,11 +131,7 @@ fn fail_batch(batch: Vec<Proposal>, reason: &ProposeError) {
     }
 }
 
-async fn write(raft: &Raft, metrics: &mut watch::Receiver<Metrics>, batch: Vec<Proposal>) {
-    // A Raft that has failed reports its own error.
-    if metrics.borrow().running_state.is_ok() && !is_leading(&metrics.borrow()) {
-        return fail_batch(batch, &ProposeError::NoLeader);
-    }
+async fn write(raft: &Raft, metrics: &mut MetricsWatch, batch: Vec<Proposal>) {
     let commands = batch.iter().map(|proposal| proposal.command.clone()).collect();
     let written = tokio::select! {
         written = raft.client_write(CommandBatch { commands }) => written,
@@ -157,14 +154,9 @@ async fn write(raft: &Raft, metrics: &mut watch::Receiver<Metrics>, batch: Vec<P
     }
 }
 
-fn is_leading(metrics: &Metrics) -> bool {
-    metrics.state == ServerState::Leader && !has_lost_quorum(metrics)
-}
-
-/// Waits until this node has lost leadership or its quorum. openraft never answers a write whose entry is
-/// superseded by a snapshot, which would block the proposer forever.
-async fn wait_for_lost_leadership(metrics: &mut watch::Receiver<Metrics>) {
-    let lost = metrics.wait_for(|metrics| !is_leading(metrics));
+/// Waits until this node has lost leadership or its quorum. The write would stay pending until it hears of a leader.
+async fn wait_for_lost_leadership(metrics: &mut MetricsWatch) {
+    let lost = metrics.wait_for(|metrics| metrics.state != ServerState::Leader || has_lost_quorum(metrics));
     if lost.await.is_err() {
         // Raft has stopped, so the write fails by itself.
         std::future::pending::<()>().await;
@@ -172,16 +164,14 @@ async fn wait_for_lost_leadership(metrics: &mut watch::Receiver<Metrics>) {
     sleep(LOST_LEADERSHIP_GRACE).await;
 }
 
-fn propose_error(error: &RaftError<NodeId, ClientWriteError<NodeId, Node>>) -> ProposeError {
+fn propose_error(error: &RaftError<TypeConfig, ClientWriteError<TypeConfig>>) -> ProposeError {
     match error {
-        // The entry may have been appended. Even if it was then removed here, another member can commit its copy.
-        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) | RaftError::Fatal(Fatal::Stopped) => {
+        RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => ProposeError::NoLeader,
+        // Another member can still commit its copy of the entry.
+        RaftError::APIError(ClientWriteError::LogEntryDiscarded(_)) | RaftError::Fatal(Fatal::Stopped) => {
             ProposeError::LeaderLost
         }
-        RaftError::APIError(ClientWriteError::ChangeMembershipError(error)) => {
-            ProposeError::Storage { reason: error.to_string() }
-        }
-        RaftError::Fatal(error) => ProposeError::Storage { reason: error.to_string() },
+        error => ProposeError::Storage { reason: error.to_string() },
     }
 }
 

@@ -15,17 +15,19 @@ use crate::storage::rows::{self, FileRows, decode_change, decode_key, payload};
 use crate::storage::snapshot;
 use crate::storage::snapshot_files::{Checksummed, SnapshotDigest};
 use crate::types::{
-    BatchReplies, EncodedCommand, Entry, LogId, Snapshot, SnapshotMeta, StorageError, StorageIOError,
-    StoredMembership, TypeConfig,
+    EncodedCommand, Entry, LogId, Snapshot, SnapshotFile, SnapshotMeta, StoredMembership, TypeConfig,
 };
+use futures_util::{Stream, TryStreamExt};
 use muster_core::persist::RowChange;
-use openraft::storage::RaftStateMachine;
-use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder};
 use redb::{Durability, ReadableTable, WriteTransaction};
-use std::io::Seek;
+use std::fs::File;
+use std::io::{self, Seek};
 use std::sync::Arc;
-use tokio::fs::File;
 use tokio::sync::mpsc;
+
+pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
@@ -49,35 +51,39 @@ impl StateMachine {
 }
 
 impl RaftStateMachine<TypeConfig> for StateMachine {
+    type SnapshotData = SnapshotFile;
     type SnapshotBuilder = SnapshotBuilder;
 
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         let read =
             blocking(&self.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED))).await;
-        let record = read.map_err(|error| StorageIOError::read_state_machine(any_error(&error)))?;
-        let record = record.unwrap_or_default();
+        let record = read.map_err(io::Error::other)?.unwrap_or_default();
         Ok((record.last.map(Into::into), record.membership.into()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<BatchReplies>, StorageError>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let entries: Vec<Entry> = entries.into_iter().collect();
-        let Some(first) = entries.first().map(|entry| entry.log_id) else { return Ok(Vec::new()) };
+        let (entries, responders): (Vec<Entry>, Vec<_>) = entries.try_collect().await?;
+        let Some(first) = entries.first().map(|entry| entry.log_id) else { return Ok(()) };
         let level = entries.iter().map(level).max().unwrap_or_default();
         let feed = self.publisher.feed().clone();
         let outcome = blocking(&self.db, move |db| apply(db, entries, &|key| feed.wants_change(key))).await;
         let outcome = outcome.map_err(|error| {
             tracing::error!(index = first.index, %error, "committed entries cannot be applied");
-            StorageIOError::apply(first, any_error(&error))
+            io::Error::other(error)
         })?;
         self.node_state.raise_level(level);
         for committed in outcome.committed {
             self.publisher.publish(committed).await;
         }
-        Ok(outcome.replies)
+        for (responder, replies) in responders.into_iter().zip(outcome.replies) {
+            if let Some(responder) = responder {
+                responder.send(replies);
+            }
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
@@ -85,20 +91,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         SnapshotBuilder { db: self.db.clone(), node_state: self.node_state.clone(), view: Some(view) }
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<File>, StorageError> {
-        let file =
-            blocking(&self.db, |db| db.read(|_| db.snapshot_files().receive().map_err(io_error))).await;
-        let file = file.map_err(|error| StorageIOError::write_snapshot(None, any_error(&error)))?;
-        Ok(Box::new(File::from_std(file)))
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<File>,
-    ) -> Result<(), StorageError> {
-        let (covers, id) = (AppliedRecord::from(meta), meta.snapshot_id.clone());
-        let (mut received, feed) = (snapshot.into_std().await, self.publisher.feed().clone());
+    async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
+        let SnapshotFile { id, file: mut received } = snapshot;
+        let (covers, feed) = (AppliedRecord::from(meta), self.publisher.feed().clone());
         let installed = blocking(&self.db, move |db| {
             let (record, changes) = db.write(Durability::Immediate, |txn| {
                 let (changes, digest) = replace(txn, &feed, &mut received)?;
@@ -109,20 +104,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             db.count_quarantined()?;
             Ok((changes, db.read(rows::level)?))
         });
-        let installed = installed.await;
-        let (changes, level) = installed
-            .map_err(|error| StorageIOError::write_snapshot(Some(meta.signature()), any_error(&error)))?;
+        let (changes, level) = installed.await.map_err(io::Error::other)?;
         self.node_state.raise_level(level);
         let index = meta.last_log_id.map_or(0, |id| id.index);
         self.publisher.publish(CommittedChanges { index, changes }).await;
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, StorageError> {
-        let read = blocking(&self.db, |db| snapshot::current(db)).await;
-        let current = read.map_err(|error| StorageIOError::read_snapshot(None, any_error(&error)))?;
-        Ok(current.map(snapshot_of))
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        current_snapshot(&self.db).await
     }
+}
+
+async fn current_snapshot(db: &Arc<Db>) -> io::Result<Option<Snapshot>> {
+    Ok(blocking(db, |db| snapshot::current(db)).await.map_err(io::Error::other)?.map(snapshot_of))
 }
 
 fn level(entry: &Entry) -> u32 {
@@ -134,15 +129,14 @@ fn level(entry: &Entry) -> u32 {
     }
 }
 
-fn snapshot_of((record, file): (SnapshotRecord, std::fs::File)) -> Snapshot {
-    Snapshot { meta: (&record).into(), snapshot: Box::new(File::from_std(file)) }
+fn snapshot_of((record, file): (SnapshotRecord, File)) -> Snapshot {
+    Snapshot { meta: (&record).into(), snapshot: SnapshotFile { id: record.id, file } }
 }
 
 /// Returns a snapshot that covers no entry, which Raft ignores.
-async fn empty_snapshot() -> Result<Snapshot, StorageError> {
-    let file = File::open("/dev/null").await;
-    let file = file.map_err(|error| StorageIOError::read_snapshot(None, AnyError::new(&error)))?;
-    Ok(Snapshot { meta: SnapshotMeta::default(), snapshot: Box::new(file) })
+fn empty_snapshot() -> io::Result<Snapshot> {
+    let snapshot = SnapshotFile { id: String::new(), file: File::open("/dev/null")? };
+    Ok(Snapshot { meta: SnapshotMeta::default(), snapshot })
 }
 
 /// Builds a snapshot of the rows as of its creation.
@@ -154,21 +148,18 @@ pub(crate) struct SnapshotBuilder {
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
-    async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
+    type SnapshotData = SnapshotFile;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let view = self.view.take();
         let node_state = self.node_state.clone();
         let fits = blocking(&self.db, move |db| {
             node_state.snapshot_fits(db.bytes(), || Ok(db.content_sizes()?.rows))
         })
         .await;
-        if !fits.map_err(|error| StorageIOError::write_snapshot(None, any_error(&error)))? {
+        if !fits.map_err(io::Error::other)? {
             // There is no space for a new snapshot, so Raft keeps the current one.
-            let current = blocking(&self.db, |db| snapshot::current(db)).await;
-            let current = current.map_err(|error| StorageIOError::read_snapshot(None, any_error(&error)))?;
-            return match current {
-                Some(current) => Ok(snapshot_of(current)),
-                None => empty_snapshot().await,
-            };
+            return current_snapshot(&self.db).await?.map_or_else(empty_snapshot, Ok);
         }
         let build = move |db: &Arc<Db>| {
             let view = view.unwrap_or_else(|| db.view())?;
@@ -180,7 +171,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             if !matches!(error, DbError::Closed { .. }) {
                 tracing::error!(%error, "failed to build a snapshot");
             }
-            StorageIOError::write_snapshot(None, any_error(&error))
+            io::Error::other(error)
         })?;
         tracing::info!(snapshot = %record.id, bytes = record.bytes, "built snapshot");
         Ok(snapshot_of((record, file)))
@@ -192,7 +183,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 fn replace(
     txn: &WriteTransaction,
     feed: &ChangeFeed,
-    received: &mut std::fs::File,
+    received: &mut File,
 ) -> Result<(Vec<RowChange>, SnapshotDigest), TxnError> {
     let mut rows = txn.open_table(ROWS)?;
     let mut changes = remove_stale_rows(&mut rows, received)?;
@@ -228,10 +219,7 @@ fn record_installed(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<()
 }
 
 /// Removes the rows that are not in the snapshot. Both are sorted by key.
-fn remove_stale_rows(
-    rows: &mut FileRows<'_>,
-    received: &mut std::fs::File,
-) -> Result<Vec<RowChange>, TxnError> {
+fn remove_stale_rows(rows: &mut FileRows<'_>, received: &mut File) -> Result<Vec<RowChange>, TxnError> {
     received.rewind().map_err(io_error)?;
     let mut incoming = snapshot::SnapshotReader::new(&*received)?;
     let mut next = incoming.next()?;
@@ -249,8 +237,4 @@ fn remove_stale_rows(
     }
     removed.iter().try_for_each(|change| rows::put(rows, &row_key(&change.key), None))?;
     Ok(removed)
-}
-
-fn any_error(error: &DbError) -> AnyError {
-    AnyError::new(error)
 }

@@ -12,9 +12,8 @@ use crate::space::free_space::parent_dir;
 use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, TxnError, put_meta};
 use crate::storage::rows::encoded;
-use crate::types::{LogId, Vote};
+use crate::types::{LeaderId, LogId, Vote};
 use muster_core::persist::RowChange;
-use openraft::CommittedLeaderId;
 use redb::{Durability, WriteTransaction};
 use std::fs::{self, File};
 use std::io::{self, BufRead};
@@ -217,7 +216,7 @@ impl RowBatch {
 /// Writes the state of a bootstrapped group with a purged log. The node builds a snapshot at its first start.
 fn write_bootstrap_state(txn: &WriteTransaction, node: u64, group: RaftGroupId) -> Result<(), TxnError> {
     let (term, index) = INITIAL_LOG_ID;
-    let last = LogIdRecord::from(LogId::new(CommittedLeaderId::new(term, node), index));
+    let last = LogIdRecord::from(LogId::new(LeaderId { term, node_id: node }, index));
     let membership = MembershipRecord::single_voter(node, UNKNOWN_ADDRESS.into());
     let covers =
         AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, membership) };

@@ -2,9 +2,9 @@
 //! it does not change the file format.
 
 use crate::types::{
-    CommandBatch, Entry, LogId, Membership, Node, NodeId, SnapshotMeta, StoredMembership, Vote,
+    CommandBatch, Entry, LeaderId, LogId, Membership, Node, NodeId, SnapshotMeta, StoredMembership, Vote,
 };
-use openraft::{CommittedLeaderId, EntryPayload};
+use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -96,18 +96,7 @@ impl From<LogId> for LogIdRecord {
 
 impl From<LogIdRecord> for LogId {
     fn from(id: LogIdRecord) -> Self {
-        Self::new(CommittedLeaderId::new(id.term, id.node), id.index)
-    }
-}
-
-impl VoteRecord {
-    /// Returns whether this vote elected `node`.
-    pub(crate) fn is_leadership_of(self, node: NodeId) -> bool {
-        self.committed && self.node == node
-    }
-
-    pub(crate) fn uncommitted(self) -> Self {
-        Self { committed: false, ..self }
+        Self::new(LeaderId { term: id.term, node_id: id.node }, id.index)
     }
 }
 
@@ -143,9 +132,11 @@ impl From<&Membership> for MembershipRecord {
 
 impl From<MembershipRecord> for Membership {
     fn from(record: MembershipRecord) -> Self {
-        let nodes: BTreeMap<NodeId, Node> =
-            record.nodes.into_iter().map(|(id, address)| (id, Node::new(address))).collect();
-        Self::new(record.voters, nodes)
+        let mut nodes: BTreeMap<NodeId, Node> =
+            record.voters.iter().flatten().map(|id| (*id, Node::default())).collect();
+        nodes.extend(record.nodes.into_iter().map(|(id, address)| (id, Node::new(address))));
+        // This fails only if a voter has no node.
+        Self::new(record.voters, nodes).unwrap_or_default()
     }
 }
 
@@ -232,7 +223,6 @@ impl From<&SnapshotRecord> for SnapshotMeta {
         Self {
             last_log_id: record.covers.last.map(Into::into),
             last_membership: record.covers.membership.clone().into(),
-            snapshot_id: record.id.clone(),
         }
     }
 }

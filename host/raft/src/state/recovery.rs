@@ -1,6 +1,6 @@
 //! Crash recovery before Raft starts.
 
-use crate::schema::records::{AppliedRecord, LogIdRecord, MembershipRecord, VoteRecord};
+use crate::schema::records::{AppliedRecord, LogIdRecord, MembershipRecord};
 use crate::schema::tables::{LOG, META, meta};
 use crate::state::apply::apply;
 use crate::state::change_feed::{ChangeFeed, CommittedChanges};
@@ -69,19 +69,6 @@ pub(crate) fn close_gap(db: &Db, node: u64) -> Result<(), DbError> {
         "a snapshot was not installed; fetching it again"
     );
     Ok(())
-}
-
-/// Makes a restarted leader of a multi-node group seek re-election. openraft would resume its term and could
-/// reuse log ids.
-pub(crate) fn step_down(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
-    let vote: Option<VoteRecord> = db.read(|txn| get_meta(txn, meta::VOTE))?;
-    let Some(vote) = vote.filter(|vote| vote.is_leadership_of(node)) else { return Ok(()) };
-    let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
-    let next = applied.last.map_or(0, |last| last.index + 1);
-    if memberships(db, &applied, next)?.iter().all(|membership| membership.is_only_voter(node)) {
-        return Ok(());
-    }
-    db.write(Durability::Immediate, |txn| put_meta(txn, meta::VOTE, &vote.uncommitted()))
 }
 
 /// Applies log entries up to `end` and returns their changes.

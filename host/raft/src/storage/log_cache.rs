@@ -1,4 +1,4 @@
-//! Cache of the newest log entries, which are applied and replicated right after they are written.
+//! Cache of the newest log entries, which are replicated while they are written, and applied right after.
 
 use crate::types::Entry;
 use parking_lot::{Mutex, MutexGuard};
@@ -85,11 +85,11 @@ impl CachedEntries {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::types::LogId;
-    use openraft::{CommittedLeaderId, EntryPayload};
+    use crate::types::{LeaderId, LogId};
+    use openraft::EntryPayload;
 
     fn entry(term: u64, index: u64) -> Entry {
-        Entry { log_id: LogId::new(CommittedLeaderId::new(term, 1), index), payload: EntryPayload::Blank }
+        Entry { log_id: LogId::new(LeaderId { term, node_id: 1 }, index), payload: EntryPayload::Blank }
     }
 
     fn found(cache: &LogCache, start: u64, end: u64, limit: usize) -> Option<Vec<(u64, u64)>> {

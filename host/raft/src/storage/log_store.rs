@@ -4,6 +4,10 @@
 //! fsync. Purges are not synced: the prefix rule (see [`db`](crate::storage::db)) ensures that an entry is
 //! only lost together with the rows that replace it.
 //!
+//! An append returns before it is synced, so that the leader replicates meanwhile. Only replication reads such
+//! entries: they are applied once they are durable here, so the rows are never ahead of the log. One write runs
+//! at a time.
+//!
 //! The log in the file is never purged beyond the rows. openraft requests that while a snapshot is being
 //! installed, which may still fail. Such a purge only hides the entries from the running Raft; the
 //! transaction that installs the rows removes them.
@@ -13,17 +17,19 @@ use crate::schema::tables::{LOG, meta};
 use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, TxnError, blocking, decode, encode, get_meta, put_meta};
 use crate::storage::log_cache::LogCache;
-use crate::types::{Entry, LogId, StorageError, StorageIOError, TypeConfig, Vote};
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{AnyError, LogState, OptionalSend, RaftLogReader};
+use crate::types::{Entry, LogId, TypeConfig, Vote};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{LogState, OptionalSend, RaftLogReader};
 use parking_lot::{Mutex, MutexGuard};
 use redb::{Durability, ReadTransaction, ReadableTable, WriteTransaction};
 use std::collections::VecDeque;
 use std::fmt::Debug;
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 /// Small enough for heartbeats to interleave on a slow link.
@@ -31,6 +37,22 @@ const REPLICATION_BATCH_BYTES: usize = 512 << 10;
 /// Log growth after which the existing log is measured. The log may exceed its size limit by this much per
 /// start.
 const MEASURE_AFTER_BYTES: u64 = 256 << 10;
+/// A member whose write takes this long stops acting as if it could store entries.
+const MAX_DISK_STALL: Duration = Duration::from_secs(3);
+
+/// The state of the latest durable write.
+#[derive(Debug, Default)]
+enum WriteState {
+    #[default]
+    Done,
+    Running {
+        since: Instant,
+        /// The first entry that it appends, if any.
+        first_index: Option<u64>,
+    },
+    /// Final: Raft stops, and the file is reopened.
+    Failed(String),
+}
 
 /// The log and the vote of this node. Clones share their state.
 #[derive(Clone, Debug)]
@@ -41,7 +63,7 @@ pub(crate) struct LogStore {
     committed: Arc<Mutex<Option<LogIdRecord>>>,
     /// The last entry that Raft has purged, which the file may still have.
     purged: Arc<Mutex<Option<LogId>>>,
-    write_started: Arc<Mutex<Option<Instant>>>,
+    write_state: watch::Sender<WriteState>,
     sizes: Arc<EntrySizes>,
     /// Whether `sizes` includes the entries from before this start.
     is_measured: Arc<AtomicBool>,
@@ -54,7 +76,7 @@ impl LogStore {
             db,
             committed: Arc::default(),
             purged: Arc::default(),
-            write_started: Arc::default(),
+            write_state: watch::Sender::default(),
             sizes: Arc::default(),
             is_measured: Arc::default(),
             cache: Arc::default(),
@@ -86,20 +108,53 @@ impl LogStore {
         &self.sizes
     }
 
-    pub(crate) fn current_write_duration(&self) -> Option<Duration> {
-        self.write_started.lock().map(|since| since.elapsed())
+    /// Returns whether a write has been in progress for several seconds.
+    pub(crate) fn is_stalled(&self) -> bool {
+        matches!(*self.write_state.borrow(), WriteState::Running { since, .. } if since.elapsed() > MAX_DISK_STALL)
     }
 
-    /// Runs `work` in a durable transaction, tracking how long it blocks Raft.
-    async fn write<T: Send + 'static>(
+    /// Waits until no write is in progress. Fails if one has failed.
+    pub(crate) async fn wait_until_idle(&self) -> io::Result<()> {
+        self.wait_for_write(|_| true).await
+    }
+
+    /// Waits while a write is in progress whose first index `is_awaited`.
+    async fn wait_for_write(&self, is_awaited: impl Fn(Option<u64>) -> bool) -> io::Result<()> {
+        let mut state = self.write_state.subscribe();
+        let state = state.wait_for(
+            |state| !matches!(state, WriteState::Running { first_index, .. } if is_awaited(*first_index)),
+        );
+        match &*state.await.map_err(io::Error::other)? {
+            WriteState::Failed(reason) => Err(io::Error::other(reason.clone())),
+            WriteState::Done | WriteState::Running { .. } => Ok(()),
+        }
+    }
+
+    /// Waits for the previous write, and reserves the file for [`LogStore::write`].
+    async fn begin_write(&self, first_index: Option<u64>) -> io::Result<()> {
+        self.wait_until_idle().await?;
+        self.write_state.send_replace(WriteState::Running { since: Instant::now(), first_index });
+        Ok(())
+    }
+
+    /// Runs `work` in a durable transaction, after [`LogStore::begin_write`].
+    async fn write(
         &self,
-        work: impl FnOnce(&WriteTransaction) -> Result<T, TxnError> + Send + 'static,
-    ) -> Result<T, DbError> {
-        let set = |since| *self.write_started.lock() = since;
-        set(Some(Instant::now()));
+        work: impl FnOnce(&WriteTransaction) -> Result<(), TxnError> + Send + 'static,
+    ) -> io::Result<()> {
         let written = blocking(&self.db, move |db| db.write_file(Durability::Immediate, work)).await;
-        set(None);
-        written
+        self.write_state.send_replace(match &written {
+            Ok(()) => WriteState::Done,
+            Err(error) => WriteState::Failed(error.to_string()),
+        });
+        written.map_err(io::Error::other)
+    }
+
+    async fn read<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&ReadTransaction) -> Result<T, TxnError> + Send + 'static,
+    ) -> io::Result<T> {
+        blocking(&self.db, move |db| db.read_file(work)).await.map_err(io::Error::other)
     }
 
     fn unwritten_commit(&self) -> Option<LogIdRecord> {
@@ -110,41 +165,49 @@ impl LogStore {
         self.purged.lock()
     }
 
-    async fn read_range(
-        &self,
-        range: (Bound<u64>, Bound<u64>),
-        limit: usize,
-    ) -> Result<Vec<Entry>, StorageError> {
+    /// Returns the entries of `range` once they are durable.
+    async fn read_durable(&self, range: (Bound<u64>, Bound<u64>), limit: usize) -> io::Result<Vec<Entry>> {
+        self.wait_for_write(|first| first.is_some_and(|first| (Bound::Unbounded, range.1).contains(&first)))
+            .await?;
         if let Some(cached) = self.cache.get(range, limit) {
             return Ok(cached);
         }
         let purged = self.purged().map(|id| id.index);
         let hidden = purged.filter(|purged| (range.0, Bound::Unbounded).contains(purged));
         let range = (hidden.map_or(range.0, Bound::Excluded), range.1);
-        let read = blocking(&self.db, move |db| db.read_file(|txn| entries(txn, range, limit))).await;
-        read.map_err(|error| StorageIOError::read_logs(any_error(&error)).into())
+        self.read(move |txn| entries(txn, range, limit)).await
     }
 }
 
 impl RaftLogReader<TypeConfig> for LogStore {
+    /// Reads the entries to apply.
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
-    ) -> Result<Vec<Entry>, StorageError> {
-        self.read_range((range.start_bound().cloned(), range.end_bound().cloned()), usize::MAX).await
+    ) -> io::Result<Vec<Entry>> {
+        self.read_durable((range.start_bound().cloned(), range.end_bound().cloned()), usize::MAX).await
     }
 
-    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
-        self.read_range((Bound::Included(start), Bound::Excluded(end)), REPLICATION_BATCH_BYTES).await
+    /// Reads the entries to replicate.
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
+        let range = (Bound::Included(start), Bound::Excluded(end));
+        match self.cache.get(range, REPLICATION_BATCH_BYTES) {
+            Some(cached) => Ok(cached),
+            None => self.read_durable(range, REPLICATION_BATCH_BYTES).await,
+        }
+    }
+
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        Ok(self.read(|txn| get_meta::<VoteRecord>(txn, meta::VOTE)).await?.map(Into::into))
     }
 }
 
 impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
-        let read = blocking(&self.db, |db| db.read_file(log_state)).await;
-        let state = read.map_err(|error| StorageIOError::read_logs(any_error(&error)))?;
+    async fn get_log_state(&mut self) -> io::Result<LogState<TypeConfig>> {
+        self.wait_until_idle().await?;
+        let state = self.read(log_state).await?;
         let purged = *self.purged();
         Ok(LogState {
             last_purged_log_id: state.last_purged_log_id.max(purged),
@@ -156,69 +219,62 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let record = VoteRecord::from(vote);
-        let saved = self.write(move |txn| put_meta(txn, meta::VOTE, &record)).await;
-        saved.map_err(|error| StorageIOError::write_vote(any_error(&error)).into())
+        self.begin_write(None).await?;
+        self.write(move |txn| put_meta(txn, meta::VOTE, &record)).await
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
-        let read = blocking(&self.db, |db| db.read_file(|txn| get_meta::<VoteRecord>(txn, meta::VOTE))).await;
-        let vote = read.map_err(|error| StorageIOError::read_vote(any_error(&error)))?;
-        Ok(vote.map(Into::into))
-    }
-
-    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
+    async fn save_committed(&mut self, committed: Option<LogId>) -> io::Result<()> {
         *self.committed.lock() = committed.map(Into::into);
         Ok(())
     }
 
-    async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
-        if let Some(committed) = self.unwritten_commit() {
-            return Ok(Some(committed.into()));
-        }
-        let read =
-            blocking(&self.db, |db| db.read_file(|txn| get_meta::<LogIdRecord>(txn, meta::COMMITTED))).await;
-        let committed = read.map_err(|error| StorageIOError::read_logs(any_error(&error)))?;
+    async fn read_committed(&mut self) -> io::Result<Option<LogId>> {
+        let committed = match self.unwritten_commit() {
+            Some(committed) => Some(committed),
+            None => self.read(|txn| get_meta::<LogIdRecord>(txn, meta::COMMITTED)).await?,
+        };
         Ok(committed.map(Into::into))
     }
 
-    async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<TypeConfig>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
         let entries: Vec<Entry> = entries.into_iter().collect();
-        let committed = self.unwritten_commit();
-        let written = self.write(move |txn| insert(txn, entries, committed)).await;
-        let written = written.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
-        self.sizes.append(written.iter().map(|(entry, bytes)| (entry.log_id.index, *bytes)).collect());
-        self.cache.append(written);
-        callback.log_io_completed(Ok(()));
+        let encoded = entries.iter().map(encode_entry).collect::<Result<Vec<_>, _>>();
+        let encoded = encoded.map_err(|error| io::Error::other(self.db.annotate(error)))?;
+        self.begin_write(encoded.first().map(|(index, _)| *index)).await?;
+        self.sizes.append(encoded.iter().map(|(index, bytes)| (*index, bytes.len())).collect());
+        self.cache.append(entries.into_iter().zip(encoded.iter().map(|(_, bytes)| bytes.len())).collect());
+        let (log, committed) = (self.clone(), self.unwritten_commit());
+        #[allow(clippy::disallowed_methods, reason = "Raft gets its error, and stopping Raft waits for it")]
+        tokio::spawn(async move {
+            callback.io_completed(log.write(move |txn| insert(txn, &encoded, committed)).await);
+        });
         Ok(())
     }
 
-    async fn truncate(&mut self, since: LogId) -> Result<(), StorageError> {
-        let remove = move |txn: &WriteTransaction| {
-            txn.open_table(LOG)?.retain_in(since.index.., |_, _| false)?;
-            Ok(())
-        };
-        let result = self.write(remove).await;
-        result.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
-        self.sizes.truncate(since.index);
-        self.cache.truncate(since.index);
+    async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
+        let since = last.map_or(0, |last| last.index + 1);
+        self.begin_write(None).await?;
+        self.write(move |txn| Ok(txn.open_table(LOG)?.retain_in(since.., |_, _| false)?)).await?;
+        self.sizes.truncate(since);
+        self.cache.truncate(since);
         Ok(())
     }
 
-    async fn purge(&mut self, upto: LogId) -> Result<(), StorageError> {
+    async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let remove = move |txn: &WriteTransaction| {
             let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
             let is_applied = applied.last.is_some_and(|last| last.index >= upto.index);
             if is_applied { purge(txn, upto.into()) } else { Ok(()) }
         };
+        self.wait_until_idle().await?;
         // Flushes first: dirty rows would be replayed from these entries.
-        let result = blocking(&self.db, move |db| db.write(Durability::None, remove)).await;
-        result.map_err(|error| StorageIOError::write_logs(any_error(&error)))?;
+        blocking(&self.db, move |db| db.write(Durability::None, remove)).await.map_err(io::Error::other)?;
         *self.purged() = Some(upto);
         self.sizes.purge(upto.index);
         self.cache.purge(upto.index);
@@ -332,26 +388,26 @@ pub(crate) fn log_state(txn: &ReadTransaction) -> Result<LogState<TypeConfig>, T
     Ok(LogState { last_purged_log_id: purged, last_log_id: last })
 }
 
-/// Writes `entries` and the commit index. Returns the entries with their sizes.
+/// Returns the index of `entry`, and the value to store under it.
+fn encode_entry(entry: &Entry) -> Result<(u64, Vec<u8>), TxnError> {
+    let index = entry.log_id.index;
+    let bytes = encode(&EntryRecord::from(entry.clone()), || format!("log entry {index}"))?;
+    Ok((index, checksum::attach(&index.to_le_bytes(), &bytes)))
+}
+
+/// Writes encoded `entries` and the commit index.
 fn insert(
     txn: &WriteTransaction,
-    entries: Vec<Entry>,
+    entries: &[(u64, Vec<u8>)],
     committed: Option<LogIdRecord>,
-) -> Result<Vec<(Entry, usize)>, TxnError> {
+) -> Result<(), TxnError> {
+    // The installation of a snapshot may have overtaken this write.
+    let purged = get_meta::<LogIdRecord>(txn, meta::PURGED)?.map(|id| id.index);
     let mut log = txn.open_table(LOG)?;
-    let mut written = Vec::with_capacity(entries.len());
-    for entry in entries {
-        let index = entry.log_id.index;
-        let bytes = encode(&EntryRecord::from(entry.clone()), || format!("log entry {index}"))?;
-        let bytes = checksum::attach(&index.to_le_bytes(), &bytes);
+    for (index, bytes) in entries.iter().filter(|(index, _)| Some(*index) > purged) {
         log.insert(index, bytes.as_slice())?;
-        written.push((entry, bytes.len()));
     }
-    drop(log);
-    if let Some(committed) = committed {
-        put_meta(txn, meta::COMMITTED, &committed)?;
-    }
-    Ok(written)
+    committed.map_or(Ok(()), |committed| put_meta(txn, meta::COMMITTED, &committed))
 }
 
 /// redb rejects reversed ranges.
@@ -366,10 +422,6 @@ fn is_empty((start, end): (Bound<u64>, Bound<u64>)) -> bool {
         Bound::Excluded(after) => after <= first,
         Bound::Unbounded => false,
     }
-}
-
-fn any_error(error: &DbError) -> AnyError {
-    AnyError::new(error)
 }
 
 #[cfg(test)]

@@ -1,13 +1,13 @@
 //! Serialises membership changes and completes interrupted ones.
 //!
-//! Changing the voters takes two log entries. Between them the group is in joint consensus and needs a quorum
+//! Replacing a voter takes two log entries. Between them the group is in joint consensus and needs a quorum
 //! of both the old and the new voters. openraft leaves it there if the caller is cancelled or the leader dies.
 
 use crate::consensus::engine::RaftEngine;
 use crate::error::MembershipError;
 use crate::store::{Store, StoreInner};
-use crate::types::{Fatal, Metrics, Node, NodeId, State};
-use openraft::error::{ClientWriteError, RaftError};
+use crate::types::{Fatal, Metrics, Node, NodeId, State, TypeConfig};
+use openraft::errors::{ChangeMembershipError, ClientWriteError, ForwardReason, RaftError};
 use openraft::{ChangeMembers, ServerState};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -19,6 +19,9 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum wait for earlier changes.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
+
+type ChangeError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 /// The exclusive right to change the membership. While it is held, [`Store::status`] lists the current members.
 pub(super) struct MembershipLock<'a> {
@@ -49,7 +52,12 @@ impl<'a> MembershipLock<'a> {
     /// Commits and applies `change`.
     pub(super) async fn change(&self, change: ChangeMembers<NodeId, Node>) -> Result<(), MembershipError> {
         let commit = async {
-            self.engine.raft.change_membership(change, false).await.map_err(membership_error)?;
+            while let Err(error) = self.engine.raft.change_membership(change.clone(), false).await {
+                if !awaits_quorum(&error) {
+                    return Err(membership_error(error));
+                }
+                sleep(RETRY_DELAY).await;
+            }
             // The change is committed even if Raft stops now.
             let _ = self.wait_until_applied().await;
             Ok(())
@@ -87,7 +95,16 @@ fn is_joint(metrics: &Metrics) -> bool {
     metrics.membership_config.membership().get_joint_config().len() > 1
 }
 
-fn membership_error(error: RaftError<NodeId, ClientWriteError<NodeId, Node>>) -> MembershipError {
+/// Returns whether the leader will accept the change once it has heard from a quorum.
+fn awaits_quorum(error: &ChangeError) -> bool {
+    match error.api_error() {
+        Some(ClientWriteError::ForwardToLeader(forward)) => forward.reason == ForwardReason::LeaseExpired,
+        Some(ClientWriteError::ChangeMembershipError(ChangeMembershipError::UncommittedLeaderLog(_))) => true,
+        _ => false,
+    }
+}
+
+fn membership_error(error: ChangeError) -> MembershipError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(leader)) => {
             MembershipError::NotLeader { leader: leader.leader_id }

@@ -3,7 +3,8 @@
 use crate::consensus::engine::RaftEngine;
 use crate::consensus::member_state::MemberReport;
 use crate::consensus::network::{
-    CallError, CommittedWrite, PeerCallError, RaftEnvelope, RaftRequest, RaftResponse,
+    AppendResponse, CallError, CommittedWrite, PeerCallError, RaftEnvelope, RaftRequest, RaftResponse,
+    RemoteError,
 };
 use crate::consensus::snapshot_progress::Chunk;
 use crate::error::{ProposeError, ServeError};
@@ -11,8 +12,9 @@ use crate::membership::group::RaftGroupId;
 use crate::store::Store;
 use crate::types::{EncodedCommand, Fatal, NodeId, TypeConfig};
 use futures_util::future::BoxFuture;
-use openraft::error::{CheckIsLeaderError, RaftError};
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse};
+use openraft::ReadPolicy;
+use openraft::errors::{LinearizableReadError, RaftError};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use serde_json::value::RawValue;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -103,9 +105,10 @@ impl Store {
                 node_state.record_leader_contact();
                 self.append(&engine, request, size).await
             }
-            RaftRequest::Vote(request) => {
+            RaftRequest::Vote(mut request) => {
                 self.wait_until_introduced().await;
-                let response = raft.vote(request).await;
+                engine.elections.waive_expired_lease(&mut request);
+                let response = raft.vote(request).await.map_err(|_| RemoteError::stopped());
                 if response.as_ref().is_ok_and(|response| response.vote_granted) {
                     node_state.candidacy().record_grant(Instant::now());
                 }
@@ -126,7 +129,7 @@ impl Store {
                 let (offset, len) = (request.offset, request.data.len());
                 let chunk = Chunk { offset, len, is_last: request.done, total: snapshot_bytes };
                 node_state.snapshot_transfer().received(chunk);
-                RaftResponse::Snapshot(raft.install_snapshot(request).await)
+                RaftResponse::Snapshot(engine.snapshots.receive(raft, &self.0.context.db, request).await)
             }
             RaftRequest::Write(command) => {
                 // A command unknown to this release would be quarantined here, and perhaps only here.
@@ -158,8 +161,7 @@ impl Store {
             }
             RaftRequest::TimeoutNow => {
                 if node_state.is_participating() {
-                    // This fails only if Raft has stopped.
-                    let _ = raft.trigger().elect().await;
+                    engine.elections.handle_timeout_now().await;
                 }
                 RaftResponse::TimeoutNow
             }
@@ -170,22 +172,27 @@ impl Store {
     async fn append(
         &self,
         engine: &RaftEngine,
-        request: AppendEntriesRequest<TypeConfig>,
+        mut request: AppendEntriesRequest<TypeConfig>,
         size: usize,
     ) -> RaftResponse {
-        let node_state = &self.0.context.node_state;
-        if request.entries.is_empty() || node_state.accept_data_if(node_state.has_space_for(size)) {
-            return RaftResponse::Append(engine.raft.append_entries(request).await);
+        let (node_state, log) = (&self.0.context.node_state, &engine.elections.log);
+        // Raft would acknowledge heartbeats while the disk hangs, and count towards the leader's quorum.
+        if log.is_stalled() && log.wait_until_idle().await.is_err() {
+            return RaftResponse::Append(Err(RemoteError::stopped()));
         }
-        let prev_log_id = request.prev_log_id;
-        let response =
-            engine.raft.append_entries(AppendEntriesRequest { entries: Vec::new(), ..request }).await;
-        // openraft retries the remaining entries at once.
-        tokio::time::sleep(DISK_FULL_DELAY).await;
-        RaftResponse::Append(response.map(|response| match response {
-            AppendEntriesResponse::Success => AppendEntriesResponse::PartialSuccess(prev_log_id),
-            other => other,
-        }))
+        let fits = request.entries.is_empty() || node_state.accept_data_if(node_state.has_space_for(size));
+        if !fits {
+            request.entries.clear();
+            // A leader of an older release sends them again at once.
+            tokio::time::sleep(DISK_FULL_DELAY).await;
+        }
+        RaftResponse::Append(match engine.raft.append_entries(request).await {
+            Ok(Ok(_)) if fits => Ok(AppendResponse::Success),
+            Ok(Ok(stored)) => Ok(AppendResponse::PartialSuccess(stored)),
+            Ok(Err(AppendError::Conflict { .. })) => Ok(AppendResponse::Conflict),
+            Ok(Err(AppendError::HigherVote(vote))) => Ok(AppendResponse::HigherVote(vote)),
+            Err(_) => Err(RemoteError::stopped()),
+        })
     }
 
     /// Waits until peers have had the chance to reject this member, before it votes or acknowledges entries.
@@ -294,9 +301,9 @@ impl Store {
         let read = async {
             loop {
                 let engine = self.0.engine.load_full();
-                match engine.raft.get_read_log_id().await {
+                match engine.raft.get_read_log_id(ReadPolicy::ReadIndex).await {
                     // A member that was waiting for its disk will respond to the retry.
-                    Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_))) => {
+                    Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
                         tokio::time::sleep(POLL_INTERVAL).await;
                     }
                     response => return response,
@@ -304,7 +311,7 @@ impl Store {
             }
         };
         match tokio::time::timeout(READ_INDEX_TIMEOUT, read).await {
-            Ok(Ok((index, _))) => Ok(index.map(|id| id.index)),
+            Ok(Ok((index, _))) => Ok(Some(index.index())),
             Ok(Err(RaftError::APIError(_))) | Err(_) => Err(ProposeError::NoLeader),
             Ok(Err(RaftError::Fatal(Fatal::Stopped))) => Err(ProposeError::ShuttingDown),
             Ok(Err(RaftError::Fatal(error))) => Err(ProposeError::Storage { reason: error.to_string() }),

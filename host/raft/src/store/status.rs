@@ -1,6 +1,6 @@
 //! Raft status and replication progress.
 
-use crate::consensus::member_state::has_lost_quorum;
+use crate::consensus::member_state::{has_lost_quorum, since_quorum_ack};
 use crate::schema::records::Member;
 use crate::schema::tables::LOG;
 use crate::state::quarantine::{self, QuarantineError, QuarantinedCommand};
@@ -57,14 +57,14 @@ pub struct MeasureError {
 
 /// Time without a message from the leader after which a follower stops reporting it.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// Timeout for reading the commit index. Raft responds only between writes.
+/// Timeout for reading the commit index. Raft does not respond while it waits for the disk.
 const COMMIT_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Store {
     /// Returns the replication progress within one second.
     pub fn progress(&self) -> BoxFuture<'_, ReplicationStatus> {
         Box::pin(async move {
-            let committed = |state: &State| state.committed.map(|id| id.index);
+            let committed = |state: &State| state.local_committed().map(|id| id.index);
             let engine = self.0.engine.load_full();
             let committed =
                 tokio::time::timeout(COMMIT_QUERY_TIMEOUT, engine.raft.with_raft_state(committed)).await;
@@ -95,7 +95,8 @@ fn progress(metrics: &Metrics) -> ReplicationStatus {
     let others = metrics.replication.iter().flatten().filter(|(id, _)| **id != metrics.id);
     ReplicationStatus {
         committed: None,
-        since_quorum_ack_ms: metrics.millis_since_quorum_ack,
+        since_quorum_ack_ms: since_quorum_ack(metrics)
+            .map(|since| u64::try_from(since.as_millis()).unwrap_or(u64::MAX)),
         lag: others.map(|(id, matched)| (*id, lag_of(matched))).collect(),
     }
 }
@@ -241,18 +242,15 @@ fn members(metrics: &Metrics) -> Vec<Member> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use openraft::CommittedLeaderId;
+    use crate::types::LeaderId;
 
     #[test]
     fn lag_counts_missing_entries() {
-        let at = |index| Some(LogId::new(CommittedLeaderId::new(3, 1), index));
+        let at = |index| Some(LogId::new(LeaderId { term: 3, node_id: 1 }, index));
         let mut metrics = Metrics::new_initial(1);
         assert_eq!(progress(&metrics), ReplicationStatus::default());
         metrics.last_log_index = Some(9);
-        metrics.millis_since_quorum_ack = Some(40);
         metrics.replication = Some(BTreeMap::from([(1, at(9)), (2, at(7)), (3, None)]));
-        let ReplicationStatus { since_quorum_ack_ms, lag, .. } = progress(&metrics);
-        assert_eq!(since_quorum_ack_ms, Some(40));
-        assert_eq!(lag, BTreeMap::from([(2, 2), (3, 10)]));
+        assert_eq!(progress(&metrics).lag, BTreeMap::from([(2, 2), (3, 10)]));
     }
 }

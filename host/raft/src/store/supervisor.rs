@@ -7,7 +7,7 @@
 use crate::consensus::engine::RaftEngine;
 use crate::consensus::member_state::NodeState;
 use crate::error::{OpenError, StoreFailure};
-use crate::state::recovery::{apply_until, step_down};
+use crate::state::recovery::apply_until;
 use crate::storage::db::blocking;
 use crate::store::{Store, StoreInner};
 use openraft::ServerState;
@@ -106,10 +106,9 @@ async fn reopen(inner: &Arc<StoreInner>) -> Result<(), String> {
 
 async fn try_open(inner: &Arc<StoreInner>) -> Result<(), OpenError> {
     let context = &inner.context;
-    let (db, node, published) = (context.db.clone(), context.identity.node(), context.publisher.last());
+    let (db, published) = (context.db.clone(), context.publisher.last());
     let reopened = tokio::task::spawn_blocking(move || {
         db.reopen()?;
-        step_down(&db, node)?;
         // Published entries are committed, but the failure may have dropped them from the rows.
         Ok::<_, OpenError>(apply_until(&db, published)?)
     });

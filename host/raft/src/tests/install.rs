@@ -12,14 +12,13 @@ use crate::state::recovery::{applied_index, close_gap};
 use crate::storage::db::{Db, DbError, put_meta};
 use crate::storage::log_store::{LogStore, log_state};
 use crate::storage::snapshot;
-use crate::types::{SnapshotMeta, Vote};
+use crate::types::{SnapshotFile, SnapshotMeta, Vote};
 use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use redb::Durability;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::PathBuf;
 use std::sync::Arc;
 use tempfile::TempDir;
-use tokio::io::AsyncWriteExt;
 
 /// A new member, and a leader's snapshot with three configurations.
 struct SnapshotReceiver {
@@ -27,6 +26,7 @@ struct SnapshotReceiver {
     path: PathBuf,
     db: Arc<Db>,
     meta: SnapshotMeta,
+    id: String,
     snapshot: Vec<u8>,
 }
 
@@ -46,17 +46,16 @@ impl SnapshotReceiver {
         let path = directory.path().join("muster.redb");
         let db = Arc::new(Db::open(&path, None).unwrap().0);
         db.write(Durability::Immediate, |txn| put_meta(txn, meta::VOTE, &vote)).unwrap();
-        Self { directory, path, db, meta: (&record).into(), snapshot }
+        Self { directory, path, db, meta: (&record).into(), id: record.id, snapshot }
     }
 
     async fn install(&self) -> bool {
         let node_state = Arc::new(NodeState::new(&self.path, true));
         let (mut state_machine, _) =
             StateMachine::new(self.db.clone(), ChangePublisher::new(unread_feed(), None), node_state);
-        let mut file = state_machine.begin_receiving_snapshot().await.unwrap();
-        file.write_all(&self.snapshot).await.unwrap();
-        file.flush().await.unwrap();
-        state_machine.install_snapshot(&self.meta, file).await.is_ok()
+        let mut file = self.db.snapshot_files().receive().unwrap();
+        file.write_all(&self.snapshot).unwrap();
+        state_machine.install_snapshot(&self.meta, SnapshotFile { id: self.id.clone(), file }).await.is_ok()
     }
 
     /// Returns the last purged and the last applied index that a start would find.
@@ -115,7 +114,7 @@ async fn snapshot_layout_is_compatible_with_older_releases() {
     let row = [framed(&key), framed(&value)].concat();
     assert!(receiver.snapshot.starts_with(b"MUSTROW1"));
     assert!(receiver.snapshot.windows(row.len()).any(|bytes| bytes == row));
-    receiver.meta.snapshot_id = "1-4-1".into();
+    receiver.id = "1-4-1".into();
     assert!(receiver.install().await);
     assert_eq!(receiver.db.row(&key).unwrap(), Some(value));
 }

@@ -30,9 +30,9 @@ async fn wait_for_voters(store: &Store, voters: &[u64]) {
     wait.metrics(is_applied, "the expected voters").await.unwrap();
 }
 
-/// Submits only the first step of a removal, like a leader that dies or a request that is cancelled.
-fn abandon_removal(leader: &Store, id: u64) {
-    let change = ChangeMembers::RemoveVoters(BTreeSet::from([id]));
+/// Submits only the first step of removing two voters, like a leader that dies or a request that is cancelled.
+fn abandon_removal(leader: &Store, ids: [u64; 2]) {
+    let change = ChangeMembers::RemoveVoters(BTreeSet::from(ids));
     assert!(leader.0.engine.load().raft.change_membership(change, false).now_or_never().is_none());
 }
 
@@ -65,21 +65,22 @@ async fn concurrent_removals_see_each_other() {
 #[tokio::test]
 async fn leader_completes_an_interrupted_change() {
     let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
-    let [first, second] = start_group(&network, directory.path()).await;
-    abandon_removal(&first.store, 2);
+    let [first, second, third] = start_group(&network, directory.path()).await;
+    abandon_removal(&first.store, [2, 3]);
     wait_for_voters(&first.store, &[1]).await;
     second.stop(&network).await;
+    third.stop(&network).await;
     write(&first.store, &mut MemoryRows::default(), "alone").await;
 }
 
 #[tokio::test]
 async fn change_waits_for_an_interrupted_one() {
     let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
-    let [first, _second, _third] = start_group(&network, directory.path()).await;
-    abandon_removal(&first.store, 3);
-    assert_eq!(first.store.remove_member(2, false).await, Ok(1));
-    wait_for_voters(&first.store, &[1]).await;
-    assert_eq!(first.store.status().members.len(), 1);
+    let [first, _second, _third, _fourth, _fifth] = start_group(&network, directory.path()).await;
+    abandon_removal(&first.store, [4, 5]);
+    assert_eq!(first.store.remove_member(3, false).await, Ok(2));
+    wait_for_voters(&first.store, &[1, 2]).await;
+    assert_eq!(first.store.status().members.len(), 2);
 }
 
 #[tokio::test]
@@ -103,13 +104,14 @@ async fn waiting_changes_do_not_undo_a_removal() {
 #[tokio::test]
 async fn change_is_refused_behind_one_without_a_quorum() {
     let (network, directory) = (MemoryNetwork::default(), tempfile::tempdir().unwrap());
-    let [first, second, _third] = start_group(&network, directory.path()).await;
+    let [first, second, third] = start_group(&network, directory.path()).await;
     second.stop(&network).await;
-    abandon_removal(&first.store, 3);
+    third.stop(&network).await;
+    abandon_removal(&first.store, [2, 3]);
     assert_eq!(first.store.remove_member(2, false).await, Err(MembershipError::InProgress));
     assert_eq!(first.store.status().members.iter().filter(|member| member.voter).count(), 3);
     let _second = Member::start(&network, directory.path(), 2).await;
-    wait_for_voters(&first.store, &[1, 2]).await;
+    wait_for_voters(&first.store, &[1]).await;
 }
 
 #[tokio::test]

@@ -20,15 +20,18 @@ use crate::state::change_feed::{ChangeFeed, ChangePublisher};
 use crate::state::recovery::recover;
 use crate::storage::db::{Db, get_meta};
 use crate::storage::log_store::LogStore;
-use crate::types::{StorageError, TypeConfig};
+use crate::types::{Entry, LeaderId, LogId, TypeConfig};
 use crate::{ProposeError, RaftOptions, RaftRole, Store};
+use futures_util::FutureExt;
 use muster_core::persist::{Command, HealthTransition, RowKey};
 use muster_core::{Instance, ServiceKey};
-use openraft::testing::{StoreBuilder, Suite};
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::testing::log::{StoreBuilder, Suite};
+use openraft::{EntryPayload, RaftLogReader, StorageError};
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 /// Returns a feed without a reader.
 fn unread_feed() -> ChangeFeed {
@@ -38,7 +41,7 @@ fn unread_feed() -> ChangeFeed {
 struct TempStoreBuilder;
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for TempStoreBuilder {
-    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError> {
+    async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<TypeConfig>> {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let db = Db::open(&directory.path().join("muster.redb"), Some(1)).expect("a new file opens");
         let db = Arc::new(db.0);
@@ -50,9 +53,32 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for TempStoreBuil
     }
 }
 
-#[test]
-fn openraft_storage_suite_passes() {
-    Suite::test_all(TempStoreBuilder).unwrap();
+#[tokio::test]
+async fn openraft_storage_suite_passes() {
+    Box::pin(Suite::test_all(TempStoreBuilder)).await.unwrap();
+}
+
+#[tokio::test]
+async fn entry_is_replicated_while_it_is_synced_and_applied_only_afterwards() {
+    let directory = tempfile::tempdir().unwrap();
+    let db = Arc::new(Db::open(&directory.path().join("muster.redb"), Some(1)).unwrap().0);
+    let mut log = LogStore::new(db.clone());
+    let ((has_begun, begun), (resume, resumed)) = (oneshot::channel(), oneshot::channel());
+    let stalled = tokio::task::spawn_blocking(move || {
+        db.write(redb::Durability::None, |_| {
+            has_begun.send(()).unwrap();
+            Ok(resumed.blocking_recv())
+        })
+    });
+    begun.await.unwrap();
+    let entry =
+        Entry { log_id: LogId::new(LeaderId { term: 1, node_id: 1 }, 0), payload: EntryPayload::Blank };
+    log.append([entry], IOFlushed::noop()).await.unwrap();
+    assert_eq!(log.limited_get_log_entries(0, 1).await.unwrap().len(), 1);
+    assert!(log.try_get_log_entries(0..1).now_or_never().is_none());
+    resume.send(()).unwrap();
+    assert_eq!(log.try_get_log_entries(0..1).await.unwrap().len(), 1);
+    stalled.await.unwrap().unwrap().unwrap();
 }
 
 #[tokio::test]
