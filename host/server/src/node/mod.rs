@@ -142,9 +142,9 @@ impl Node {
     pub async fn start(settings: &Settings, console: crate::ConsoleFiles) -> Result<Self, StartError> {
         let settings = &file_limit::FileLimit::current().fit(settings);
         let stages = ShutdownStages::new();
-        let (opened, rows) = OpenedNode::open(settings).await?;
+        let (opened, rows) = Box::pin(OpenedNode::open(settings)).await?;
         let store = opened.store.clone();
-        let started = opened.serve(settings, stages.clone(), rows, console).await;
+        let started = Box::pin(opened.serve(settings, stages.clone(), rows, console)).await;
         if started.is_err() {
             store.begin_disconnect();
             stages.abort().await;
