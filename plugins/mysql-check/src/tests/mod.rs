@@ -352,7 +352,7 @@ fn caching_sha2_full_auth_without_tls_requires_key_retrieval() {
 
 #[test]
 fn caching_sha2_full_auth_without_tls_encrypts_the_password() {
-    let pem = include_bytes!("../tests/server.pub");
+    let pem = include_bytes!("../../tests/server.pub");
     let net = FakeNet::new().accepts(
         full_auth_without_tls()
             .answer(|request| {
