@@ -1,5 +1,5 @@
 //! Resource usage of the machine and of this process, from `/proc`. In a container with limits, cgroup values
-//! replace the machine's. Unavailable load values are zero.
+//! replace the machine's. Without `/proc`, as on macOS, the values are not known.
 
 use muster_core::Millis;
 use parking_lot::Mutex;
@@ -7,15 +7,15 @@ use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Load values that Nacos reports in its metrics.
+/// Load values that Nacos reports in its metrics. Unavailable values are `None`.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SystemLoad {
     /// Utilization of the available CPUs, 0 to 1, since the previous sample.
-    pub cpu: f64,
+    pub cpu: Option<f64>,
     /// One-minute load average of the machine.
-    pub load: f64,
+    pub load: Option<f64>,
     /// Utilization of the available memory, 0 to 1.
-    pub memory: f64,
+    pub memory: Option<f64>,
 }
 
 /// Minimum interval between samples of the CPU time. Earlier calls return the previous value.
@@ -44,14 +44,13 @@ impl LoadSampler {
         let cgroup = Cgroup::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
         let load = load_average(&text("/proc/loadavg"));
         let cpu = match cgroup.cpu_time() {
-            Some(time) if available < total_cpus => self.cpu_utilization(now, time, available),
-            _ => {
-                let micros = busy_ticks(&stat)
-                    .saturating_mul(1_000_000 / rustix::param::clock_ticks_per_second().max(1));
+            Some(time) if available < total_cpus => Some(self.cpu_utilization(now, time, available)),
+            _ => busy_ticks(&stat).map(|ticks| {
+                let micros = ticks.saturating_mul(1_000_000 / rustix::param::clock_ticks_per_second().max(1));
                 self.cpu_utilization(now, micros, total_cpus)
-            }
+            }),
         };
-        SystemLoad { cpu, load, memory: cgroup.memory().unwrap_or_else(|| memory(&text("/proc/meminfo"))) }
+        SystemLoad { cpu, load, memory: cgroup.memory().or_else(|| memory(&text("/proc/meminfo"))) }
     }
 
     fn cpu_utilization(&self, now: Millis, time: u64, processors: usize) -> f64 {
@@ -129,22 +128,21 @@ fn processors(stat: &str) -> usize {
 }
 
 /// Sums the machine's CPU time in proc_stat(5), except for idle time and I/O wait.
-fn busy_ticks(stat: &str) -> u64 {
-    let line = stat.lines().find_map(|line| line.strip_prefix("cpu ")).unwrap_or_default();
+fn busy_ticks(stat: &str) -> Option<u64> {
+    let line = stat.lines().find_map(|line| line.strip_prefix("cpu "))?;
     // The guest times after the eighth column are included in the user times.
     let columns = line.split_whitespace().take(8).enumerate();
-    columns.filter(|(at, _)| !matches!(at, 3 | 4)).filter_map(|(_, ticks)| ticks.parse::<u64>().ok()).sum()
+    let busy = columns.filter(|(at, _)| !matches!(at, 3 | 4));
+    Some(busy.filter_map(|(_, ticks)| ticks.parse::<u64>().ok()).sum())
 }
 
-fn load_average(text: &str) -> f64 {
-    text.split_whitespace().next().and_then(|number| number.parse().ok()).unwrap_or(0.0)
+fn load_average(text: &str) -> Option<f64> {
+    text.split_whitespace().next()?.parse().ok()
 }
 
-fn memory(text: &str) -> f64 {
-    match (field(text, "MemTotal"), field(text, "MemAvailable")) {
-        (Some(total), Some(available)) if total > 0 => 1.0 - to_f64(available) / to_f64(total),
-        _ => 0.0,
-    }
+fn memory(text: &str) -> Option<f64> {
+    let (total, available) = (field(text, "MemTotal")?, field(text, "MemAvailable")?);
+    (total > 0).then(|| 1.0 - to_f64(available) / to_f64(total))
 }
 
 /// Resource usage of this process. Unavailable values are `None`.
@@ -211,6 +209,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg(target_os = "linux")]
     fn this_process_has_memory_and_open_files() {
         let process = process();
         assert!(process.resident > Some(1 << 20) && process.open_files > Some(0), "{process:?}");
@@ -218,11 +217,11 @@ mod tests {
 
     #[test]
     fn parses_loadavg_meminfo_and_stat() {
-        assert_eq!(load_average("0.52 0.58 0.59 1/467 12345\n"), 0.52);
-        assert_eq!(memory("MemTotal:   1000 kB\nMemFree: 1 kB\nMemAvailable:    250 kB\n"), 0.75);
-        assert_eq!((load_average(""), memory("")), (0.0, 0.0));
+        assert_eq!(load_average("0.52 0.58 0.59 1/467 12345\n"), Some(0.52));
+        assert_eq!(memory("MemTotal:   1000 kB\nMemFree: 1 kB\nMemAvailable:    250 kB\n"), Some(0.75));
+        assert_eq!((load_average(""), memory(""), busy_ticks("")), (None, None, None));
         assert_eq!(processors("cpu  9 9\ncpu0 4 4\ncpu1 5 5\nintr 1\n"), 2);
-        assert_eq!(busy_ticks("cpu  1 2 4 900 800 8 16 32 700 600\ncpu0 1 1\n"), 63);
+        assert_eq!(busy_ticks("cpu  1 2 4 900 800 8 16 32 700 600\ncpu0 1 1\n"), Some(63));
     }
 
     fn read_cgroup(membership: &str, files: &[(&str, &str)]) -> (Option<u64>, Option<f64>) {

@@ -15,6 +15,9 @@ use std::time::Duration;
 
 /// Interval between releases of unused memory.
 const MEMORY_RELEASE_INTERVAL: Duration = Duration::from_secs(1);
+/// The limit of open files to ask for if there is no hard limit. macOS has none, but may refuse an unlimited soft
+/// one. Source: its setrlimit(2).
+const MACOS_OPEN_MAX: u64 = 10_240;
 
 pub(super) fn run(config: Option<&Path>, release_memory: fn()) -> Result<u8, Failure> {
     let settings = Settings::discover(config).map_err(Failure::usage)?;
@@ -38,8 +41,9 @@ pub(super) fn run(config: Option<&Path>, release_memory: fn()) -> Result<u8, Fai
 /// Raises the soft limit on open files to the hard limit. Every connection needs a descriptor, and the usual
 /// 1,024 is too few.
 fn raise_open_file_limit() {
-    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
-    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+    let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
+    let raised = maximum.or(current.map(|soft| soft.max(MACOS_OPEN_MAX)));
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: raised, maximum }) {
         tracing::warn!(%error, "failed to raise the open file limit");
     }
 }

@@ -51,8 +51,8 @@ pub(crate) struct LoaderApi {
 struct MemberLoad {
     sdk_connections: u32,
     connections: u32,
-    load: f64,
-    cpu: f64,
+    load: Option<f64>,
+    cpu: Option<f64>,
     /// Whether clients may be sent to it.
     ready: bool,
 }
@@ -240,11 +240,12 @@ async fn cluster(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
 }
 
 fn detail(PeerResponse { member, value, .. }: &PeerResponse<MemberLoad>) -> MemberConnections {
+    let text = |figure: Option<f64>| figure.map_or_else(|| "unknown".to_owned(), |known| known.to_string());
     MemberConnections {
         address: member.clone(),
         sdk_con_count: value.sdk_connections,
         con_count: value.connections,
-        load: value.load.to_string(),
-        cpu: value.cpu.to_string(),
+        load: text(value.load),
+        cpu: text(value.cpu),
     }
 }

@@ -50,7 +50,7 @@ impl<T: Send + Sync + 'static> LazyCode<T> {
     }
 }
 
-/// Runs slow work on a dedicated thread, so that its priority affects nothing else.
+/// Runs slow work on a dedicated thread, so that it blocks no runtime.
 ///
 /// # Errors
 /// Also returns [`LoadError::Stopped`] if the thread cannot be spawned or panics.

@@ -21,6 +21,7 @@
 
 use crate::clock_random::wall_time;
 use muster_base::atomic_file::{self, AtomicFile, Fsync, PRIVATE};
+use rustix::process::geteuid;
 use sha2::{Digest as _, Sha256};
 use std::{
     collections::HashSet,
@@ -205,8 +206,7 @@ fn file_name(engine: &Engine, digest: &str) -> String {
 /// Rejects a path that another user could have written.
 fn check_private(path: &Path, is_expected_type: bool) -> Result<(), CodeCacheError> {
     let metadata = fs::symlink_metadata(path)?;
-    let our_uid = fs::metadata("/proc/self")?.uid();
-    if is_expected_type && metadata.uid() == our_uid && metadata.mode() & 0o077 == 0 {
+    if is_expected_type && metadata.uid() == geteuid().as_raw() && metadata.mode() & 0o077 == 0 {
         Ok(())
     } else {
         Err(CodeCacheError::NotPrivate(path.to_owned()))

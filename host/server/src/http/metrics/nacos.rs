@@ -73,8 +73,8 @@ pub(super) fn write(scrape: &mut Scrape, sources: &Sources<'_>, daily: &mut Dail
     write_http(&mut scrape.metric(&all::NACOS_HTTP), &sources.http);
     write_grpc(&mut scrape.metric(&all::NACOS_GRPC), &grpc);
     write_executor(&mut scrape.metric(&all::NACOS_EXECUTOR));
-    scrape.add_single(&all::SYSTEM_CPU, sources.load.cpu);
-    scrape.add_single(&all::SYSTEM_LOAD, sources.load.load);
+    scrape.add_if_known(&all::SYSTEM_CPU, sources.load.cpu);
+    scrape.add_if_known(&all::SYSTEM_LOAD, sources.load.load);
 }
 
 /// The requests of the configuration APIs, over both protocols.
