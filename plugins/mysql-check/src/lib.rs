@@ -1,7 +1,7 @@
 //! `MYSQL`: an instance is healthy if the server accepts writes, or if a statement succeeds on it.
 //!
 //! A minimal client for MySQL 5.7, MySQL 8 and MariaDB that logs in and runs a query.
-//! `host/docs/operations/mysql-check.md` lists the verdicts.
+//! `host/docs/reference/check-codes.md` lists the verdicts.
 //!
 //! No server input may make the plugin trap: repeated faults quarantine the plugin, which stops the checks of
 //! all other servers. `mysql_common` computes password hashes and serializes packets. Its parsers panic on

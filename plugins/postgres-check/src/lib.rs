@@ -1,6 +1,6 @@
 //! `POSTGRES`: an instance is healthy if the server answers a query, has the required role and does not lag.
 //!
-//! `host/docs/operations/database-checks.md` lists the verdicts.
+//! `host/docs/reference/check-codes.md` lists the verdicts.
 
 mod error;
 mod session;

@@ -1,6 +1,6 @@
 //! `REDIS`: an instance is healthy if the server has its data, serves commands and has the required role.
 //!
-//! `host/docs/operations/database-checks.md` lists the verdicts.
+//! `host/docs/reference/check-codes.md` lists the verdicts.
 
 mod client;
 mod error;
