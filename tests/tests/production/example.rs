@@ -96,7 +96,7 @@ fn nginx_recipe_of_the_manual_is_the_examples_file() {
     };
     let file =
         read(&example_dir().join("nginx.conf")).replace("127.0.2.10:", "").replace("127.0.2.1", "10.0.0.");
-    assert_eq!(directives(&recipe("operations/clustering.md", "nginx", "upstream")), directives(&file));
+    assert_eq!(directives(&recipe("operations/load-balancer.md", "nginx", "upstream")), directives(&file));
 }
 
 /// Returns whether `whole` has everything in `part`. Values of the keys in `own` may differ.
