@@ -180,6 +180,11 @@ impl MockNacos {
         lock(self.state.as_ref().expect("running"))
     }
 
+    /// Returns its port.
+    pub fn port(&self) -> u16 {
+        self.address.port()
+    }
+
     /// Returns `http://IP:PORT`.
     pub fn url(&self) -> String {
         format!("http://{}", self.address)

@@ -1,75 +1,143 @@
-//! Runs the commands of the manual in `host/docs`, and validates its settings examples. [`pages`] describes the markup.
+//! Runs the commands of the manual, and validates its settings examples. `tests/README.md` describes the markup.
 
 mod pages;
 
 use muster_tests::node::binary;
 use muster_tests::process::run;
 use muster_tests::tls::TlsFiles;
-use pages::{blocks, root, run_page};
-use std::path::PathBuf;
+use pages::{Session, all_pages, blocks, pages_in, root, run_page, sessions};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use toml::{Table, Value};
 
-/// Declares a test for each page that has commands.
+const BUILDS_AND_TESTS: &str = "builds Muster, and runs these tests";
+const CHANGES_THE_SYSTEM: &str =
+    "installs on this machine; `tests/deploy` builds and tests the same packages";
+const NEEDS_DOCKER: &str = "needs a container engine; `tests/deploy` runs the image under bubblewrap";
+const NEEDS_KUBERNETES: &str = "needs a kubelet; `tests/deploy` runs the chart's pods under bubblewrap";
+
+/// The command blocks that no test runs as they are written: the page, how they begin, and the reason.
+const NOT_RUN: &[(&str, &str, &str)] = &[
+    ("README.md", "examples/standalone/run", BUILDS_AND_TESTS),
+    ("README.zh-CN.md", "examples/standalone/run", BUILDS_AND_TESTS),
+    ("install.md", "rustup toolchain install", CHANGES_THE_SYSTEM),
+    ("install.md", "sudo ", CHANGES_THE_SYSTEM),
+    ("containers.md", "examples/deploy/build image", NEEDS_DOCKER),
+    ("containers.md", "cd examples/deploy", NEEDS_DOCKER),
+    ("containers.md", "skopeo copy", NEEDS_KUBERNETES),
+    ("containers.md", "helm ", NEEDS_KUBERNETES),
+    ("containers.md", "kubectl ", NEEDS_KUBERNETES),
+    ("helm-chart.md", "kubectl ", NEEDS_KUBERNETES),
+    ("helm-chart.md", "offline ", NEEDS_KUBERNETES),
+    ("performance.md", "cargo install", "takes more than an hour; the suite `bench` runs the short form"),
+];
+
+/// The languages of blocks that hold no commands. Any other block does.
+const OTHER_LANGUAGES: [&str; 15] = [
+    "go",
+    "haproxy",
+    "ini",
+    "java",
+    "javascript",
+    "json",
+    "nginx",
+    "properties",
+    "python",
+    "rhai",
+    "rust",
+    "text",
+    "toml",
+    "unbound",
+    "yaml",
+];
+
+/// Declares a test for each page that has commands. Texts that the output must have follow `prints`.
 macro_rules! task_pages {
-    ($($test:ident: $page:literal,)*) => {
+    ($($test:ident: $page:literal $(prints $texts:expr)?,)*) => {
         const TASK_PAGES: &[&str] = &[$($page),*];
         $(
             #[test]
             fn $test() {
-                run_page(concat!("host/docs/", $page));
+                let texts: &[&[&str]] = &[$(&$texts)?];
+                let output = run_page($page);
+                for text in texts.concat() {
+                    assert!(output.contains(text), "no {text:?} in {output}");
+                }
             }
         )*
     };
 }
 
 task_pages! {
-    admin_api: "reference/admin-api.md",
-    backup_and_recovery: "operations/backup-and-recovery.md",
-    clustering: "operations/clustering.md",
-    configurations: "applications/configurations.md",
-    configurations_from_git: "applications/configurations-from-git.md",
-    connecting: "applications/connecting.md",
-    health_checks: "operations/health-checks.md",
-    install: "operations/install.md",
-    migrating_from_nacos: "operations/migrating-from-nacos.md",
-    monitoring: "operations/monitoring.md",
-    plugins: "operations/plugins.md",
-    push_filters: "operations/push-filters.md",
-    script_checks: "operations/script-checks.md",
-    security: "operations/security.md",
-    service_discovery: "applications/service-discovery.md",
-    services: "operations/services.md",
-    troubleshooting: "operations/troubleshooting.md",
-    upgrades: "operations/upgrades.md",
+    admin_api: "host/docs/reference/admin-api.md",
+    backup_and_recovery: "host/docs/operations/backup-and-recovery.md",
+    clustering: "host/docs/operations/clustering.md",
+    configurations: "host/docs/applications/configurations.md",
+    configurations_from_git: "host/docs/applications/configurations-from-git.md" prints ["-pool: 10\n+pool: 20"],
+    connecting: "host/docs/applications/connecting.md",
+    database_checks: "host/docs/operations/database-checks.md",
+    dns: "host/docs/operations/dns.md" prints ["\n127.0.0.5\n", "1 65535 8080 7f000005.addr.nacos.", "0a9c8214043f0571"],
+    facts: "host/docs/operations/facts.md",
+    health_checks: "host/docs/operations/health-checks.md" prints ["http.status"],
+    import: "host/docs/operations/import.md",
+    install: "host/docs/operations/install.md",
+    member_lookups: "host/docs/operations/member-lookups.md",
+    migrating_from_nacos: "host/docs/operations/migrating-from-nacos.md",
+    monitoring: "host/docs/operations/monitoring.md",
+    multi_tenancy: "host/docs/operations/multi-tenancy.md",
+    other_languages: "sdk/docs/other-languages.md",
+    plugins: "host/docs/operations/plugins.md",
+    push_filters: "host/docs/operations/push-filters.md",
+    script_checks: "host/docs/operations/script-checks.md",
+    script_recipes: "host/docs/operations/script-recipes.md",
+    secrets: "host/docs/applications/secrets.md",
+    security: "host/docs/operations/security.md",
+    service_discovery: "host/docs/applications/service-discovery.md",
+    services: "host/docs/operations/services.md",
+    signing: "sdk/docs/signing.md" prints ["/team/ping:1.0@sha256:"],
+    troubleshooting: "host/docs/operations/troubleshooting.md",
+    upgrades: "host/docs/operations/upgrades.md",
 }
 
-/// Returns the pages in these directories of the manual.
-fn pages_in(directories: &[&str]) -> Vec<PathBuf> {
-    let list = |directory| std::fs::read_dir(root().join("host/docs").join(directory)).expect("a directory");
-    let mut pages: Vec<_> =
-        directories.iter().flat_map(list).map(|entry| entry.expect("an entry").path()).collect();
-    pages.sort();
-    pages
-}
+/// The pages that `readme.rs` runs.
+const READMES: [&str; 2] = ["README.md", "host/docs/README.zh-CN.md"];
 
 #[test]
-fn every_sh_block_is_run() {
-    for page in pages_in(&["applications", "operations"]) {
-        let has_test = TASK_PAGES.iter().any(|name| page.ends_with(name));
-        for block in blocks(&page).iter().filter(|block| block.language == "sh") {
-            assert!(has_test && block.session.is_some(), "no test runs this in {page:?}:\n{}", block.text);
+fn every_command_block_is_run_or_listed() {
+    let mut faults = Vec::new();
+    let mut unused = NOT_RUN.to_vec();
+    for page in all_pages() {
+        let has_test = TASK_PAGES.iter().chain(&READMES).any(|name| *name == page);
+        if !has_test && sessions(&page).iter().any(Session::is_self_contained) {
+            faults.push(format!("{page} is missing in task_pages!"));
+        }
+        for block in blocks(&page) {
+            if block.is_run() || OTHER_LANGUAGES.contains(&block.language.as_str()) {
+                continue;
+            }
+            let lists_it = |&(name, start, _): &(&str, &str, &str)| {
+                Path::new(&page).ends_with(name) && block.text.starts_with(start)
+            };
+            if !NOT_RUN.iter().any(lists_it) {
+                faults.push(format!("{page}: neither run nor in NOT_RUN:\n{}", block.text));
+            }
+            unused.retain(|row| !lists_it(row));
         }
     }
+    faults.extend(unused.iter().map(|row| format!("remove from NOT_RUN: {row:?}")));
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+fn task_pages() -> Vec<String> {
+    [pages_in("host/docs/applications"), pages_in("host/docs/operations")].concat()
 }
 
 #[test]
 fn readme_links_every_page() {
     let readme = std::fs::read_to_string(root().join("README.md")).expect("the README");
-    for page in pages_in(&["applications", "operations", "reference"]) {
-        let link = page.strip_prefix(root()).expect("a page of the repository").display().to_string();
-        assert!(readme.contains(&format!("({link})")), "README.md does not link {link}");
+    for page in [task_pages(), pages_in("host/docs/reference")].concat() {
+        assert!(readme.contains(&format!("({page})")), "README.md does not link {page}");
     }
 }
 
@@ -91,7 +159,7 @@ fn merge(settings: &mut Table, example: Table) {
 #[test]
 fn settings_examples_are_valid() {
     let mut settings = Table::new();
-    for page in pages_in(&["applications", "operations"]) {
+    for page in task_pages() {
         for block in blocks(&page).iter().filter(|block| block.language == "toml") {
             merge(&mut settings, block.text.parse().expect("an example is valid TOML"));
         }

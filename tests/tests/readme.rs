@@ -1,12 +1,20 @@
-//! Runs the commands of the READMEs against new nodes. [`pages`] describes the markup.
+//! Runs the commands of the READMEs against new nodes. `tests/README.md` describes the markup.
 
 mod pages;
 
-use pages::run_page;
+use pages::{run_page, sessions};
 
+/// Needs only the binary, so it also tests packaged ones.
 #[test]
 fn readme_tour_works() {
-    run_page("README.md");
+    sessions("README.md")[0].run();
+}
+
+#[test]
+fn readme_plugin_works() {
+    for session in &sessions("README.md")[1..] {
+        session.run();
+    }
 }
 
 #[test]

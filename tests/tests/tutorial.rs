@@ -1,42 +1,20 @@
 //! Runs `sdk/docs/tutorial.md` in an empty directory with only `muster`, cargo and the wasm target: the crate
 //! registry is unreachable and its cache is empty.
 
+mod pages;
+
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, build_dir};
-use std::path::{Path, PathBuf};
+use pages::{all_pages, blocks, sessions, toolchain};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 
-const MARK: &str = "<!-- test:tutorial -->";
+const PAGE: &str = "sdk/docs/tutorial.md";
 
 /// Five builds on a busy machine.
 const DEADLINE: Duration = Duration::from_secs(540);
-
-fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize().expect("the root of the repository")
-}
-
-/// Returns the marked code blocks of the tutorial.
-fn blocks() -> Vec<String> {
-    let text = std::fs::read_to_string(root().join("sdk/docs/tutorial.md")).expect("the tutorial");
-    let mut blocks = Vec::new();
-    let mut lines = text.lines();
-    while lines.by_ref().any(|line| line.trim() == MARK) {
-        let fence = lines.by_ref().find(|line| !line.trim().is_empty()).unwrap_or_default();
-        assert_eq!(fence, "```sh", "no block after a mark");
-        let block = lines.by_ref().take_while(|line| !line.starts_with("```"));
-        blocks.push(block.flat_map(|line| [line, "\n"]).collect());
-    }
-    blocks
-}
-
-/// Returns the repository's toolchain, which has the target. The default outside the repository may differ.
-fn toolchain() -> String {
-    let text = std::fs::read_to_string(root().join("rust-toolchain.toml")).expect("rust-toolchain.toml");
-    let line = text.lines().find_map(|line| line.trim().strip_prefix("channel")).expect("a channel");
-    line.split('"').nth(1).expect("a quoted channel").to_owned()
-}
 
 /// Returns a command with an empty cargo home and no network.
 pub fn offline_command(program: &str, dir: &Path) -> Command {
@@ -74,7 +52,10 @@ fn tutorial_works_from_an_empty_directory() {
     let dir = TempDir::with_prefix("muster-tutorial-").expect("a temporary directory");
     let (port, node) = (free_port(), free_port());
     let environment = [("PORT", port.to_string()), ("MUSTER_HTTP__BIND", format!("127.0.0.1:{node}"))];
-    let output = bash(dir.path(), &blocks().concat(), &environment);
+    let all = all_pages().into_iter().flat_map(|page| sessions(&page));
+    let commands: String =
+        all.filter(|session| session.setup == "tutorial").map(|session| session.commands).collect();
+    let output = bash(dir.path(), &commands, &environment);
     for line in [
         r"< +PONG\r\n",
         "test result: ok. 3 passed",
@@ -103,8 +84,9 @@ fn tutorial_stops_if_its_port_is_in_use() {
     let dir = TempDir::with_prefix("muster-taken-").expect("a temporary directory");
     let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let port = taken.local_addr().expect("its address").port();
-    let step = blocks().into_iter().find(|block| block.contains("python3 pong.py")).expect("the stand-in");
-    let environment = [("PORT", port.to_string()), ("STEP", step)];
+    let step =
+        blocks(PAGE).into_iter().find(|block| block.text.contains("python3 pong.py")).expect("the stand-in");
+    let environment = [("PORT", port.to_string()), ("STEP", step.text)];
     let output = bash(dir.path(), r#"! bash -euo pipefail -c "$STEP""#, &environment);
     assert!(output.contains(&format!("port {port} is taken?")), "{output}");
 }

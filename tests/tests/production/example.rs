@@ -1,13 +1,12 @@
 //! The example as its reader meets it.
 
-use crate::pages::{blocks, root};
+use crate::pages::{all_pages, blocks, sessions};
 use muster_tests::eventually;
 use muster_tests::node::{START_DEADLINE, STOP_DEADLINE};
 use muster_tests::process::{Process, run};
 use muster_tests::production::{Deployment, MEMBERS, SERVERS, example_dir};
 use muster_tests::wait::ensure;
 use std::path::Path;
-use std::process::Command;
 use toml::{Table, Value};
 
 /// The script that runs all parts. It gets `SIGTERM` on drop, because `SIGKILL` would leave them running.
@@ -38,19 +37,18 @@ fn read(path: &Path) -> String {
 }
 
 #[test]
-fn readme_works_and_data_survives_a_clean_stop() {
+fn readme_and_manual_work_and_data_survives_a_clean_stop() {
     let deployment = Deployment::reserve();
     let mut script = Script::start(&deployment);
     let (status, output) = Process::start(&mut deployment.script(), None).finish(START_DEADLINE);
     assert!(!status.success() && output.contains("is already running"), "{output}");
 
-    let mut tour = blocks(&example_dir().join("README.md"));
-    tour.retain(|block| block.language == "sh" && block.session.is_some());
-    assert!(!tour.is_empty(), "the README has no commands");
-    let commands = deployment.localize(&tour.into_iter().map(|block| block.text).collect::<String>());
-    let mut shell = Command::new("timeout");
-    shell.args(["120", "bash", "-euxo", "pipefail", "-c", &commands]).current_dir(deployment.path(""));
-    run(shell.env("XDG_CONFIG_HOME", deployment.path("")).env_remove("MUSTER_TOKEN"), START_DEADLINE);
+    // The pages share the deployment, as for a reader who goes on from the tour.
+    let pages = [vec!["examples/production/README.md".to_owned()], all_pages()].concat();
+    let on_production =
+        pages.iter().flat_map(|page| sessions(page)).filter(|session| session.setup == "production");
+    let output: String = on_production.map(|session| session.run_on(&deployment)).collect();
+    assert!(output.contains("billing.yaml:2: error: db.pool-size"), "{output}");
 
     let ids = MEMBERS.iter().chain(&SERVERS).map(|part| read(&deployment.path(&format!("{part}.pid"))));
     let processes: Vec<_> = ids.map(|id| Path::new("/proc").join(id.trim())).collect();
@@ -65,7 +63,7 @@ fn readme_works_and_data_survives_a_clean_stop() {
         &deployment.secret("deploy.key"),
         &["config", "get", "orders.yaml", "-n", "prod"],
     );
-    assert!(run(&mut get, START_DEADLINE).contains("pool-size: 50"));
+    assert!(run(&mut get, START_DEADLINE).contains("pool-size: 80"));
 }
 
 #[test]
@@ -80,7 +78,7 @@ fn script_refuses_addresses_beyond_loopback() {
 
 /// Returns the first block in `language` on a page of the manual that contains `text`.
 fn recipe(page: &str, language: &str, text: &str) -> String {
-    let mut blocks = blocks(&root().join("host/docs").join(page)).into_iter();
+    let mut blocks = blocks(&format!("host/docs/{page}")).into_iter();
     blocks.find(|block| block.language == language && block.text.contains(text)).expect("the recipe").text
 }
 

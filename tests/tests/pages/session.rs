@@ -1,0 +1,177 @@
+//! Runs one session of a page: starts its servers, prepares it with `setups.sh`, and runs its commands.
+
+use super::{blocks, root, toolchain};
+use muster_tests::Node;
+use muster_tests::nacos::{self, MockNacos, NACOS_3};
+use muster_tests::node::binary;
+use muster_tests::ports::free_port;
+use muster_tests::postgres::{self, Postgres};
+use muster_tests::process::{Process, build_dir, cache_dir};
+use muster_tests::production::Deployment;
+use muster_tests::tls::TlsFiles;
+use std::any::Any;
+use std::collections::HashMap;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+const SETUPS: &str = include_str!("setups.sh");
+
+/// Time limit of a session. Pages poll without a limit of their own.
+const DEADLINE: Duration = Duration::from_secs(240);
+
+/// The ports that the pages name: of nodes, of the DNS interface, and of other servers.
+const PORTS: [u16; 11] = [8848, 8858, 8868, 8878, 8888, 8600, 2181, 5432, 6379, 15000, 18080];
+
+/// The `sh` blocks that follow a marker.
+pub(crate) struct Session {
+    pub(crate) page: String,
+    /// The steps that prepare it, separated by spaces.
+    pub(crate) setup: String,
+    pub(crate) commands: String,
+}
+
+impl Session {
+    /// Returns `false` for the sessions that the test programs of these names run.
+    pub(crate) fn is_self_contained(&self) -> bool {
+        !["production", "tutorial"].contains(&self.setup.as_str())
+    }
+
+    /// Runs the session in a temporary directory, and returns its output. Panics if a command fails.
+    pub(crate) fn run(&self) -> String {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let mut ports = PortMap::new();
+        let _servers: Vec<_> = self
+            .setup
+            .split(' ')
+            .filter_map(|step| start_server(step, directory.path(), &mut ports))
+            .collect();
+        self.write_examples(directory.path(), &ports);
+        if self.setup == "cluster" {
+            copy_three_nodes(directory.path(), &ports);
+        }
+        self.run_script(directory.path(), &ports.apply(&self.script()))
+    }
+
+    /// Like [`Session::run`], in the directory of a running deployment. No login of another session is kept.
+    pub(crate) fn run_on(&self, deployment: &Deployment) -> String {
+        self.run_script(&deployment.path(""), &deployment.localize(&self.script()))
+    }
+
+    /// Writes the page's first block of each language to `page/LANGUAGE`, for the setup.
+    fn write_examples(&self, directory: &Path, ports: &PortMap) {
+        fs::create_dir(directory.join("page")).expect("created");
+        for block in blocks(&self.page).iter().rev() {
+            fs::write(directory.join("page").join(&block.language), ports.apply(&block.text))
+                .expect("written");
+        }
+    }
+
+    fn script(&self) -> String {
+        let setup: String = self.setup.split(' ').flat_map(|step| ["setup_", step, "\n"]).collect();
+        format!("{SETUPS}\n{setup}set -x\n{}", self.commands)
+    }
+
+    fn run_script(&self, directory: &Path, script: &str) -> String {
+        let logins = tempfile::tempdir().expect("a temporary directory");
+        let mut command = Command::new("timeout");
+        command
+            .arg(DEADLINE.as_secs().to_string())
+            .args(["bash", "-euo", "pipefail", "-c", script])
+            .current_dir(directory)
+            .env("REPOSITORY", root())
+            .env("MUSTER", binary())
+            .env("MUSTER_PLUGINS__CACHE_DIR", cache_dir().join("plugin-cache"))
+            .env("MUSTER_TOOLCHAINS", build_dir().with_file_name("probes").join("toolchains"))
+            .env("RUSTUP_TOOLCHAIN", toolchain())
+            .env("XDG_CONFIG_HOME", logins.path())
+            .env_remove("CARGO_TARGET_DIR")
+            .env_remove("MUSTER_TOKEN");
+        let (status, output) = Process::start(&mut command, None).finish(DEADLINE + Duration::from_secs(30));
+        assert!(status.success(), "{} ({}): {status}\n{output}", self.page, self.setup);
+        output
+    }
+}
+
+/// Starts what a step needs from the tests' library, and writes its credentials into `directory`.
+fn start_server(step: &str, directory: &Path, ports: &mut PortMap) -> Option<Box<dyn Any>> {
+    let write = |name: &str, text: &str| fs::write(directory.join(name), text).expect("written");
+    match step {
+        "node" => {
+            let node = Node::start();
+            ports.set(8848, node.port());
+            Some(Box::new(node))
+        }
+        "nacos" => {
+            let (mock, backend) = (MockNacos::start(NACOS_3), Node::start());
+            backend
+                .post("/nacos/v1/cs/configs?group=DEFAULT_GROUP&dataId=orders.yaml&content=port:+8080")
+                .is(200, "true");
+            backend.post("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.5&port=8080&ephemeral=false").ok();
+            mock.forward_to(backend.http());
+            let user = format!(r#"{{"username":"shop","password":"{}"}}"#, nacos::PASSWORD_HASH);
+            for (kind, item) in [
+                ("user", user.as_str()),
+                ("role", r#"{"role":"applications","username":"shop"}"#),
+                ("permission", r#"{"role":"applications","resource":":*:*","action":"rw"}"#),
+            ] {
+                let page = format!(r#"{{"code":0,"data":{{"totalCount":1,"pageItems":[{item}]}}}}"#);
+                mock.respond(&format!("/v3/auth/{kind}/list"), 200, &page);
+            }
+            ports.set(8858, mock.port());
+            write("nacos.password", nacos::PASSWORD);
+            Some(Box::new((mock, backend)))
+        }
+        "postgres" => {
+            let server = Postgres::primary();
+            ports.set(5432, server.port);
+            write("pg-probe.password", postgres::PASSWORD);
+            Some(Box::new(server))
+        }
+        "registry" => {
+            let files = TlsFiles::new();
+            for name in ["ca.pem", "server.pem", "server.key"] {
+                write(name, &fs::read_to_string(files.path(name)).expect("a generated file"));
+            }
+            None
+        }
+        _ => None,
+    }
+}
+
+/// Copies the example's settings. Its script is left to the setup: if this process had that open for writing, a
+/// concurrent fork would make it unexecutable.
+fn copy_three_nodes(to: &Path, ports: &PortMap) {
+    for file in ["cluster.conf", "node-1.toml", "node-2.toml", "node-3.toml"] {
+        let text = fs::read_to_string(root().join("examples/three-nodes").join(file)).expect("the example");
+        fs::write(to.join(file), ports.apply(&text)).expect("written");
+    }
+}
+
+/// Maps the ports on a page to free ones, so that sessions run in parallel and reach only their own servers.
+struct PortMap(HashMap<String, String>);
+
+impl PortMap {
+    fn new() -> Self {
+        let mut map = Self(HashMap::new());
+        PORTS.into_iter().for_each(|port| map.set(port, free_port()));
+        map
+    }
+
+    fn set(&mut self, page: u16, real: u16) {
+        // A member's Raft address has its HTTP port minus 1000.
+        let pairs = [(page, real), (page - 1000, real - 1000)];
+        self.0.extend(pairs.map(|(page, real)| (page.to_string(), real.to_string())));
+    }
+
+    fn apply(&self, text: &str) -> String {
+        let mut result = String::new();
+        for piece in text.split_inclusive(|c: char| !c.is_ascii_digit()) {
+            let number = piece.trim_end_matches(|c: char| !c.is_ascii_digit());
+            result.push_str(self.0.get(number).map_or(number, String::as_str));
+            result.push_str(&piece[number.len()..]);
+        }
+        result
+    }
+}
