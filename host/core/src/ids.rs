@@ -31,8 +31,8 @@ struct ServiceKeyInner {
     /// The namespace followed by `group@@name`.
     text: Box<str>,
     /// Byte offsets of the group and the name.
-    group: usize,
-    name: usize,
+    group: u32,
+    name: u32,
 }
 
 /// Serialized form and sort order of a key.
@@ -52,11 +52,11 @@ static HASH_STATE: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 impl From<ServiceKeyParts<'_>> for ServiceKey {
     fn from(ServiceKeyParts { namespace, group, name }: ServiceKeyParts<'_>) -> Self {
         let text: Box<str> = [&namespace, &group, GROUP_SEPARATOR, &name].concat().into();
-        let (group, name) = (namespace.len(), text.len() - name.len());
+        let (group, name) = (namespace.len() as u32, (text.len() - name.len()) as u32);
         // A single write, because each one has a fixed cost.
         let mut hasher = HASH_STATE.build_hasher();
         hasher.write(text.as_bytes());
-        Self(Arc::new(ServiceKeyInner { hash: hasher.finish() ^ group as u64, text, group, name }))
+        Self(Arc::new(ServiceKeyInner { hash: hasher.finish() ^ u64::from(group), text, group, name }))
     }
 }
 
@@ -136,22 +136,22 @@ impl ServiceKey {
 
     /// Returns the namespace id.
     pub fn namespace(&self) -> &str {
-        &self.0.text[..self.0.group]
+        &self.0.text[..self.0.group as usize]
     }
 
     /// Returns the group.
     pub fn group(&self) -> &str {
-        &self.0.text[self.0.group..self.0.name - GROUP_SEPARATOR.len()]
+        &self.0.text[self.0.group as usize..self.0.name as usize - GROUP_SEPARATOR.len()]
     }
 
     /// Returns the name without its group.
     pub fn name(&self) -> &str {
-        &self.0.text[self.0.name..]
+        &self.0.text[self.0.name as usize..]
     }
 
     /// Returns `group@@name`, the form that HTTP v1 and instances use.
     pub fn as_grouped(&self) -> &str {
-        &self.0.text[self.0.group..]
+        &self.0.text[self.0.group as usize..]
     }
 
     /// Returns `group@@name` as an owned string.
@@ -223,8 +223,7 @@ pub enum ClientId {
 impl Hash for ClientId {
     /// Hashes only the text: each write has a fixed cost, and at most three clients share a text.
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let (Self::Address { address: text, .. } | Self::Connection(text)) = self;
-        state.write(text.as_bytes());
+        state.write(self.text().as_bytes());
     }
 }
 
@@ -232,6 +231,12 @@ impl ClientId {
     /// Returns the id of the HTTP client at `ip:port`.
     pub fn address(ip: &str, port: u16, ephemeral: bool) -> Self {
         Self::Address { address: [ip, ":", itoa::Buffer::new().format(port)].concat().into(), ephemeral }
+    }
+
+    /// Returns the address or the id of the connection.
+    pub(crate) fn text(&self) -> &str {
+        let (Self::Address { address: text, .. } | Self::Connection(text)) = self;
+        text
     }
 
     /// Returns whether the client's instances are ephemeral.

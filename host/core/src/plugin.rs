@@ -40,6 +40,16 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// Returns whether the target is healthy, with or without a warning.
+    pub const fn is_pass(self) -> bool {
+        matches!(self, Self::Passed | Self::Warning)
+    }
+
+    /// Returns whether the target has failed.
+    pub const fn is_failure(self) -> bool {
+        matches!(self, Self::Failed | Self::FailedNow)
+    }
+
     /// Returns the stable name used in metrics, logs and the CLI.
     pub const fn as_str(self) -> &'static str {
         match self {

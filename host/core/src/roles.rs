@@ -16,9 +16,8 @@ pub fn reported(verdict: &Verdict) -> Option<&str> {
 /// Returns the role in which a verdict fails the instance. Lag does not count, because lagging replicas are
 /// better than none.
 pub fn rejected(verdict: &Verdict) -> Option<&str> {
-    let is_failure = matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow);
     let is_lagging = || REPLICATION_SUFFIXES.iter().any(|suffix| verdict.code.ends_with(suffix));
-    reported(verdict).filter(|_| is_failure && !is_lagging())
+    reported(verdict).filter(|_| verdict.outcome.is_failure() && !is_lagging())
 }
 
 /// Returns whether a listed instance is a primary that clients may use, and that its check confirms.

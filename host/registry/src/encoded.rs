@@ -24,8 +24,8 @@ pub type InstanceIndices = Option<Arc<[u32]>>;
 /// The encoded lists of one snapshot, shared by readers without a lock.
 #[derive(Debug, Default)]
 pub struct EncodedLists {
-    /// The enabled instances of all clusters, healthy or not.
-    default_list: OnceLock<EncodedHosts>,
+    /// The enabled instances of all clusters, healthy or not. Boxed, because many services are never read here.
+    default_list: OnceLock<Box<EncodedHosts>>,
     /// Unset for most services, whose clients only request the default list.
     variants: OnceLock<Box<ListVariants>>,
 }
@@ -76,7 +76,8 @@ impl EncodedLists {
 
     fn default_list(&self, snapshot: &ServiceSnapshot, query: &InstanceQuery<'_>) -> EncodedHosts {
         let default_query = InstanceQuery { clusters: "", healthy_only: false, ..*query };
-        self.default_list.get_or_init(|| encode_uncached(snapshot, &default_query, &None)).clone()
+        let encode = || Box::new(encode_uncached(snapshot, &default_query, &None));
+        EncodedHosts::clone(self.default_list.get_or_init(encode))
     }
 
     /// Encodes a new variant, or reuses the default list if the variant excludes nothing.

@@ -77,6 +77,28 @@ pub struct SeedPage {
     pub has_more: bool,
 }
 
+/// A page of all data, in an order that the sender chooses.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LoadPage {
+    /// The key from the request.
+    pub after: Option<PublicationKey>,
+    /// The next records.
+    pub records: Vec<PublicationRecord>,
+    /// The key to continue after, or `None` at the end.
+    pub next: Option<PublicationKey>,
+    /// Whether the sender itself has all data.
+    pub complete: bool,
+    /// How long ago the sender had all data, if it may have missed writes since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub behind: Option<Millis>,
+    /// The seeds, which follow the last record.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seeds: Option<SeedPage>,
+    /// Whether the next page follows without a request.
+    #[serde(default)]
+    pub is_followed: bool,
+}
+
 /// A message between two members.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -143,23 +165,8 @@ pub enum DistroMessage {
         #[serde(default)]
         read_ahead: u8,
     },
-    /// A page of all data, in an order that the sender chooses.
-    Page {
-        /// The key from the request.
-        after: Option<PublicationKey>,
-        /// The next records.
-        records: Vec<PublicationRecord>,
-        /// The key to continue after, or `None` at the end.
-        next: Option<PublicationKey>,
-        /// Whether the sender itself has all data.
-        complete: bool,
-        /// The seeds, which follow the last record.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        seeds: Option<SeedPage>,
-        /// Whether the next page follows without a request.
-        #[serde(default)]
-        is_followed: bool,
-    },
+    /// Response to `Load`.
+    Page(LoadPage),
 }
 
 impl DistroMessage {
@@ -182,6 +189,14 @@ mod tests {
             #[serde(rename = "heard")]
             heartbeats: Vec<(PublicationKey, Millis)>,
         },
+    }
+
+    #[test]
+    fn pages_keep_the_format_of_older_releases() {
+        let older = r#"{"page":{"after":null,"records":[],"next":null,"complete":true}}"#;
+        let page: DistroMessage = serde_json::from_str(older).unwrap();
+        assert!(matches!(page, DistroMessage::Page(LoadPage { complete: true, behind: None, .. })));
+        assert_eq!(serde_json::to_string(&page).unwrap().replace(r#","is_followed":false"#, ""), older);
     }
 
     #[test]

@@ -65,7 +65,7 @@ impl Outbox {
         &mut self,
         now: Millis,
         mut take: impl FnMut(&PublicationKey) -> bool,
-    ) -> Option<(u64, Vec<PublicationKey>)> {
+    ) -> Option<(u64, &[PublicationKey])> {
         if self.in_flight.is_some() || self.pending.is_empty() {
             return None;
         }
@@ -83,9 +83,9 @@ impl Outbox {
             self.queued.shrink_to(MAX_RECORDS);
         }
         self.seq += 1;
-        self.in_flight =
-            Some(InFlightSync { seq: self.seq, keys: keys.clone(), retry_at: now + SYNC_RETRY_DELAY });
-        Some((self.seq, keys))
+        let sent =
+            self.in_flight.insert(InFlightSync { seq: self.seq, keys, retry_at: now + SYNC_RETRY_DELAY });
+        Some((sent.seq, &sent.keys))
     }
 
     /// Records an acknowledgement. Returns `false` if it is stale.

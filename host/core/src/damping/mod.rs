@@ -114,7 +114,7 @@ impl FlapDamping {
         if !self.suppressed {
             return transition;
         }
-        let passed = matches!(outcome, Outcome::Passed | Outcome::Warning);
+        let passed = outcome.is_pass();
         if self.penalty >= params.reuse {
             return (healthy && !passed && self.last_transition == Some(false)).then_some(false);
         }

@@ -49,11 +49,10 @@ impl InstanceCause {
     }
 
     fn from_probe(checker: String, state: &ProbeState) -> Self {
-        let is_failure = |outcome| matches!(outcome, Outcome::Failed | Outcome::FailedNow);
         let conclusive =
             state.history.newest_first().filter(|streak| streak.outcome != Outcome::Inconclusive);
         let since =
-            conclusive.take_while(|streak| is_failure(streak.outcome)).last().map(|streak| streak.since);
+            conclusive.take_while(|streak| streak.outcome.is_failure()).last().map(|streak| streak.since);
         let kind = match since {
             Some(_) => CauseKind::Check,
             None if state.damping.suppressed() => CauseKind::Damping,
@@ -99,15 +98,15 @@ impl Naming {
             let cause = InstanceCause::without_check(kind, is_silent.then_some(last_beat));
             return self.is_responsible_for(client).then_some(cause);
         }
-        let probe = self.probes.get(publication.target?)?;
-        if self.registry.with_overlay(service, instance).healthy || !self.is_checking_member(client) {
+        let probe = self.checks.state(publication.target?)?;
+        if self.as_listed(service, instance).healthy || !self.ring.owns(client) {
             return None;
         }
         let checker = self.select_check(service, &instance.cluster).settings.checker;
         Some(if checker.is_none() {
             InstanceCause::without_check(CauseKind::Manual, None)
         } else {
-            InstanceCause::from_probe(checker.kind, &probe.state)
+            InstanceCause::from_probe(checker.kind, probe)
         })
     }
 }

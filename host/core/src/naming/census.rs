@@ -33,8 +33,7 @@ impl Naming {
             self.registry.clients.iter().filter(|(id, _)| id.is_ephemeral() && self.is_responsible_for(id));
         let usages = own.map(|(id, client)| {
             let services = client.services.iter().filter(|key| is_visible(key));
-            let publications =
-                services.filter_map(|key| self.registry.services.get(key)?.publications.get(id));
+            let publications = services.filter_map(|key| self.registry.find(id, key));
             ClientUsage {
                 id: id.clone(),
                 last_seen: client.last_contact.at(),
@@ -56,7 +55,7 @@ impl Naming {
             let probed = service.publications.iter().filter(|(client, publication)| {
                 publication.target.is_some()
                     && publication.instances.first().is_some_and(|instance| !is_unchecked(&instance.cluster))
-                    && self.is_checking_member(client)
+                    && self.ring.owns(client)
             });
             probed.count()
         });

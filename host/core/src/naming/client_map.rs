@@ -77,10 +77,6 @@ impl<T> ClientMap<T> {
         };
         one.into_iter().chain(many.into_iter().flatten())
     }
-
-    pub(super) fn values(&self) -> impl Iterator<Item = &T> {
-        self.iter().map(|(_, value)| value)
-    }
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
 //! Applies committed rows: switches, service metadata, persistent instances and overlays.
 
+use super::checks::Subject;
 use super::registry::{OptionalDeadline, Publication};
 use super::{Effect, Naming, Timer};
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, KEY_WARNING, Overlay};
+use crate::instance::{Instance, Overlay};
 use crate::persist::{Row, RowChange, RowKey};
 use crate::switches::Switches;
 use crate::time::Millis;
@@ -13,8 +14,7 @@ impl Naming {
     /// Sets the switches on this node only (`debug=true`).
     pub fn override_switches(&mut self, now: Millis, switches: Switches) {
         self.switches = Arc::new(switches);
-        self.checks.clear();
-        self.wake_all(now, None);
+        self.checks.set_switches(now, self.switches.clone());
         self.effects.push(Effect::Switches(self.switches.clone()));
     }
 
@@ -32,10 +32,7 @@ impl Naming {
                 self.registry.service(now, &service, metadata.ephemeral);
                 let previous = self.registry.metadata.insert(service.clone(), Arc::new(metadata));
                 self.orphans.remove(&RowKey::Service(service.clone()));
-                self.checks.remove(&service);
-                self.wake_all(now, Some(&service));
-                self.sync_targets(now, &service);
-                self.follow_intervals(now, &service, previous.as_deref());
+                self.checks.follow_metadata(now, &mut self.registry, &service, previous.as_deref());
                 self.mark_changed(now, &service);
             }
             (RowKey::Service(service), _) => self.metadata_removed(now, &service),
@@ -52,9 +49,7 @@ impl Naming {
                 self.effects.push(Effect::Plugin(kind, name, desired));
             }
             (RowKey::Labels, Some(Row::Labels(labels))) => self.effects.push(Effect::Labels(labels)),
-            // Such rows are never removed.
-            (RowKey::Plugin(..) | RowKey::Labels, _) => {}
-            // The other rows do not concern naming.
+            // The rows of plugins and labels are never removed, and the others do not concern naming.
             _ => {}
         }
     }
@@ -72,13 +67,12 @@ impl Naming {
         if is_unchanged {
             return;
         }
-        let target = target.unwrap_or_else(|| self.add_target(now, &client, service, &instance));
-        self.wake(now, target); // Its service cluster may have changed.
-        let mut publication = Publication::new(now, vec![instance]);
-        publication.target = Some(target);
+        let subject = Subject { service: self.registry.view(service), instance: &instance };
+        let target = Some(self.checks.ensure_target(now, &client, subject, target));
+        let publication = Publication { target, ..Publication::new(now, vec![instance]) };
         self.registry.publish(now, &client, service, false, publication);
-        if let Some(moved) = moved {
-            self.end_facts_of(now, service, &moved);
+        if let Some(instance) = &moved {
+            self.checks.end_facts_of(Subject { service: self.registry.view(service), instance });
         }
         self.mark_changed(now, service);
     }
@@ -86,19 +80,14 @@ impl Naming {
     fn put_overlay(&mut self, now: Millis, service: &ServiceKey, id: String, row: Option<Row>) {
         self.orphans.remove(&RowKey::Overlay(service.clone(), id.clone()));
         self.inherited.remove(&(service.clone(), id.clone()));
-        let old = self.registry.overlays.get(service).and_then(|all| all.get(&id));
-        if !matches!((old, &row), (Some(old), Some(Row::Overlay(new))) if old.facts == new.facts) {
-            self.facts_replaced(now, service, &id);
-        }
-        match row {
-            Some(Row::Overlay(overlay)) => {
+        let overlay = if let Some(Row::Overlay(overlay)) = row { Some(overlay) } else { None };
+        self.checks.follow_overlay(now, self.registry.view(service), &id, overlay.as_ref());
+        match overlay {
+            Some(overlay) => {
                 self.rearm_heartbeat_timer(&overlay, service, &id);
-                if overlay.metadata.get(KEY_WARNING).is_some() || !overlay.facts.is_empty() {
-                    self.wake_all(now, Some(service));
-                }
                 self.registry.overlays.entry(service.clone()).or_default().insert(id, overlay);
             }
-            _ => {
+            None => {
                 if let Some(all) = self.registry.overlays.get_mut(service) {
                     all.remove(&id);
                     if all.is_empty() {
@@ -131,15 +120,10 @@ impl Naming {
     fn metadata_removed(&mut self, now: Millis, service: &ServiceKey) {
         let previous = self.registry.metadata.remove(service);
         self.orphans.remove(&RowKey::Service(service.clone()));
-        self.checks.remove(service);
-        self.wake_all(now, Some(service));
+        self.checks.follow_metadata(now, &mut self.registry, service, previous.as_deref());
         match self.registry.services.get(service) {
             Some(entry) if entry.publications.is_empty() => self.drop_service(service),
-            Some(_) => {
-                self.sync_targets(now, service);
-                self.follow_intervals(now, service, previous.as_deref());
-                self.mark_changed(now, service);
-            }
+            Some(_) => self.mark_changed(now, service),
             None => {}
         }
     }

@@ -28,8 +28,6 @@ pub(super) struct ListDraft {
     /// Addresses that several clients publish. Only one instance is shown, so a change may reveal another.
     /// `None` if there are none, as in most services.
     pub contested: Option<Box<InstanceList>>,
-    /// Overlays whose instance was added (`true`) or removed since the last snapshot.
-    pub overlay_presence: BTreeMap<String, bool>,
 }
 
 impl ListDraft {
@@ -41,7 +39,7 @@ impl ListDraft {
         let (instances, contested) =
             InstanceList::deduplicate(published.map(|instance| with_overlay(overlays, instance)).collect());
         let contested = (!contested.is_empty()).then(|| Box::new(contested));
-        Self { instances, contested, overlay_presence: BTreeMap::new() }
+        Self { instances, contested }
     }
 
     /// Returns whether another client also publishes one of `instances`.
@@ -60,9 +58,6 @@ impl ListDraft {
         overlays: Option<&Overlays>,
     ) -> bool {
         let mut put = |changed: &Instance, removed: Option<&Arc<Instance>>, new: Option<&Arc<Instance>>| {
-            if let Some((id, _)) = overlays.and_then(|all| all.get_key_value(&changed.metadata_id())) {
-                self.overlay_presence.insert(id.clone(), new.is_some());
-            }
             let [removed, new] =
                 [removed, new].map(|instance| instance.map(|instance| with_overlay(overlays, instance)));
             self.contested.as_ref().is_none_or(|all| all.get(changed.sort_key()).is_none())
@@ -115,7 +110,6 @@ mod tests {
         let (overlays, all) = (disabling(2), [(1, 0), (1, 1), (2, 0)].map(at));
         let mut draft = ListDraft::build(all.iter(), Some(&overlays));
         assert!(draft.apply_change(&all[2..], &[at((3, 0))], Some(&overlays)));
-        assert_eq!(draft.overlay_presence, [(all[2].metadata_id(), false)].into());
         assert!(!draft.apply_change(&all[..1], &[], Some(&overlays)));
     }
 }

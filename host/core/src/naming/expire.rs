@@ -1,13 +1,11 @@
 //! Heartbeat timeouts, idle clients, and cleanup of empty services and orphaned metadata.
 
 use super::distro::WriteOrigin;
-use super::registry::{ClientEntry, HeartbeatState, OptionalDeadline, Publication};
+use super::registry::{ClientEntry, HeartbeatState, OptionalDeadline};
 use super::{Effect, MAX_STEP_ITEMS, Naming, Timer};
 use crate::cluster::PublicationKey;
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{
-    BEAT_TIMEOUT, Cause, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing,
-};
+use crate::instance::{BEAT_TIMEOUT, DELETE_TIMEOUT, Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, timing};
 use crate::persist::{Command, RowKey};
 use crate::service::KEY_KEEP;
 use crate::time::Millis;
@@ -150,11 +148,7 @@ impl Naming {
         if self.switches.health_check_enabled {
             if silent > removed && self.options.expire_instance {
                 tracing::info!(%service, %client, silent_ms = silent.0, "instance removed: heartbeat timed out");
-                if let Some(previous) = self.registry.unpublish(now, client, service) {
-                    self.remove_target(now, &previous);
-                    self.report_lost(now, client, service, &previous);
-                }
-                self.mark_changed(now, service);
+                self.unpublish(now, client, service, true);
                 self.record_write(now, client, service, WriteOrigin::Node);
                 self.drop_empty_client(client);
                 return;
@@ -167,24 +161,6 @@ impl Naming {
             }
         }
         self.wait_for_beat(now, client, service);
-    }
-
-    /// Reports a publication that ended without a deregistration.
-    pub(super) fn report_lost(
-        &mut self,
-        now: Millis,
-        client: &ClientId,
-        service: &ServiceKey,
-        publication: &Publication,
-    ) {
-        let cause = match client {
-            ClientId::Connection(_) => Cause::Connection,
-            ClientId::Address { .. } => Cause::Heartbeat,
-        };
-        self.effects.push(Effect::Lost(service.clone(), publication.instances.to_vec(), cause));
-        if cause == Cause::Connection {
-            self.keep_departed(now, service, &publication.instances);
-        }
     }
 
     fn wait_for_beat(&mut self, now: Millis, client: &ClientId, service: &ServiceKey) {
@@ -307,12 +283,16 @@ impl Naming {
         let services = &self.registry.services;
         self.orphans
             .retain(|row, _| !matches!(row, RowKey::Service(service) if services.contains_key(service)));
-        self.end_orphan_facts(now);
         if !self.is_loaded() {
             // Their instances may not have arrived yet.
             return self.orphans.values_mut().for_each(|since| *since = now);
         }
+        let is_starting = self.is_in_restart_hold(now);
         for (row, since) in &mut self.orphans {
+            // Facts outlive their instance after a lost write. While the node starts, it may only be missing here.
+            if !is_starting && let RowKey::Overlay(service, id) = row {
+                self.checks.end_facts(self.registry.view(service), id);
+            }
             if now.since(*since) < expiry {
                 continue;
             }

@@ -18,9 +18,10 @@ const VIEW_DELAY: Millis = Millis::from_secs(30);
 impl Naming {
     /// Records a change of this member's fitness.
     pub fn set_fitness(&mut self, now: Millis, fitness: Fitness) {
+        self.record_isolation(now);
         let previous = std::mem::replace(&mut self.fitness, fitness);
         self.no_quorum_since = (!fitness.has_quorum).then(|| self.no_quorum_since.unwrap_or(now));
-        self.set_cut_off(now, !fitness.is_fresh());
+        self.checks.set_cut_off(now, !fitness.is_fresh());
         self.adjust_hold(now);
         if previous.is_withdrawn != fitness.is_withdrawn {
             self.update_ring(now);
@@ -30,21 +31,13 @@ impl Naming {
         }
     }
 
-    /// Returns whether the clients of other members must not expire, because this one may be cut off from them.
+    /// Returns whether the clients of other members must not expire, because this one may be cut off from them, or has
+    /// yet to take them over.
     pub(super) fn keeps_clients_of_others(&self, now: Millis) -> bool {
-        self.no_quorum_since.map(|since| now.since(since)).is_some_and(|elapsed| {
-            let may_miss_a_member = self.has_absent_peer() || (self.has_peers() && elapsed < VIEW_DELAY);
-            may_miss_a_member && elapsed < self.options.isolation_grace
-        })
-    }
-
-    /// Drops the results of checks that wait to be proposed, if this member misses durable writes. They would be
-    /// committed when it returns. The next check finds again what still holds.
-    pub(super) fn drop_verdicts_if_cut_off(&mut self) {
-        if self.cut_off_since.is_some() {
-            self.pending_facts.clear();
-            self.pending_transitions.clear();
-            self.findings.clear();
-        }
+        self.is_reassigning()
+            || self.no_quorum_since.map(|since| now.since(since)).is_some_and(|elapsed| {
+                let may_miss_a_member = self.has_absent_peer() || (self.has_peers() && elapsed < VIEW_DELAY);
+                may_miss_a_member && elapsed < self.options.isolation_grace
+            })
     }
 }

@@ -13,12 +13,7 @@ use std::sync::Arc;
 impl Naming {
     /// Returns whether the restart hold is still in effect.
     pub fn is_in_restart_hold(&self, now: Millis) -> bool {
-        now < self.hold_until()
-    }
-
-    /// Returns the end of the restart hold.
-    pub(super) fn hold_until(&self) -> Millis {
-        self.hold_end
+        now < self.hold_end
     }
 
     /// Extends the hold of a member that has restarted in isolation, since most providers are with members that it
@@ -34,10 +29,10 @@ impl Naming {
     /// Returns when held lists and last-known instances are released, if there are any.
     pub(super) fn release_at(&self) -> Option<Millis> {
         let has_restored = self.registry.last_known.has_restored();
-        if has_restored && self.has_loaded_complete_data() {
+        if has_restored && self.registry.last_known.is_superseded() {
             return Some(Millis(0));
         }
-        (has_restored || !self.held.is_empty()).then(|| self.hold_until())
+        (has_restored || !self.held.is_empty()).then_some(self.hold_end)
     }
 
     pub(super) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {

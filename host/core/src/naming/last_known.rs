@@ -5,9 +5,9 @@
 //! matching instance and a deregistration removes it. The rest are removed when the hold ends, and
 //! subscribers are notified.
 //!
-//! A member restores them only if its initial load ends without complete data, as when all members restart
-//! together, and discards them if a later load brings such data. A deregistration removes one only on the member
-//! that receives it.
+//! A member restores them only if its initial load brings no data that were complete after they were saved, as when
+//! all members restart together, and discards them if a later load does. A deregistration removes one only on the
+//! member that receives it.
 //!
 //! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
@@ -22,7 +22,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 /// IP address, port and service cluster.
-type OwnedInstanceKey = (ArcStr, u16, ArcStr);
+pub(super) type OwnedInstanceKey = (ArcStr, u16, ArcStr);
 
 /// Last-known instances by service.
 #[derive(Debug, Default)]
@@ -31,12 +31,20 @@ pub(super) struct LastKnownInstances {
     services: HashMap<ServiceKey, BTreeMap<OwnedInstanceKey, Arc<Instance>>>,
     /// Number of those that were removed because they had not registered again.
     discarded: usize,
+    /// When they were saved.
+    saved_at: Millis,
+    /// Another member has sent all data up to this time.
+    superseded_until: Millis,
     pub(super) seeds: Seeds,
 }
 
 impl LastKnownInstances {
     pub(super) fn has_restored(&self) -> bool {
         !self.services.is_empty()
+    }
+
+    pub(super) fn is_superseded(&self) -> bool {
+        self.saved_at < self.superseded_until
     }
 
     pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
@@ -120,7 +128,7 @@ impl LastKnownInstances {
 
     pub(super) fn drop_service(&mut self, service: &ServiceKey) {
         self.services.remove(service);
-        self.seeds.drop_service(service);
+        self.seeds.remove(service);
     }
 
     fn drop_if_empty(&mut self, service: &ServiceKey) {
@@ -130,7 +138,7 @@ impl LastKnownInstances {
     }
 }
 
-fn instance_key(instance: &Instance) -> OwnedInstanceKey {
+pub(super) fn instance_key(instance: &Instance) -> OwnedInstanceKey {
     (instance.ip.clone(), instance.port, instance.cluster.clone())
 }
 
@@ -152,10 +160,22 @@ impl Naming {
         self.registry.last_known.count()
     }
 
-    /// Returns whether last-known instances would be listed: the restart hold lasts, and no member has sent complete
-    /// data.
+    /// Records when the last-known instances were saved.
+    pub fn set_last_known_time(&mut self, saved_at: Millis) {
+        self.registry.last_known.saved_at = saved_at;
+    }
+
+    /// Returns whether last-known instances would be listed: the restart hold lasts, and no member has sent data that
+    /// supersede them.
     pub fn needs_last_known(&self, now: Millis) -> bool {
-        self.is_in_restart_hold(now) && !self.has_loaded_complete_data()
+        self.is_in_restart_hold(now) && !self.registry.last_known.is_superseded()
+    }
+
+    /// Records that another member has sent all data up to the time `until`.
+    pub(super) fn supersede_last_known(&mut self, now: Millis, until: Millis) {
+        let known = &mut self.registry.last_known.superseded_until;
+        *known = until.max(*known);
+        self.discard_last_known(now);
     }
 
     /// Lists last-known instances until they register again or the restart hold ends. Call this after the initial
@@ -194,9 +214,7 @@ impl Naming {
             return;
         }
         if self.is_ephemeral(service) != Some(false) {
-            self.registry.service(now, service, true).ever_published = true;
-            self.registry.invalidate_draft(service);
-            self.mark_changed(now, service);
+            self.seeds_changed(now, service);
         }
     }
 
@@ -217,8 +235,7 @@ impl Naming {
         if entry.is_some_and(|entry| !entry.ephemeral) && !instances.is_empty() {
             return Err(SeedError::Persistent);
         }
-        let publications = entry.into_iter().flat_map(|entry| entry.publications.values());
-        let published = publications.flat_map(|publication| publication.instances.iter());
+        let published = entry.into_iter().flat_map(|entry| entry.instances());
         let registered: HashSet<_> =
             published.map(|instance| (instance.ip.as_str(), instance.port)).collect();
         let last_known = &mut self.registry.last_known;
@@ -253,8 +270,7 @@ impl Naming {
             return;
         }
         let entry = self.registry.services.get(service);
-        let publications = entry.into_iter().flat_map(|entry| entry.publications.values());
-        let published = publications.flat_map(|publication| publication.instances.iter());
+        let published = entry.into_iter().flat_map(|entry| entry.instances());
         let registered: HashSet<_> = published.map(|instance| (&instance.ip, instance.port)).collect();
         for instance in instances.iter().filter(|one| !registered.contains(&(&one.ip, one.port))) {
             self.registry.last_known.seeds.mark_departed(now, service, instance.clone());
@@ -294,7 +310,7 @@ impl Naming {
             return;
         }
         for (service, instances) in self.registry.last_known.take_batch() {
-            if !self.has_loaded_complete_data() {
+            if !self.registry.last_known.is_superseded() {
                 self.effects.push(Effect::Lost(service.clone(), instances, Cause::Heartbeat));
             }
             if !self.registry.services.contains_key(&service) {

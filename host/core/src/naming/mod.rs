@@ -6,7 +6,6 @@
 mod admission;
 mod causes;
 mod census;
-mod check_rules;
 mod checks;
 mod client_map;
 mod committed;
@@ -15,30 +14,22 @@ mod draft;
 mod effect;
 mod expire;
 mod fact_mask;
-mod facts;
-mod facts_state;
 mod fitness;
+mod health;
 mod heartbeat;
-mod history;
 mod hold;
-mod host_queue;
 mod inheritance;
 mod instances;
 mod last_known;
-mod opinions;
 mod options;
-mod outdated_facts;
 mod overrides;
 mod param_limits;
-mod parked;
-mod probe;
 mod published;
 mod push;
 mod quota;
 mod registration;
 mod registrations;
 mod registry;
-mod roles;
 mod seeds;
 mod service_set;
 mod services;
@@ -48,22 +39,21 @@ mod summary;
 #[cfg(test)]
 mod tests;
 mod view;
-mod warnings;
 
 pub use causes::{CauseKind, InstanceCause};
 pub use census::ClientUsage;
+pub use checks::{
+    FactSamples, FactSeries, FactValue, MAX_FACT_SAMPLES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState,
+    VerdictHistory, VerdictStreak,
+};
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
-pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
-pub use facts_state::FactValue;
 pub use fitness::ISOLATION_GRACE;
 pub use heartbeat::{Heartbeat, HeartbeatReply};
-pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
 pub use instances::{InstanceDiff, InstanceList, Iter};
 pub use options::{NamingOptions, RESTART_HOLD};
 pub use overrides::{OverriddenInstance, OverrideField};
 pub use param_limits::ParamLimits;
-pub use probe::{ProbeLimits, ProbeReport, ProbeState};
 pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use quota::{QuotaExceeded, Quotas};
 pub use registration::RegisterError;
@@ -76,19 +66,14 @@ pub use snapshot::{
 pub use summary::{HealthSummary, ServiceStatus};
 pub use view::{HealthExplanation, NamingCounters, PublisherView};
 
-use crate::audit::ResourceChange;
 use crate::cluster::fitness::Fitness;
-use crate::facts::FactSelection;
-use crate::health::CheckProfile;
-use crate::ids::{ClientId, ServiceKey, ServiceKeySet, ServiceMap};
-use crate::instance::Metadata;
-use crate::persist::{Command, HealthTransition, MetadataEdit, RowKey};
-use crate::service::{CheckerSettings, ClusterSettings};
+use crate::ids::{ClientId, ServiceKey, ServiceKeySet};
+use crate::persist::RowKey;
 use crate::switches::Switches;
 use crate::time::Millis;
 use crate::wheel::TimerWheel;
-use distro::Distro;
-use probe::ProbeScheduler;
+use checks::HealthChecks;
+use distro::{Distro, Ring};
 use push::PushScheduler;
 use registry::Registry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -102,47 +87,21 @@ const MAX_STEP_ITEMS: usize = 1_024;
 enum Timer {
     Heartbeat(ClientId, ServiceKey),
     Idle(ClientId),
-    Probe(TargetId),
-    /// The deadline of a change of facts.
-    Commit(TargetId),
 }
-
-/// The effective check of a service cluster.
-#[derive(Debug)]
-struct ResolvedCheck {
-    settings: ClusterSettings,
-    checker: Arc<CheckerSettings>,
-    profile: CheckProfile,
-    facts: FactSelection,
-    /// All names in `facts`.
-    fact_names: Arc<[String]>,
-}
-
-/// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
-type CheckFinding = (String, Option<ResourceChange>);
 
 /// The naming state of one node.
 #[derive(Debug)]
 pub struct Naming {
+    /// Without the check rules, which `checks` has.
     options: NamingOptions,
     registry: Registry,
     switches: Arc<Switches>,
     wheel: TimerWheel<Timer>,
     pushes: PushScheduler,
-    probes: ProbeScheduler,
-    /// Targets without a timer.
-    parked_targets: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
-    checks: ServiceMap<BTreeMap<String, Arc<ResolvedCheck>>>,
+    checks: HealthChecks,
     dirty: ServiceKeySet,
-    pending_transitions: Vec<(HealthTransition, ResourceChange)>,
-    /// Check results waiting to be proposed as overlays.
-    findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<CheckFinding>>,
-    /// Facts waiting to be proposed, by `ip:port:cluster`.
-    pending_facts: BTreeMap<ServiceKey, BTreeMap<String, Metadata>>,
     fitness: Fitness,
     no_quorum_since: Option<Millis>,
-    /// Since when this node has missed durable writes.
-    cut_off_since: Option<Millis>,
     effects: Vec<Effect>,
     /// Overlays and service metadata without an instance or service, and since when.
     orphans: BTreeMap<RowKey, Millis>,
@@ -155,12 +114,12 @@ pub struct Naming {
     revision: u64,
     /// Orders the registrations of a standalone node, which has no versions.
     client_writes: u64,
-    random: u64,
     /// The end of the restart hold.
     hold_end: Millis,
     /// Subscribers whose empty list is held back until the restart hold ends.
     held: BTreeMap<ServiceKey, BTreeSet<ClientId>>,
     held_empty_pushes: u64,
+    ring: Ring,
     /// `None` on a standalone node.
     distro: Option<Box<Distro>>,
 }
@@ -173,25 +132,18 @@ impl Default for Naming {
 
 impl Naming {
     /// Creates an empty state.
-    pub fn new(options: NamingOptions) -> Self {
+    pub fn new(mut options: NamingOptions) -> Self {
         Self {
-            probes: ProbeScheduler::new(options.probe_limits),
-            random: options.seed | 1,
+            checks: HealthChecks::new(std::mem::take(&mut options.rules), options.probe_limits, options.seed),
             hold_end: options.started + options.restart_hold,
             options,
             registry: Registry::default(),
             switches: Arc::default(),
             wheel: TimerWheel::default(),
             pushes: PushScheduler::default(),
-            parked_targets: BTreeMap::new(),
-            checks: ServiceMap::default(),
             dirty: ServiceKeySet::default(),
-            pending_transitions: Vec::new(),
-            findings: BTreeMap::new(),
-            pending_facts: BTreeMap::new(),
             fitness: Fitness::FIT,
             no_quorum_since: None,
-            cut_off_since: None,
             effects: Vec::new(),
             orphans: BTreeMap::new(),
             inherited: BTreeSet::new(),
@@ -202,6 +154,7 @@ impl Naming {
             client_writes: 0,
             held: BTreeMap::new(),
             held_empty_pushes: 0,
+            ring: Ring::default(),
             distro: None,
         }
     }
@@ -223,17 +176,11 @@ impl Naming {
         }
     }
 
-    /// Returns the next xorshift64* number. Not for secrets.
-    fn random(&mut self) -> u64 {
-        self.random ^= self.random >> 12;
-        self.random ^= self.random << 25;
-        self.random ^= self.random >> 27;
-        self.random.wrapping_mul(0x2545_F491_4F6C_DD1D)
-    }
-
-    /// Returns a random number in `0..=max`.
-    fn random_up_to(&mut self, max: u64) -> u64 {
-        if max == 0 { 0 } else { self.random() % (max + 1) }
+    /// Marks the services whose facts the checks have masked or unmasked.
+    fn follow_masks(&mut self, now: Millis) {
+        for service in self.checks.take_remasked() {
+            self.mark_changed(now, &service);
+        }
     }
 
     /// Returns when [`Naming::tick`] is next due.
@@ -241,7 +188,8 @@ impl Naming {
         let (timer, push) = (self.wheel.next_deadline(), self.pushes.next_deadline());
         let seeds = self.registry.last_known.seeds.next_expiry();
         let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(Millis(0)) };
-        let all = [timer, push, seeds, clean_at, self.sweep_at, self.release_at(), self.distro_deadline()];
+        let (checks, distro) = (self.checks.next_deadline(), self.distro_deadline());
+        let all = [timer, push, seeds, clean_at, checks, distro, self.sweep_at, self.release_at()];
         all.iter().flatten().copied().min()
     }
 
@@ -253,15 +201,14 @@ impl Naming {
             match timer {
                 Timer::Heartbeat(client, service) => self.beat_due(now, &client, &service),
                 Timer::Idle(client) => self.idle_due(now, &client),
-                Timer::Probe(id) => self.probe_due(now, id),
-                Timer::Commit(id) => self.commit_due(now, id),
             }
         }
-        self.start_queued(now);
+        self.checks.tick(now, &mut self.registry);
         self.housekeeping(now);
         self.release(now);
         self.expire_seeds(now);
         self.distro_due(now);
+        self.follow_masks(now);
         self.push_due(now);
     }
 
@@ -270,7 +217,7 @@ impl Naming {
         self.dirty.remove(service);
         self.revision += 1;
         let overlay_presence = self.registry.take_overlay_presence(service);
-        let snapshot = self.registry.snapshot(service, self.revision);
+        let snapshot = self.registry.snapshot(service, self.checks.masks(service), self.revision);
         match overlay_presence {
             Some(overlay_presence) => self.track_orphan_overlays(now, service, overlay_presence),
             None => self.find_orphan_overlays(now, service),
@@ -282,30 +229,12 @@ impl Naming {
     /// Returns the effects of the steps since the last call, in order. Snapshots are published before
     /// responses are sent.
     pub fn take_effects(&mut self, now: Millis) -> Vec<Effect> {
+        self.follow_masks(now);
         for service in std::mem::take(&mut self.dirty) {
             self.refresh(now, &service);
         }
         self.suspect_replaced(now);
-        self.drop_verdicts_if_cut_off();
-        // Facts come first: the protection threshold may show an unhealthy primary as healthy.
-        for (service, facts) in std::mem::take(&mut self.pending_facts) {
-            let command = Command::SetFacts { service, facts };
-            self.effects.push(Effect::Propose { command, transitions: Vec::new() });
-        }
-        if !self.pending_transitions.is_empty() {
-            let (health_transitions, transitions) =
-                std::mem::take(&mut self.pending_transitions).into_iter().unzip();
-            self.effects.push(Effect::Propose {
-                command: Command::SetHealth { transitions: health_transitions },
-                transitions,
-            });
-        }
-        for ((service, edit), found) in std::mem::take(&mut self.findings) {
-            let (metadata_ids, transitions): (_, Vec<_>) = found.into_iter().unzip();
-            let command = Command::BatchMetadata { service, metadata_ids, edit };
-            self.effects
-                .push(Effect::Propose { command, transitions: transitions.into_iter().flatten().collect() });
-        }
+        self.checks.take_effects(&mut self.effects);
         self.sync(now);
         std::mem::take(&mut self.effects)
     }

@@ -93,7 +93,7 @@ impl Naming {
             }
         }
         if let Some(entry) = self.registry.services.get(service).filter(|_| !ended.is_empty()) {
-            for instance in entry.publications.values().flat_map(|publication| publication.instances.iter()) {
+            for instance in entry.instances() {
                 ended.remove(&instance.sort_key());
             }
         }

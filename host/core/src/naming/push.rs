@@ -3,6 +3,7 @@
 //! A single change is pushed at once. Changes within the delay after it are batched into one push. Nacos
 //! delays every change (`PushDelayTask`).
 
+use super::MAX_STEP_ITEMS;
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
@@ -93,11 +94,14 @@ impl PushScheduler {
         self.by_time.keys().next().copied()
     }
 
-    /// Removes the pushes that are due, and throttles their services for `delay`.
+    /// Removes the pushes that are due, as many as one step handles, and throttles their services for `delay`.
     pub(super) fn take_due(&mut self, now: Millis, delay: Millis) -> Vec<(ServiceKey, PendingPush)> {
         let mut due = Vec::new();
-        while let Some(entry) = self.by_time.first_entry().filter(|entry| *entry.key() <= now) {
-            for service in entry.remove() {
+        while due.len() < MAX_STEP_ITEMS
+            && let Some(mut entry) = self.by_time.first_entry().filter(|entry| *entry.key() <= now)
+        {
+            let rest = entry.get().len().saturating_sub(MAX_STEP_ITEMS - due.len());
+            for service in if rest > 0 { entry.get_mut().split_off(rest) } else { entry.remove() } {
                 if self.pending.get(&service).is_none_or(|push| push.due > now) {
                     continue;
                 }
@@ -150,6 +154,16 @@ mod tests {
         assert_eq!(push_times(&[1_000]), [(1_000, 1_000)]);
         assert_eq!(push_times(&[1_000, 1_001, 1_200, 1_499]), [(1_000, 1_000), (1_500, 1_001)]);
         assert_eq!(push_times(&[1_000, 1_500, 3_000]), [(1_000, 1_000), (1_500, 1_500), (3_000, 3_000)]);
+    }
+
+    #[test]
+    fn pushes_of_many_services_take_several_steps() {
+        let mut pushes = PushScheduler::default();
+        for index in 0..=2 * MAX_STEP_ITEMS {
+            pushes.schedule_all(Millis(0), DELAY, &ServiceKey::new("", "", &index.to_string()));
+        }
+        let steps = [(); 3].map(|()| pushes.take_due(Millis(0), DELAY).len());
+        assert_eq!((steps, pushes.next_deadline()), ([MAX_STEP_ITEMS, MAX_STEP_ITEMS, 1], None));
     }
 
     #[test]

@@ -1,12 +1,12 @@
 //! Registration and deregistration of instances, and the connections of their clients.
 
+use super::checks::Subject;
 use super::distro::WriteOrigin;
 use super::quota::QuotaResource;
 use super::registry::Publication;
-use super::{Naming, QuotaExceeded};
-use crate::facts::KEY_REJECTED_ROLE;
+use super::{Effect, Naming, QuotaExceeded};
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, KEY_ID_GENERATOR};
+use crate::instance::{Cause, Instance, KEY_ID_GENERATOR};
 use crate::targets::TargetDenied;
 use crate::time::Millis;
 use std::collections::{BTreeMap, HashSet};
@@ -84,17 +84,11 @@ impl Naming {
             instances.len().max(1).saturating_sub(previous.as_ref().map_or(0, Publication::weight));
         let usage = self.check_client_quota(address, client, QuotaResource::Instances, additional)?;
         let current = previous.as_ref().map_or(&[][..], |previous| &previous.instances);
-        let ids = current.iter().rev().filter(|existing_instance| existing_instance.id.is_some());
-        let ids: BTreeMap<_, _> = ids
-            .map(|existing_instance| {
-                ((existing_instance.ip.as_str(), existing_instance.port), existing_instance)
-            })
-            .collect();
+        let with_id = current.iter().rev().filter(|known| known.id.is_some());
+        let ids: BTreeMap<_, _> = with_id.map(|known| ((known.ip.as_str(), known.port), known)).collect();
         let mut with_ids = Vec::with_capacity(instances.len());
         for instance in instances {
-            let existing = ids
-                .get(&(instance.ip.as_str(), instance.port))
-                .map(|existing_instance| Arc::clone(existing_instance));
+            let existing = ids.get(&(instance.ip.as_str(), instance.port)).map(|known| Arc::clone(known));
             let instance = Instance { ephemeral: true, ..instance };
             with_ids.push(Arc::new(self.with_id(now, service, instance, existing.as_ref())?));
         }
@@ -110,9 +104,7 @@ impl Naming {
                 previous.as_ref().map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();
             let publication = Publication { beat_due, target, usage, ..Publication::new(now, with_ids) };
             let heartbeat_state = self.registry.publish(now, client, service, true, publication);
-            if target.is_some() || self.may_have_check(service) {
-                self.sync_target(now, client, service);
-            }
+            self.checks.sync_target(now, &mut self.registry, client, service);
             // An SDK deregisters part of a batch by registering the rest.
             self.end_overrides(service, current);
             self.mark_changed(now, service);
@@ -140,11 +132,9 @@ impl Naming {
         service: &ServiceKey,
         address: Option<(&str, u16)>,
     ) {
-        let previous = self.registry.unpublish(now, client, service);
-        if let Some(previous) = &previous {
+        let previous = self.unpublish(now, client, service, false);
+        if previous.is_some() {
             self.touch_client(now, client);
-            self.remove_target(now, previous);
-            self.mark_changed(now, service);
         }
         if let Some((ip, port)) = address {
             self.remove_last_known(now, service, ip, port);
@@ -160,6 +150,28 @@ impl Naming {
                 self.end_overrides(service, &previous.instances);
             }
         }
+    }
+
+    /// Removes a publication and its check. One that `is_lost` has ended without a deregistration.
+    pub(super) fn unpublish(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        is_lost: bool,
+    ) -> Option<Publication> {
+        let previous = self.registry.unpublish(now, client, service)?;
+        self.checks.remove_target(self.registry.view(service), &previous);
+        if is_lost {
+            let is_connection = matches!(client, ClientId::Connection(_));
+            let cause = if is_connection { Cause::Connection } else { Cause::Heartbeat };
+            self.effects.push(Effect::Lost(service.clone(), previous.instances.to_vec(), cause));
+            if is_connection {
+                self.keep_departed(now, service, &previous.instances);
+            }
+        }
+        self.mark_changed(now, service);
+        Some(previous)
     }
 
     /// Returns the connections that publish an instance at `ip:port`, including those that have ended.
@@ -187,10 +199,7 @@ impl Naming {
         let subscriptions: Vec<ServiceKey> =
             client.subscriptions().map(|subscription| subscription.service.clone()).collect();
         for service in services {
-            if let Some(previous) = self.registry.unpublish(now, id, &service) {
-                self.remove_target(now, &previous);
-                self.report_lost(now, id, &service, &previous);
-                self.mark_changed(now, &service);
+            if self.unpublish(now, id, &service, true).is_some() {
                 self.record_write(now, id, &service, origin);
             }
         }
@@ -233,12 +242,12 @@ impl Naming {
         if known.is_none() {
             self.check_persistent_quota(service)?;
         }
+        let subject = Subject { service: self.registry.view(service), instance: &instance };
         if known.as_ref().is_none_or(|known| known.cluster != instance.cluster) {
-            self.end_facts(now, service, &instance.metadata_id());
+            self.checks.end_facts(subject.service, &instance.metadata_id());
         }
         // Registering a replica again does not make it the primary.
-        let healthy =
-            instance.healthy && self.published_facts(service, &instance).get(KEY_REJECTED_ROLE).is_none();
+        let healthy = instance.healthy && !self.checks.has_rejected_role(subject);
         self.with_id(now, service, Instance { ephemeral: false, healthy, ..instance }, known.as_ref())
     }
 

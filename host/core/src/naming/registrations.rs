@@ -39,7 +39,7 @@ impl Naming {
     /// Returns the registrations of the services that have changed since `after`, a run and a revision, or else of all.
     /// Returns `None` while this member is loading or cut off from the others.
     pub fn registrations(&self, now: Millis, after: Option<(u64, u64)>) -> Option<Registrations> {
-        if !self.is_loaded() || self.cut_off_since.is_some() {
+        if !self.is_loaded() || !self.fitness.is_fresh() {
             return None;
         }
         let run = self.options.seed;
@@ -54,7 +54,7 @@ impl Naming {
             let shown = published.filter(|instance| seen.insert(instance.sort_key()));
             RegisteredService {
                 service: key.clone(),
-                instances: shown.map(|instance| self.registry.with_overlay(key, instance)).collect(),
+                instances: shown.map(|instance| self.as_listed(key, instance)).collect(),
                 departed: self.registry.last_known.seeds.departed(key).cloned().collect(),
             }
         };

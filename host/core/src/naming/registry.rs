@@ -1,7 +1,7 @@
 //! Publications and subscriptions, indexed by service and by client.
 
 use super::client_map::{ClientMap, shrink};
-use super::draft::{ListDraft, Overlays, with_overlay};
+use super::draft::{ListDraft, Overlays};
 use super::effect::{Subscription, TargetId};
 use super::fact_mask::{FactMasks, with_masks};
 use super::last_known::LastKnownInstances;
@@ -200,14 +200,9 @@ impl ServiceEntry {
         self.draft.as_ref().is_none_or(|draft| draft.instances.has_address(ip, port))
     }
 
-    /// Replaces a client's instances in the draft.
-    fn update_draft(
-        &mut self,
-        removed: &[Arc<Instance>],
-        new: &[Arc<Instance>],
-        overlays: Option<&Overlays>,
-    ) {
-        self.draft.take_if(|draft| !draft.apply_change(removed, new, overlays));
+    /// Returns the instances of all publications, unordered.
+    pub(super) fn instances(&self) -> impl Iterator<Item = &Arc<Instance>> {
+        self.publications.iter().flat_map(|(_, publication)| publication.instances.iter())
     }
 }
 
@@ -302,8 +297,8 @@ pub(super) struct Registry {
     /// Stored metadata, including that of services that were removed from memory.
     pub metadata: ServiceMap<Arc<ServiceMetadata>>,
     pub overlays: ServiceMap<Overlays>,
-    /// Applied after the overlays.
-    pub fact_masks: ServiceMap<FactMasks>,
+    /// The overlays whose instance was added (`true`) or removed since the service's last snapshot.
+    pub overlay_presence: ServiceMap<BTreeMap<String, bool>>,
     /// Services without publishers, and since when.
     pub empty: ServiceMap<Millis>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
@@ -311,6 +306,17 @@ pub(super) struct Registry {
     /// What counts against the quotas.
     pub usage: UsageTable,
     pub totals: Totals,
+    /// The first instance of the service that was last empty. Frameworks give all their services the same metadata.
+    latest_first: Option<Arc<Instance>>,
+}
+
+/// The state of one service, looked up once. Its stored rows may outlive it.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ServiceView<'a> {
+    pub key: &'a ServiceKey,
+    pub entry: Option<&'a ServiceEntry>,
+    pub metadata: Option<&'a ServiceMetadata>,
+    pub overlays: Option<&'a Overlays>,
 }
 
 /// Stores `new` and returns the previous publication. It stays charged to the original usage, so that neither
@@ -416,30 +422,31 @@ impl Registry {
             self.last_known.drop_service(key);
             Vec::new()
         };
-        if self.service(now, key, ephemeral).publications.is_empty() {
-            self.empty.remove(key);
-        }
-        let (service, overlays) = (self.services.get_mut(key)?, self.overlays.get(key));
+        let latest_first = self.latest_first.clone();
+        let service = self.service(now, key, ephemeral);
         // Last-known instances are not listed in a persistent service.
         service.draft.take_if(|_| had_last_known && !ephemeral);
         service.ever_published = true;
-        let other = service.publications.values().next().and_then(|other| other.instances.first());
-        if let Some(other) = other {
-            publication
-                .instances
-                .iter_mut()
-                .filter_map(Arc::get_mut)
-                .for_each(|new| new.share_allocations(other));
+        let was_empty = service.publications.is_empty();
+        if let Some(other) = service.instances().next().or(latest_first.as_ref()) {
+            let unshared = publication.instances.iter_mut().filter_map(Arc::get_mut);
+            unshared.for_each(|new| new.share_allocations(other));
         }
         let (new, heartbeat_state) = (publication.instances.clone(), publication.heartbeat_state());
         let previous = replace_publication(&mut service.publications, id, publication);
+        if was_empty {
+            self.empty.remove(key);
+            self.latest_first = new.first().cloned();
+        }
         self.totals.instances += new.len();
         self.totals.instances -= previous.as_ref().map_or(0, |previous| previous.instances.len());
         if previous.is_none() && !id.is_ephemeral() {
             self.usage.namespace_mut(key.namespace()).persistent_instances += 1;
         }
-        service.update_draft(&replaced, &[], overlays);
-        service.update_draft(previous.as_ref().map_or(&[], |previous| &previous.instances), &new, overlays);
+        if !replaced.is_empty() {
+            self.update_draft(key, &replaced, &[]);
+        }
+        self.update_draft(key, previous.as_ref().map_or(&[], |previous| &previous.instances), &new);
         let (client, is_new) = self.client(now, id);
         if is_new || previous.is_none() {
             client.services.insert(key);
@@ -458,10 +465,10 @@ impl Registry {
         if !id.is_ephemeral() {
             self.usage.namespace_mut(key.namespace()).persistent_instances -= 1;
         }
-        service.update_draft(&previous.instances, &[], self.overlays.get(key));
         if service.publications.is_empty() {
             self.empty.insert(key.clone(), now);
         }
+        self.update_draft(key, &previous.instances, &[]);
         if let Some(client) = self.clients.get_mut(id) {
             client.services.remove(key);
         }
@@ -470,9 +477,7 @@ impl Registry {
 
     /// Sets the health of all instances of a publication, and returns whether anything changed.
     pub(super) fn set_health(&mut self, id: &ClientId, key: &ServiceKey, healthy: bool) -> bool {
-        let Some(service) = self.services.get_mut(key) else { return false };
-        let Some(publication) =
-            service.publications.get_mut(id).filter(|known| !known.all_have_health(healthy))
+        let Some(publication) = self.publication(id, key).filter(|known| !known.all_have_health(healthy))
         else {
             return false;
         };
@@ -481,8 +486,22 @@ impl Registry {
             Arc::make_mut(instance).healthy = healthy;
         }
         let new = publication.instances.clone();
-        service.update_draft(&previous, &new, self.overlays.get(key));
+        self.update_draft(key, &previous, &new);
         true
+    }
+
+    /// Replaces a client's instances in the draft.
+    fn update_draft(&mut self, key: &ServiceKey, removed: &[Arc<Instance>], new: &[Arc<Instance>]) {
+        let (Some(service), overlays) = (self.services.get_mut(key), self.overlays.get(key)) else { return };
+        service.draft.take_if(|draft| !draft.apply_change(removed, new, overlays));
+        let Some(overlays) = overlays else { return };
+        for (instances, is_present) in [(removed, false), (new, true)] {
+            for id in
+                instances.iter().map(|instance| instance.metadata_id()).filter(|id| overlays.contains_key(id))
+            {
+                self.overlay_presence.entry(key.clone()).or_default().insert(id, is_present);
+            }
+        }
     }
 
     /// Sets the precedence of a publication. Returns whether that may change the list, which is then rebuilt.
@@ -498,26 +517,37 @@ impl Registry {
         self.services.get_mut(key)?.publications.get_mut(id)
     }
 
-    /// Returns `instance` with its overlay and mask applied.
-    pub(super) fn with_overlay(&self, key: &ServiceKey, instance: &Arc<Instance>) -> Arc<Instance> {
-        let instance = with_overlay(self.overlays.get(key), instance);
-        match self.fact_masks.get(key).and_then(|masks| masks.get(&instance.metadata_id())) {
-            Some(mask) => Arc::new(mask.apply(&instance)),
-            None => instance,
+    /// Like [`Registry::publication`], for reading.
+    pub(super) fn find(&self, id: &ClientId, key: &ServiceKey) -> Option<&Publication> {
+        self.services.get(key)?.publications.get(id)
+    }
+
+    pub(super) fn view<'a>(&'a self, key: &'a ServiceKey) -> ServiceView<'a> {
+        ServiceView {
+            key,
+            entry: self.services.get(key).map(Box::as_ref),
+            metadata: self.metadata.get(key).map(Arc::as_ref),
+            overlays: self.overlays.get(key),
         }
     }
 
     /// Returns the overlays whose instance was added (`true`) or removed since the last call, or `None` if
     /// that is unknown.
     pub(super) fn take_overlay_presence(&mut self, key: &ServiceKey) -> Option<BTreeMap<String, bool>> {
-        Some(std::mem::take(&mut self.services.get_mut(key)?.draft.as_mut()?.overlay_presence))
+        let changes = self.overlay_presence.remove(key).unwrap_or_default();
+        self.services.get(key)?.draft.is_some().then_some(changes)
     }
 
-    /// Builds a snapshot of a service, with overlays and last-known instances.
-    pub(super) fn snapshot(&mut self, key: &ServiceKey, revision: u64) -> Option<Arc<ServiceSnapshot>> {
+    /// Builds a snapshot of a service, with overlays, then masks, and last-known instances.
+    pub(super) fn snapshot(
+        &mut self,
+        key: &ServiceKey,
+        masks: Option<&FactMasks>,
+        revision: u64,
+    ) -> Option<Arc<ServiceSnapshot>> {
         let snapshot_of = |draft: &ListDraft, ephemeral| {
             let metadata = self.metadata.get(key).cloned();
-            let instances = with_masks(self.fact_masks.get(key), &draft.instances);
+            let instances = with_masks(masks, &draft.instances);
             Arc::new(ServiceSnapshot { key: key.clone(), ephemeral, revision, metadata, instances })
         };
         let (last_known, overlays) = (self.last_known.instances(key), self.overlays.get(key));

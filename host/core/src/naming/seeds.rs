@@ -7,6 +7,7 @@
 //! In a two-way link, providers also move to the source. A seed is then hidden only while it may be a leftover,
 //! and a provider whose connection ends becomes a seed until the source has had time to list it.
 
+use super::last_known::{OwnedInstanceKey, instance_key};
 use crate::cluster::message::{MAX_INSTANCES, SeedPage, SeedRecord, SeedStanding, SeededRecords};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -125,8 +126,7 @@ impl Seed {
     }
 }
 
-/// Seeds by IP address, port and service cluster.
-type SeedMap = BTreeMap<(ArcStr, u16, ArcStr), Seed>;
+type SeedMap = BTreeMap<OwnedInstanceKey, Seed>;
 
 /// A two-way link that covers a service.
 #[derive(Clone, Copy, Debug)]
@@ -136,7 +136,7 @@ struct Link {
 }
 
 #[derive(Debug)]
-struct SeededService {
+pub(super) struct SeededService {
     seeds: SeedMap,
     link: Option<Link>,
     listed: usize,
@@ -150,10 +150,6 @@ pub(super) struct Seeds {
     services: BTreeMap<ServiceKey, SeededService>,
     expiries: BTreeSet<(Millis, ServiceKey)>,
     bytes: usize,
-}
-
-fn key_of(instance: &Instance) -> (ArcStr, u16, ArcStr) {
-    (instance.ip.clone(), instance.port, instance.cluster.clone())
 }
 
 fn listed(seeds: &SeedMap) -> impl Iterator<Item = &Seed> {
@@ -196,7 +192,7 @@ impl Seeds {
 
     /// Returns what the source has for `registered`, if its provider comes from there and did not drain itself.
     pub(super) fn predecessor(&self, service: &ServiceKey, registered: &Instance) -> Option<&Instance> {
-        let seed = self.services.get(service)?.seeds.get(&key_of(registered))?;
+        let seed = self.services.get(service)?.seeds.get(&instance_key(registered))?;
         let window = match seed.standing {
             SeedStanding::Remote => SHUTDOWN_WINDOW,
             SeedStanding::Expired => RESTART_WINDOW,
@@ -230,7 +226,7 @@ impl Seeds {
             }
         }
         for instance in instances {
-            let (key, instance) = (key_of(&instance), Instance { ephemeral: true, ..instance });
+            let (key, instance) = (instance_key(&instance), Instance { ephemeral: true, ..instance });
             let is_registered = registered.contains(&(instance.ip.as_str(), instance.port));
             let known = previous.and_then(|previous| previous.seeds.get(&key));
             seeds.insert(key, Seed::refreshed(known, instance, is_registered, lifetime, now));
@@ -257,7 +253,7 @@ impl Seeds {
         port: u16,
     ) -> Vec<Arc<Instance>> {
         let Some(service) = self.services.get_mut(service) else { return Vec::new() };
-        let from: (ArcStr, u16, ArcStr) = (ip.into(), port, ArcStr::new());
+        let from: OwnedInstanceKey = (ip.into(), port, ArcStr::new());
         let at_address = service.seeds.range_mut(from..).take_while(|(key, _)| key.0 == ip && key.1 == port);
         let mut hidden = Vec::new();
         for (_, seed) in at_address {
@@ -284,7 +280,7 @@ impl Seeds {
     pub(super) fn mark_departed(&mut self, now: Millis, key: &ServiceKey, instance: Arc<Instance>) {
         let Some(service) = self.services.get_mut(key) else { return };
         let Some(link) = service.link else { return };
-        let (id, expires) = (key_of(&instance), now + link.grace);
+        let (id, expires) = (instance_key(&instance), now + link.grace);
         let seed = Seed { omitted: Some(now), ..Seed::new(instance, expires, SeedStanding::Departed, now) };
         let hidden = service.seeds.get(&id);
         let added = seed_size(&seed);
@@ -325,7 +321,7 @@ impl Seeds {
     /// Takes another member's seeds of a service, except those that a refresh has already brought.
     pub(super) fn restore(&mut self, now: Millis, SeededRecords { service, seeds, link }: SeededRecords) {
         let seed = |SeedRecord { instance, remaining, standing }| {
-            (key_of(&instance), Seed::new(instance, now + remaining, standing, now))
+            (instance_key(&instance), Seed::new(instance, now + remaining, standing, now))
         };
         let mut seeds: SeedMap = seeds.into_iter().map(seed).collect();
         if self.bytes + size(&service, &seeds) <= MAX_BYTES {
@@ -357,11 +353,7 @@ impl Seeds {
         changed
     }
 
-    pub(super) fn drop_service(&mut self, service: &ServiceKey) {
-        self.remove(service);
-    }
-
-    fn remove(&mut self, key: &ServiceKey) -> Option<SeededService> {
+    pub(super) fn remove(&mut self, key: &ServiceKey) -> Option<SeededService> {
         let service = self.services.remove(key)?;
         self.expiries.remove(&(service.next_expiry, key.clone()));
         self.bytes -= service.bytes;

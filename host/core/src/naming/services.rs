@@ -54,7 +54,8 @@ impl Naming {
             self.registry.usage.namespace_mut(service.namespace()).services -= 1;
         }
         self.registry.empty.remove(service);
-        self.checks.remove(service);
+        self.registry.overlay_presence.remove(service);
+        self.checks.forget_service(service);
         if self.registry.last_known.contains_service(service) {
             self.dirty.insert(service.clone()); // Its last-known instances are still listed.
         } else {

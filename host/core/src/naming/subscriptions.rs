@@ -108,7 +108,7 @@ impl Naming {
         if !self.fitness.serves_list(snapshot.has_ephemeral_instances()) {
             return; // All lists are pushed again when that changes.
         }
-        if snapshot.instances.is_empty() && !was_published && now < self.hold_until() {
+        if snapshot.instances.is_empty() && !was_published && self.is_in_restart_hold(now) {
             return self.hold(service, &to);
         }
         self.held.remove(service);

@@ -1,5 +1,6 @@
 //! Read-only views of the naming state for operators.
 
+use super::draft::with_overlay;
 use super::registry::ContactSource;
 use super::{Naming, ProbeState, Subscription};
 use crate::cluster::NodeId;
@@ -9,9 +10,6 @@ use crate::instance::Instance;
 use crate::named_check::CheckSource;
 use crate::time::Millis;
 use std::sync::Arc;
-
-/// Maximum number of services in [`NamingCounters::warned`].
-const MAX_WARNED_SERVICES: usize = 1_000;
 
 /// Statistics of the naming state.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -102,17 +100,11 @@ impl Naming {
             connections: totals.connections,
             ephemeral_addresses: totals.ephemeral_addresses,
             persistent_addresses: totals.persistent_addresses,
-            targets: self.probes.len(),
-            checks_running: self.probes.running(),
-            checks_waiting: self.probes.waiting(),
-            damped: self.probes.suppressed,
-            damped_total: self.probes.suppressions,
-            warned: self.probes.warned.first(MAX_WARNED_SERVICES),
-            checks_overlapped: self.probes.overlaps,
             pending_pushes: self.pushes.pending(),
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),
             last_known: self.registry.last_known.count(),
+            ..self.checks.counters()
         }
     }
 
@@ -174,9 +166,7 @@ impl Naming {
     pub fn published_by(&self, id: &ClientId) -> Option<Vec<PublisherView>> {
         let client = self.registry.clients.get(id)?;
         let views = client.services.iter().flat_map(|key| {
-            let publication =
-                self.registry.services.get(key).and_then(|service| service.publications.get(id));
-            let instances = publication.map_or(&[][..], |publication| &publication.instances);
+            let instances = self.registry.find(id, key).map_or(&[][..], |publication| &publication.instances);
             instances.iter().map(|instance| publisher_view(id, key, instance))
         });
         Some(views.collect())
@@ -201,6 +191,15 @@ impl Naming {
         self.registry.subscribers.get(service).map(|all| all.values().cloned().collect()).unwrap_or_default()
     }
 
+    /// Returns `instance` with its overlay and mask applied.
+    pub(super) fn as_listed(&self, service: &ServiceKey, instance: &Arc<Instance>) -> Arc<Instance> {
+        let instance = with_overlay(self.registry.overlays.get(service), instance);
+        match self.checks.masks(service).and_then(|masks| masks.get(&instance.metadata_id())) {
+            Some(mask) => Arc::new(mask.apply(&instance)),
+            None => instance,
+        }
+    }
+
     /// Explains the health of the instance at `ip:port`, if it exists.
     pub fn explain(
         &self,
@@ -213,12 +212,11 @@ impl Naming {
         let has_address = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
         let found = publications.iter().filter(|(_, p)| p.instances.iter().any(has_address));
         let (client, publication) = found.min_by_key(|(client, one)| one.rank(client))?;
-        let instance =
-            self.registry.with_overlay(service, publication.instances.iter().find(|i| has_address(i))?);
+        let instance = self.as_listed(service, publication.instances.iter().find(|i| has_address(i))?);
         let (profile, origins) = self.explain_profile(service, &instance.cluster);
         let check = self.select_check(service, &instance.cluster);
         let (is_responsible, responsible) = match publication.target {
-            Some(_) => (self.is_checking_member(client), self.checking_member(client)),
+            Some(_) => (self.ring.owns(client), self.ring.owner(client)),
             None => (self.is_responsible_for(client), self.owner_of(client)),
         };
         Some(HealthExplanation {
@@ -227,7 +225,7 @@ impl Naming {
             check_source: check.source,
             profile,
             origins,
-            probe: publication.target.and_then(|id| self.probes.get(id)).map(|probe| probe.state.clone()),
+            probe: publication.target.and_then(|id| self.checks.state(id)).cloned(),
             is_responsible,
             responsible_member: responsible.filter(|_| !is_responsible),
             silent: now.since(publication.beat.at()),

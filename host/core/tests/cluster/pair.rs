@@ -1,5 +1,6 @@
 //! Two nodes whose messages a test delivers, delays or drops.
 
+use muster_core::cluster::fitness::Fitness;
 use muster_core::cluster::{DistroMessage, MemberView, NodeId};
 use muster_core::naming::{
     CLIENT_EXPIRY, Effect, Heartbeat, Naming, NamingOptions, RECONNECT_GRACE, ServiceSnapshot, Subscription,
@@ -323,7 +324,7 @@ fn a_busy_member_delays_the_initial_load_instead_of_ending_it() {
     let mut pair = loading_pair();
     pair.advance(10, |_, message| {
         assert!(!matches!(message, DistroMessage::Differ { .. }), "anti-entropy duplicates the load");
-        matches!(message, DistroMessage::Page { after: Some(_), .. })
+        matches!(message, DistroMessage::Page(page) if page.after.is_some())
     });
     assert!(!pair.nodes[1].is_loaded() && pair.listed(1).len() < 1_300);
     pair.advance(3, |_, message| matches!(message, DistroMessage::Load { after: None, .. }));
@@ -387,6 +388,72 @@ fn last_known_instances_are_listed_only_until_complete_data_arrives() {
     assert!(!pair.nodes[1].needs_last_known(pair.now));
     pair.step(1, restore);
     pair.assert_both(&[(80, true)]);
+}
+
+type Interruption = fn(&mut Pair, u64);
+
+/// Ways in which the first node hears nothing for some seconds, while the second one is down.
+const INTERRUPTIONS: [Interruption; 3] = [
+    |pair, seconds| {
+        pair.now = pair.now + Millis::from_secs(seconds);
+        pair.stalled[0] = Millis::from_secs(seconds);
+    },
+    isolate_first,
+    |pair, seconds| {
+        isolate_first(pair, seconds);
+        pair.step(0, |naming, now| naming.set_fitness(now, Fitness::FIT));
+    },
+];
+
+fn isolate_first(pair: &mut Pair, seconds: u64) {
+    pair.step(0, |naming, now| naming.set_fitness(now, Fitness { has_quorum: false, ..Fitness::FIT }));
+    pair.advance(seconds, |_, _| true);
+}
+
+/// Restarts the second node with a list that was saved some seconds ago, and returns whether it serves that.
+fn serves_last_known(pair: &mut Pair, saved_seconds_ago: u64) -> bool {
+    pair.nodes[1] = Naming::new(NamingOptions { started: pair.now, ..NamingOptions::default() });
+    pair.nodes[1].join(IDS[1]);
+    pair.lists[1].clear();
+    pair.set_peer_serving(1, true);
+    pair.step(1, |naming, now| naming.load(now));
+    pair.settle();
+    assert!(pair.nodes[1].is_loaded());
+    pair.step(1, |naming, now| {
+        naming.set_last_known_time(now - Millis::from_secs(saved_seconds_ago));
+        naming.restore_last_known(now, [(orders(), vec![Instance::new("10.0.0.5", 81)])]);
+    });
+    pair.listed(1) == [(81, true)]
+}
+
+#[test]
+fn an_interrupted_member_vouches_only_for_the_time_before() {
+    for (index, interrupt) in INTERRUPTIONS.into_iter().enumerate() {
+        let mut pair = Pair::new();
+        interrupt(&mut pair, 20);
+        assert!(serves_last_known(&mut pair, 19), "interruption {index}");
+        assert!(!serves_last_known(&mut pair, 21), "interruption {index}");
+        pair.step(0, |naming, now| naming.set_fitness(now, Fitness::FIT));
+        pair.advance(61, |_, _| false);
+        assert!(!serves_last_known(&mut pair, 0), "interruption {index} has been repaired");
+
+        let mut pair = Pair::new();
+        interrupt(&mut pair, 1);
+        assert!(!serves_last_known(&mut pair, 0), "interruption {index} is as short as an election");
+    }
+}
+
+#[test]
+fn many_clients_are_taken_over_in_several_steps() {
+    let mut pair = Pair::new();
+    (0..3_000).for_each(|port| pair.register(0, port));
+    pair.settle();
+    pair.set_peer_serving(1, false);
+    assert_eq!(pair.nodes[1].next_deadline(), Some(Millis(0)), "the scan has only begun");
+    pair.advance(14, |_, _| true);
+    assert!(pair.listed(1).iter().all(|(_, is_healthy)| *is_healthy));
+    pair.advance(25, |_, _| true);
+    assert_eq!(pair.listed(1), [], "all have got a timer");
 }
 
 #[test]

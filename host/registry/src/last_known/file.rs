@@ -9,7 +9,7 @@ use muster_core::ids::{ServiceKeySet, ServiceMap};
 use muster_core::{Instance, Millis, ServiceKey};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, BufRead, BufReader, BufWriter, Read as _, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -55,6 +55,12 @@ struct OwnedLine {
     instances: Vec<Instance>,
 }
 
+/// Returns the date at which the lists last changed, or were confirmed.
+pub(super) fn modified_at(metadata: &Metadata) -> io::Result<Millis> {
+    let since_epoch = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
+    Ok(Millis(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)))
+}
+
 /// Reads the file, if it exists.
 pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
     let file = match File::open(path) {
@@ -66,8 +72,7 @@ pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
     if metadata.len() > MAX_FILE_BYTES {
         return Err(ReadError::TooLarge(metadata.len()));
     }
-    let since_epoch = metadata.modified()?.duration_since(UNIX_EPOCH).unwrap_or_default();
-    let modified_at = Millis(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX));
+    let modified_at = modified_at(&metadata)?;
     let mut lines = BufReader::new(file.take(MAX_FILE_BYTES)).split(b'\n');
     if lines.next().transpose()?.is_none_or(|head| head != HEADER.as_bytes()) {
         return Err(ReadError::UnknownFormat);

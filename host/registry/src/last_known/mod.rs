@@ -31,7 +31,7 @@ const TOUCH_INTERVAL: Millis = Millis::from_secs(60);
 /// Number of services that are restored in one step of the naming state.
 const RESTORE_BATCH: usize = 256;
 
-/// Lists the stored instances, unless another member has sent complete data, and stores the published lists from
+/// Lists the stored instances, unless another member has sent data that supersede them, and stores the published lists from
 /// then on. Call this after the initial load: until then the file is neither read nor written.
 ///
 /// # Errors
@@ -42,7 +42,15 @@ pub async fn start(
     naming: &NamingHandle,
     clock: Clock,
 ) -> Result<(), NamingError> {
-    if naming.step(|naming, now| naming.needs_last_known(now)).await? {
+    let file = path.clone();
+    let saved = tokio::task::spawn_blocking(move || file::modified_at(&std::fs::metadata(file)?)).await;
+    // A file whose time cannot be read has nothing to restore either.
+    let age = clock.system_date().since(saved.ok().and_then(Result::ok).unwrap_or_default());
+    let is_needed = naming.step(move |naming, now| {
+        naming.set_last_known_time(now - age);
+        naming.needs_last_known(now)
+    });
+    if is_needed.await? {
         let mut lists = load(path.clone(), clock.system_date()).await;
         while !lists.is_empty() {
             let batch = lists.split_off(lists.len().saturating_sub(RESTORE_BATCH));

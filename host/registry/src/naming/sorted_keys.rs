@@ -58,7 +58,9 @@ impl SortedKeys {
         if chunk.is_empty() {
             chunks.remove(at);
         } else if chunk.len() > MAX_CHUNK_KEYS {
-            let upper = Arc::make_mut(chunk).split_off(MAX_CHUNK_KEYS / 2);
+            let upper = chunk[MAX_CHUNK_KEYS / 2..].to_vec();
+            // A copy, because the chunk has room for four times as many keys as it keeps.
+            *chunk = Arc::new(chunk[..MAX_CHUNK_KEYS / 2].to_vec());
             chunks.insert(at + 1, Arc::new(upper));
         }
     }

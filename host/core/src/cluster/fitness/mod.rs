@@ -67,11 +67,6 @@ impl Fitness {
         self == Self::FIT
     }
 
-    /// Returns whether the member lacks only a quorum. It serves on.
-    pub const fn is_isolated(self) -> bool {
-        self.defect.is_none() && !self.has_quorum
-    }
-
     /// Returns whether load balancers should send it clients.
     pub const fn is_ready(self) -> bool {
         !self.is_withdrawn && !matches!(self.defect, Some(Defect::Starting | Defect::Damaged))

@@ -77,7 +77,7 @@ impl Naming {
     /// Relayed heartbeats do not count. Each hop makes one look newer, so members could keep a dead client
     /// alive between them.
     fn local_silence(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
-        let beat = self.registry.services.get(&key.service)?.publications.get(&key.client)?.beat;
+        let beat = self.registry.find(&key.client, &key.service)?.beat;
         match key.client {
             ClientId::Connection(_) => self.is_alive_locally(now, key).then_some(Millis(0)),
             ClientId::Address { .. } => {

@@ -1,9 +1,13 @@
 //! Initial load: a starting node requests all data from one member after another, and serves once it has
 //! them.
+//!
+//! A member vouches for its data only if it is known to be current: not during a [`Gap`], nor for a restart hold after
+//! it. It then reports when it last had all data, so the starting node can tell whether its own saved lists are newer.
 
 use super::record;
-use crate::cluster::message::{MAX_INSTANCES, MAX_RECORDS, SeedPage};
-use crate::cluster::{DistroMessage, NodeId, PublicationKey, PublicationRecord};
+use crate::cluster::fitness::Defect;
+use crate::cluster::message::{LoadPage, MAX_INSTANCES, MAX_RECORDS};
+use crate::cluster::{DistroMessage, NodeId, PublicationKey};
 use crate::ids::ServiceKey;
 use crate::naming::{Effect, Naming};
 use crate::time::Millis;
@@ -16,6 +20,8 @@ const MAX_RETRIES: u8 = 9;
 /// Number of pages that follow the requested one. A member that takes over the clients of this node is slow to respond,
 /// so the time of a load depends on its round trips.
 const READ_AHEAD: u8 = 7;
+/// A shorter interruption is no [`Gap`]. An election after the leader was killed takes less.
+const MIN_GAP: Millis = Millis::from_secs(2);
 
 /// Progress of the initial load.
 #[derive(Debug)]
@@ -37,14 +43,14 @@ pub(super) enum InitialLoad {
     },
 }
 
-/// The content of [`DistroMessage::Page`].
-pub(super) struct LoadedPage {
-    pub after: Option<PublicationKey>,
-    pub records: Vec<PublicationRecord>,
-    pub next: Option<PublicationKey>,
-    pub complete: bool,
-    pub seeds: Option<SeedPage>,
-    pub is_followed: bool,
+/// A period in which this member was frozen or had no quorum. It may have missed writes, whose members may have stopped
+/// before they could repeat them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Gap {
+    /// Its start in wall-clock time, which includes pauses.
+    began: Millis,
+    /// By then the writes have been repeated, or their clients have registered again.
+    repaired_at: Millis,
 }
 
 impl InitialLoad {
@@ -64,7 +70,27 @@ impl Naming {
     /// Starts the initial load, preferring serving members. [`Effect::Loaded`] follows when one has sent
     /// complete data, or when every member was tried.
     pub fn load(&mut self, now: Millis) {
+        if let Some(distro) = &mut self.distro {
+            distro.gap = None;
+        }
         self.load_from_next(now, BTreeSet::new());
+    }
+
+    /// Records that this member has heard nothing from `since` until `now`, and during a further `pause`.
+    pub(super) fn record_gap(&mut self, now: Millis, since: Millis, pause: Millis) {
+        let length = now.since(since) + pause;
+        let Some(distro) = self.distro.as_mut().filter(|_| length >= MIN_GAP) else { return };
+        let began = distro.wall_time(now) - length;
+        let began =
+            distro.gap.filter(|gap| since <= gap.repaired_at).map_or(began, |gap| gap.began.min(began));
+        distro.gap = Some(Gap { began, repaired_at: now + self.options.restart_hold });
+    }
+
+    /// Records the time that this member has been without a quorum, unless it still waits for its first.
+    pub(in crate::naming) fn record_isolation(&mut self, now: Millis) {
+        if let Some(since) = self.no_quorum_since.filter(|_| self.fitness.defect != Some(Defect::Starting)) {
+            self.record_gap(now, since, Millis(0));
+        }
     }
 
     /// Continues a load that ended without complete data, if one of the `connected` members was not tried. They
@@ -139,6 +165,7 @@ impl Naming {
         seeds_after: Option<&ServiceKey>,
         read_ahead: u8,
     ) {
+        self.record_isolation(now);
         for remaining in (0..=read_ahead.min(READ_AHEAD)).rev() {
             after = self.send_page(now, to, after, seeds_after, remaining > 0);
             if after.is_none() {
@@ -157,7 +184,7 @@ impl Naming {
         seeds_after: Option<&ServiceKey>,
         may_follow: bool,
     ) -> Option<PublicationKey> {
-        let held = now < self.hold_until();
+        let held = self.is_in_restart_hold(now);
         let distro = self.distro.as_ref()?;
         let (mut records, mut weight, mut last) = (Vec::new(), 0, None);
         let keys = distro.ledger.entries_after(after.as_ref()).map(|(key, _)| key);
@@ -174,18 +201,19 @@ impl Naming {
         }
         let next = keys.peek().is_some().then_some(last).flatten();
         drop(keys);
-        let complete = distro.load.is_done() && (distro.is_complete || !held);
+        let had_all = distro.load.is_done() && (distro.is_complete || !held);
+        let gap = distro.gap.filter(|gap| had_all && now <= gap.repaired_at);
+        let behind = gap.map(|gap| distro.wall_time(now).since(gap.began));
+        let complete = had_all && gap.is_none();
         let seeds = next.is_none().then(|| self.registry.last_known.seeds.page(now, seeds_after)).flatten();
         let is_followed = may_follow && next.is_some();
-        self.send(
-            to,
-            DistroMessage::Page { after, records, next: next.clone(), complete, seeds, is_followed },
-        );
+        let page = LoadPage { after, records, next: next.clone(), complete, behind, seeds, is_followed };
+        self.send(to, DistroMessage::Page(page));
         next
     }
 
-    pub(super) fn receive_page(&mut self, now: Millis, sender: NodeId, page: LoadedPage) {
-        let LoadedPage { after: requested, records, next, complete, seeds, is_followed } = page;
+    pub(super) fn receive_page(&mut self, now: Millis, sender: NodeId, page: LoadPage) {
+        let LoadPage { after: requested, records, next, complete, behind, seeds, is_followed } = page;
         // Late pages are valid too.
         for record in records {
             self.merge(now, sender, record);
@@ -215,7 +243,9 @@ impl Naming {
         if complete {
             distro.is_complete = true;
             tried.extend(distro.view.others.keys());
-            self.discard_last_known(now);
+        }
+        if let Some(until) = complete.then_some(Millis(u64::MAX)).or(behind.map(|behind| now - behind)) {
+            self.supersede_last_known(now, until);
         }
         self.load_from_next(now, tried);
     }

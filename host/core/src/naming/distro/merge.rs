@@ -61,19 +61,11 @@ impl Naming {
         if reason == RemovalReason::Withdrawn {
             self.withdraw_seed(now, &key.client, &key.service);
         }
-        let Some(previous) = self.registry.unpublish(now, &key.client, &key.service) else { return };
-        tracing::debug!(client = %key.client, service = %key.service, ?reason, "removed by another node");
-        if reason != RemovalReason::Withdrawn {
-            self.report_lost(now, &key.client, &key.service, &previous);
+        if self.unpublish(now, &key.client, &key.service, reason != RemovalReason::Withdrawn).is_none() {
+            return;
         }
-        self.remove_target(now, &previous);
-        self.mark_changed(now, &key.service);
-        if self
-            .registry
-            .clients
-            .get(&key.client)
-            .is_some_and(|client| client.last_contact.source() != ContactSource::Direct)
-        {
+        tracing::debug!(client = %key.client, service = %key.service, ?reason, "removed by another node");
+        if !self.is_local(&key.client) {
             self.drop_empty_client(&key.client);
         }
     }
@@ -153,8 +145,8 @@ impl Naming {
             usage: None,
         };
         let heartbeat_state = self.registry.publish(now, client, service, true, publication);
-        if !is_unchanged && (target.is_some() || self.may_have_check(service)) {
-            self.sync_target(now, client, service);
+        if !is_unchanged {
+            self.checks.sync_target(now, &mut self.registry, client, service);
         }
         if !is_unchanged || self.registry.set_precedence(client, service, version.stamp) {
             self.mark_changed(now, service);
@@ -173,11 +165,7 @@ impl Naming {
 
     /// Removes a publication on this node's own authority.
     pub(super) fn write_removal(&mut self, now: Millis, key: &PublicationKey) {
-        if let Some(previous) = self.registry.unpublish(now, &key.client, &key.service) {
-            self.remove_target(now, &previous);
-            self.report_lost(now, &key.client, &key.service, &previous);
-            self.mark_changed(now, &key.service);
-        }
+        self.unpublish(now, &key.client, &key.service, true);
         if !self.is_local(&key.client) {
             self.drop_empty_client(&key.client);
         }
@@ -195,10 +183,7 @@ impl Naming {
 
     /// Returns whether the client is connected to this node or recently sent it a heartbeat.
     pub(super) fn is_alive_locally(&self, now: Millis, key: &PublicationKey) -> bool {
-        let service = self.registry.services.get(&key.service);
-        let Some(publication) = service.and_then(|service| service.publications.get(&key.client)) else {
-            return false;
-        };
+        let Some(publication) = self.registry.find(&key.client, &key.service) else { return false };
         match key.client {
             ClientId::Connection(_) => {
                 self.is_local(&key.client) && self.distro.as_ref().is_none_or(|distro| !distro.shutting_down)

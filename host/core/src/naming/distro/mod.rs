@@ -22,12 +22,13 @@ use crate::cluster::{
 };
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
-use load::InitialLoad;
+use load::{Gap, InitialLoad};
 use scan::Scans;
 use stale::StaleCopies;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 pub use load::LOAD_TIMEOUT;
+pub(super) use ownership::Ring;
 pub use ownership::{CLIENT_EXPIRY, RECONNECT_GRACE};
 pub use verify::VERIFY_INTERVAL;
 
@@ -42,7 +43,6 @@ const RETURN_PATIENCE: Millis = Millis::from_secs(10);
 pub(super) struct Distro {
     id: NodeId,
     view: MemberView,
-    ring: BTreeSet<NodeId>,
     clock: HybridClock,
     /// Wall-clock time minus this node's running time, in milliseconds.
     clock_offset: i64,
@@ -57,6 +57,8 @@ pub(super) struct Distro {
     load: InitialLoad,
     /// Whether the initial load came from a member with complete data.
     is_complete: bool,
+    /// The latest period in which this member may have missed writes.
+    gap: Option<Gap>,
     /// Writers that are not serving, and since when.
     absent: BTreeMap<NodeId, Millis>,
     sweep_at: Option<Millis>,
@@ -116,7 +118,6 @@ impl Distro {
         Self {
             id,
             view: MemberView::default(),
-            ring: BTreeSet::from([id]),
             clock: HybridClock::new(id),
             clock_offset: 0,
             ledger: VersionLedger::new(isolation_grace + CLIENT_EXPIRY),
@@ -127,6 +128,7 @@ impl Distro {
             verify_at: None,
             load: InitialLoad::NotStarted,
             is_complete: false,
+            gap: None,
             absent: BTreeMap::new(),
             sweep_at: None,
             restart_grace_until: None,
@@ -142,14 +144,9 @@ impl Distro {
     /// write gets the next version after the known one, so it never overrides a client's write that is still
     /// in flight.
     fn write(&mut self, now: Millis, key: PublicationKey, origin: WriteOrigin, is_live: bool) -> Version {
-        let known = self.ledger.get(&key).map(|entry| entry.version);
-        let version = match (origin, known) {
-            (WriteOrigin::Node, Some(known)) => {
-                Version { stamp: known.stamp.saturating_add(1), node: self.id }
-            }
-            (WriteOrigin::Node, None) | (WriteOrigin::Client | WriteOrigin::Disconnect, _) => {
-                self.clock.next(now, self.wall_time(now))
-            }
+        let version = match (origin == WriteOrigin::Node).then(|| self.ledger.get(&key)).flatten() {
+            Some(known) => Version { stamp: known.version.stamp.saturating_add(1), node: self.id },
+            None => self.clock.next(now, self.wall_time(now)),
         };
         self.clock.observe(now, version);
         self.put_version(now, &key, version, (!is_live).then_some(origin.removal_reason()));
@@ -207,14 +204,16 @@ impl Naming {
     pub fn join(&mut self, id: NodeId) {
         self.distro =
             Some(Box::new(Distro::new(id, self.options.isolation_grace, self.options.reconnect_grace)));
+        self.set_ring(Ring { this: Some(id), members: [id].into() });
     }
 
     /// Sets the wall-clock time of `now`. Versions use it because each member's `now` excludes the time for
     /// which it was stalled.
     pub fn set_wall_time(&mut self, now: Millis, wall_time: Millis) {
-        if let Some(distro) = &mut self.distro {
-            distro.clock_offset = wall_time.offset_from(now);
-        }
+        let Some(distro) = &mut self.distro else { return };
+        let pause = wall_time.since(distro.wall_time(now));
+        distro.clock_offset = wall_time.offset_from(now);
+        self.record_gap(now, now, pause);
     }
 
     /// Returns replication statistics, or `None` on a standalone node.
@@ -262,13 +261,7 @@ impl Naming {
             DistroMessage::Load { after, seeds_after, read_ahead } => {
                 self.send_pages(now, from, after, seeds_after.as_ref(), read_ahead)
             }
-            DistroMessage::Page { after, records, next, complete, seeds, is_followed } => {
-                self.receive_page(
-                    now,
-                    from,
-                    load::LoadedPage { after, records, next, complete, seeds, is_followed },
-                );
-            }
+            DistroMessage::Page(page) => self.receive_page(now, from, page),
         }
     }
 
@@ -414,10 +407,7 @@ fn record(
     let entry = ledger.get(key)?;
     let state = match entry.removed {
         Some(reason) => PublicationState::Removed(reason),
-        None => {
-            let service = registry.services.get(&key.service)?;
-            PublicationState::Live(service.publications.get(&key.client)?.instances.to_vec())
-        }
+        None => PublicationState::Live(registry.find(&key.client, &key.service)?.instances.to_vec()),
     };
     let disconnected = entry.removed == Some(RemovalReason::Disconnected);
     Some(PublicationRecord { key: key.clone(), version: entry.version, state, disconnected })

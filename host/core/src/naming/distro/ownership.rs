@@ -7,7 +7,7 @@ use crate::ids::{ClientId, ServiceKey};
 use crate::naming::Naming;
 use crate::naming::registry::{ContactSource, LastContact, OptionalDeadline};
 use crate::time::Millis;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// Time after which the connections of a member that is not serving expire (N339). Source: Nacos
 /// `nacos.naming.client.expired.time`.
@@ -18,11 +18,29 @@ pub const RECONNECT_GRACE: Millis = Millis::from_secs(30);
 /// Interval of the scan for expired connections. Source: Nacos `ConnectionBasedClientManager`.
 const SWEEP_INTERVAL: Millis = Millis::from_secs(5);
 
-/// Returns the key for rendezvous hashing.
-fn hash_key(client: &ClientId) -> &str {
-    match client {
-        ClientId::Address { address, .. } => address,
-        ClientId::Connection(id) => id,
+/// The serving members, among which rendezvous hashing divides the clients. Empty on a standalone node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::naming) struct Ring {
+    /// The id of this node, which is not among `members` while it has withdrawn.
+    pub(super) this: Option<NodeId>,
+    pub(super) members: BTreeSet<NodeId>,
+}
+
+impl Ring {
+    /// Returns the member that probes the instances of `client`, and tracks its heartbeats if it sends any.
+    pub(in crate::naming) fn owner(&self, client: &ClientId) -> Option<NodeId> {
+        owner::owner(&self.members, client.text())
+    }
+
+    /// Returns whether this node is the [`owner`](Self::owner).
+    pub(in crate::naming) fn owns(&self, client: &ClientId) -> bool {
+        self.owner(client) == self.this
+    }
+
+    /// Returns up to `count` other members, in order of their weight for `client`.
+    pub(in crate::naming) fn others(&self, client: &ClientId, count: usize) -> Vec<NodeId> {
+        let ranked = owner::ranked(&self.members, client.text());
+        ranked.into_iter().filter(|node| Some(*node) != self.this).take(count).collect()
     }
 }
 
@@ -30,35 +48,12 @@ impl Naming {
     /// Returns the member that tracks the heartbeats of an HTTP client; `None` for connections and on a
     /// standalone node.
     pub(in crate::naming) fn owner_of(&self, client: &ClientId) -> Option<NodeId> {
-        let distro = self.distro.as_ref()?;
-        match client {
-            ClientId::Address { address, .. } => owner::owner(&distro.ring, address),
-            ClientId::Connection(_) => None,
-        }
-    }
-
-    /// Returns up to `count` other serving members, in order of their weight for `client`.
-    pub(in crate::naming) fn fallback_owners(&self, client: &ClientId, count: usize) -> Vec<NodeId> {
-        let Some(distro) = self.distro.as_ref() else { return Vec::new() };
-        let ranked = owner::ranked(&distro.ring, hash_key(client));
-        ranked.into_iter().filter(|node| *node != distro.id).take(count).collect()
+        self.ring.owner(client).filter(|_| matches!(client, ClientId::Address { .. }))
     }
 
     /// Returns whether this node tracks the heartbeats of `client`.
     pub(in crate::naming) fn owns(&self, client: &ClientId) -> bool {
-        let Some(distro) = &self.distro else { return true };
-        matches!(client, ClientId::Connection(_)) || self.owner_of(client) == Some(distro.id)
-    }
-
-    /// Returns the member that probes the instances of `client`; `None` on a standalone node. It is chosen by
-    /// hashing for connections too, although their liveness is tracked by the member that holds them.
-    pub(in crate::naming) fn checking_member(&self, client: &ClientId) -> Option<NodeId> {
-        owner::owner(&self.distro.as_ref()?.ring, hash_key(client))
-    }
-
-    /// Returns whether this node probes the instances of `client`.
-    pub(in crate::naming) fn is_checking_member(&self, client: &ClientId) -> bool {
-        self.checking_member(client) == self.distro.as_ref().map(|distro| distro.id)
+        matches!(client, ClientId::Connection(_)) || self.ring.owns(client)
     }
 
     /// Updates the membership.
@@ -75,37 +70,47 @@ impl Naming {
         self.update_ring(now);
     }
 
-    /// Divides the clients among the serving members. Newly owned clients get a full timeout, since their
-    /// heartbeats went elsewhere. Those that are no longer owned are handed over with the age of their last heartbeat.
+    /// Divides the clients among the serving members.
     pub(in crate::naming) fn update_ring(&mut self, now: Millis) {
-        let Some(distro) = &mut self.distro else { return };
-        let mut ring = distro.view.ring(distro.id);
+        let Some(distro) = &self.distro else { return };
+        let mut members = distro.view.ring(distro.id);
         if self.fitness.is_withdrawn {
-            ring.remove(&distro.id);
+            members.remove(&distro.id);
         }
-        let previous = std::mem::replace(&mut distro.ring, ring.clone());
-        if ring != previous {
-            self.reassign_clients(now, &previous, &ring);
+        let previous = self.set_ring(Ring { this: Some(distro.id), members });
+        if previous != self.ring && self.registry.totals.ephemeral_addresses > 0 {
+            self.start_scan(now, ScanJob::Reassign { previous });
         }
     }
 
-    fn reassign_clients(&mut self, now: Millis, previous: &BTreeSet<NodeId>, ring: &BTreeSet<NodeId>) {
-        let Some(self_id) = self.distro.as_ref().map(|distro| distro.id) else { return };
-        let (mut acquired, mut released) = (Vec::new(), Vec::new());
-        for (id, client) in &self.registry.clients {
-            let ClientId::Address { address, ephemeral: true } = id else { continue };
-            let was_owner = owner::owner(previous, address) == Some(self_id);
-            let is_owner = owner::owner(ring, address) == Some(self_id);
-            let keys = client.services.iter().map(|service| PublicationKey::new(id, service));
-            match (was_owner, is_owner) {
-                (false, true) => acquired.extend(keys),
-                (true, false) => released.extend(keys),
+    /// Returns the previous ring.
+    pub(super) fn set_ring(&mut self, ring: Ring) -> Ring {
+        self.checks.set_ring(ring.clone());
+        std::mem::replace(&mut self.ring, ring)
+    }
+
+    /// Returns whether some clients may have changed their owner, and have not been taken over yet.
+    pub(in crate::naming) fn is_reassigning(&self) -> bool {
+        self.distro.as_ref().is_some_and(|distro| distro.scans.has_reassignment())
+    }
+
+    /// Gives newly owned clients a full timeout, since their heartbeats went elsewhere. Those that are no longer owned
+    /// are handed over with the age of their last heartbeat.
+    pub(super) fn reassign<'a>(
+        &mut self,
+        now: Millis,
+        previous: &Ring,
+        keys: impl Iterator<Item = &'a PublicationKey>,
+    ) {
+        let mut released = Vec::new();
+        for key in keys {
+            match (previous.owns(&key.client), self.ring.owns(&key.client)) {
+                (false, true) => self.take_over(now, key),
+                (true, false) => released.extend(self.hand_over(now, key)),
                 _ => {}
             }
         }
-        acquired.iter().for_each(|key| self.take_over(now, key));
-        let entries = released.iter().filter_map(|key| self.hand_over(now, key)).collect();
-        self.send_renewals(entries);
+        self.send_renewals(released);
     }
 
     fn take_over(&mut self, now: Millis, key: &PublicationKey) {
@@ -164,7 +169,7 @@ impl Naming {
         let absent = |writer: &NodeId| *writer != distro.id && !distro.view.is_serving(*writer);
         let absent: BTreeSet<NodeId> = distro.ledger.writers().filter(absent).collect();
         let since = |writer: &NodeId| distro.absent.get(writer).copied().unwrap_or(now);
-        distro.absent = absent.iter().map(|writer| (*writer, since(writer))).collect::<BTreeMap<_, _>>();
+        distro.absent = absent.iter().map(|writer| (*writer, since(writer))).collect();
     }
 
     pub(super) fn sweep_due(&mut self, now: Millis) {
@@ -201,7 +206,7 @@ impl Naming {
 
     /// Suspects an expired connection, if this is the serving member that handles it.
     pub(super) fn suspect_expired(&mut self, now: Millis, key: &PublicationKey) {
-        if self.is_checking_member(&key.client) {
+        if self.ring.owns(&key.client) {
             self.suspect(now, key.clone(), Suspicion::Expired);
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! Publications may change between two slices. Every scan is repeated or backed by a timeout, so it may miss those.
 
+use super::Ring;
 use crate::cluster::ledger::LedgerEntry;
 use crate::cluster::{MemberView, NodeId, PublicationKey, Version};
 use crate::ids::ClientId;
@@ -28,6 +29,8 @@ pub(super) enum ScanJob {
     SuspectDuplicates,
     /// Removes up to `budget` connections that this node, the `writer`, had before its restart.
     RemoveRestarted { writer: NodeId, budget: usize },
+    /// Takes over and hands over the HTTP clients whose owner differs from that in the `previous` ring.
+    Reassign { previous: Ring },
 }
 
 impl ScanJob {
@@ -43,6 +46,7 @@ impl ScanJob {
             | Self::SuspectExpired { writer }
             | Self::RemoveRestarted { writer, .. } => node == *writer && is_connection,
             Self::SuspectDuplicates => is_connection && !view.is_serving(node),
+            Self::Reassign { .. } => !is_connection,
         }
     }
 
@@ -52,7 +56,7 @@ impl ScanJob {
 }
 
 /// The unfinished scans, each with the last key that it has seen. The first one runs. No round of anti-entropy or of
-/// cleanup starts before the previous one has ended, which bounds the queue.
+/// cleanup starts before the previous one has ended, so only changes of the members add to the queue.
 #[derive(Debug, Default)]
 pub(super) struct Scans(VecDeque<(ScanJob, Option<PublicationKey>)>);
 
@@ -63,6 +67,10 @@ impl Scans {
 
     pub(super) fn has_repair(&self) -> bool {
         self.0.iter().any(|(job, _)| job.is_repair())
+    }
+
+    pub(super) fn has_reassignment(&self) -> bool {
+        self.0.iter().any(|(job, _)| matches!(job, ScanJob::Reassign { .. }))
     }
 
     pub(super) fn has_cleanup(&self) -> bool {
@@ -128,6 +136,7 @@ impl Naming {
             ScanJob::Close { until, .. } => {
                 distro.stale.closed.extend(keys().map(|key| (key.clone(), *until)))
             }
+            ScanJob::Reassign { previous } => self.reassign(now, previous, keys()),
             ScanJob::SuspectExpired { .. } => keys().for_each(|key| self.suspect_expired(now, key)),
             ScanJob::SuspectDuplicates => {
                 let mut services: Vec<_> = keys().map(|key| &key.service).collect();

@@ -98,3 +98,16 @@ fn metadata_of_a_service_cluster_sets_interval_and_threshold_without_waiting_for
     node.report(Outcome::Failed);
     assert_eq!(node.listed(), [(1, false)]);
 }
+
+#[test]
+fn many_services_follow_new_rules_in_several_steps() {
+    let (mut node, client) = (node(), ClientId::Connection("1_10.0.0.5_999".into()));
+    for index in 0..MAX_STEP_ITEMS {
+        let service = ServiceKey::new("", "", &index.to_string());
+        node.step(|naming, now| naming.register(now, &client, &service, at(80))).unwrap();
+    }
+    replace(&mut node, bound("TCP", CheckOverrides::default()));
+    assert!((1..MAX_STEP_ITEMS).contains(&node.naming.counters().targets));
+    node.run_to(0);
+    assert_eq!(node.naming.counters().targets, MAX_STEP_ITEMS);
+}

@@ -5,9 +5,9 @@ use crate::cluster::fitness::{Defect, Fitness};
 use crate::cluster::{MemberView, NodeId};
 use crate::health::{CheckOverrides, CheckRule, CheckRules};
 use crate::instance::{Instance, KEY_BEAT_TIMEOUT, KEY_DELETE_TIMEOUT, KEY_ID_GENERATOR, Metadata, Overlay};
-use crate::persist::{Command, MemoryRows, Row, RowChange};
+use crate::persist::{Command, MemoryRows, MetadataEdit, Row, RowChange};
 use crate::plugin::{Outcome, Verdict};
-use crate::service::ServiceMetadata;
+use crate::service::{CheckerSettings, ClusterSettings, ServiceMetadata};
 use arcstr::ArcStr;
 
 mod check_rules;

@@ -17,7 +17,7 @@ fn parked_after(off: Command) -> TestNode {
     node.register_persistent(at(80));
     node.propose(off);
     node.run_to(20_000);
-    assert!(node.naming.wheel.is_empty() && node.probes.is_empty());
+    assert!(node.naming.checks.timers_and_parked() == (0, 1) && node.probes.is_empty());
     node
 }
 
@@ -32,7 +32,7 @@ fn parked_target_is_probed_within_its_interval_once_enabled() {
         let mut node = parked_after(off);
         node.propose(on.clone());
         node.propose(on.clone());
-        assert_eq!(node.naming.wheel.len(), 1, "{on:?}");
+        assert_eq!(node.naming.checks.timers_and_parked().0, 1, "{on:?}");
         node.run_to(22_000);
         assert_eq!(node.probes.len(), 1, "{on:?}");
     }
@@ -42,5 +42,5 @@ fn parked_target_is_probed_within_its_interval_once_enabled() {
 fn deregistration_removes_a_parked_target() {
     let mut node = parked_after(checker("NONE"));
     node.propose(Command::DeregisterInstance { service: web(), address: at(80).address() });
-    assert!(node.naming.parked_targets.is_empty());
+    assert_eq!(node.naming.checks.timers_and_parked().1, 0);
 }

@@ -1,8 +1,8 @@
 //! Per-target state of published and exported facts.
 
-use super::fact_mask::FactMask;
 use crate::facts::{self, ChangeLimiter};
 use crate::instance::Metadata;
+use crate::naming::fact_mask::FactMask;
 use crate::time::Millis;
 use std::collections::BTreeMap;
 

@@ -3,13 +3,12 @@
 //! Other members probe a target before it is marked unhealthy. They also probe an unhealthy one from time to time,
 //! since the checking member would miss its recovery for the same reason.
 
-use super::checks::probe_job;
 use super::probe::OpinionRequest;
-use super::{Effect, Naming, ResolvedCheck, TargetId};
+use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::audit;
 use crate::health;
-use crate::ids::ServiceKey;
-use crate::instance::Instance;
+use crate::naming::registry::Registry;
+use crate::naming::{Effect, TargetId};
 use crate::plugin::Outcome;
 use crate::time::Millis;
 
@@ -20,28 +19,27 @@ const REVIEW_INTERVAL: Millis = Millis::from_secs(10);
 /// Minimum time between such requests for all targets, so that they never delay those about new failures.
 const REVIEW_SPACING: Millis = Millis(100);
 
-impl Naming {
+impl HealthChecks {
     /// Asks other members to probe a target that has failed here, unless a request is pending. Returns `false` if
     /// there is no member to ask.
     pub(super) fn request_opinions(
         &mut self,
         now: Millis,
         id: TargetId,
-        (service, instance): (&ServiceKey, &Instance),
+        subject: Subject<'_>,
         check: &ResolvedCheck,
     ) -> bool {
         let count = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
-        let members = self.probes.get(id).map(|probe| self.fallback_owners(&probe.client, count));
+        let members = self.probes.get(id).map(|probe| self.ring.others(&probe.client, count));
         let Some(members) = members.filter(|members| !members.is_empty()) else { return false };
-        let was_healthy = self.is_healthy(service, instance);
+        let was_healthy = subject.is_healthy();
         if let Some(probe) = self.probes.get_mut(id)
             && probe.opinion_request.is_none_or(|pending| pending.deadline <= now)
         {
             let deadline = now + check.profile.timeout + SECOND_OPINION_TIMEOUT;
             probe.opinion_request = Some(OpinionRequest { deadline, was_healthy });
             probe.next_review = now + REVIEW_INTERVAL;
-            self.effects
-                .push(Effect::RequestOpinions { job: probe_job(id, instance, service, check), members });
+            self.effects.push(Effect::RequestOpinions { job: check.job(id, subject, Millis(0)), members });
         }
         true
     }
@@ -52,7 +50,7 @@ impl Naming {
         &mut self,
         now: Millis,
         id: TargetId,
-        (service, instance): (&ServiceKey, &Instance),
+        subject: Subject<'_>,
         check: &ResolvedCheck,
     ) {
         let is_due = self.probes.get(id).is_some_and(|probe| {
@@ -60,41 +58,43 @@ impl Naming {
                 && probe.facts.is_none()
                 && !probe.state.damping.suppressed()
         });
-        if is_due && !self.declares_single_primary(service) {
+        if is_due && !subject.expects_single_primary() {
             self.probes.next_review = now + REVIEW_SPACING;
-            self.request_opinions(now, id, (service, instance), check);
+            self.request_opinions(now, id, subject, check);
         }
     }
 
     /// Handles the second opinions of the members that responded.
-    pub fn receive_opinions(&mut self, id: TargetId, outcomes: &[Outcome]) {
+    pub(in crate::naming) fn receive_opinions(
+        &mut self,
+        registry: &Registry,
+        id: TargetId,
+        outcomes: &[Outcome],
+    ) {
         let majority = health::majority_health(outcomes);
         let Some(was_healthy) = self.probes.finish_opinions(id, majority == Some(false)) else { return };
-        let Some((instance, service)) = self.instance_of(id) else { return };
-        let address = instance.address();
+        let Some(subject) = self.subject(registry, id) else { return };
+        let (service, address) = (subject.service.key, subject.instance.address());
         let Some(healthy) = majority.filter(|healthy| *healthy != was_healthy) else {
             if was_healthy {
                 tracing::info!(%service, address, ?outcomes, "other members did not confirm the failure; instance stays healthy");
             }
             return;
         };
-        if self.is_healthy(&service, &instance) == healthy
-            || !self.checks_enabled(&service)
-            || !self.checks_here(id)
-        {
+        if subject.is_healthy() == healthy || !self.is_enabled(service) || !self.checks_here(id) {
             return;
         }
         tracing::info!(%service, address, healthy, ?outcomes, "instance health changed, confirmed by other members");
-        let check = self.resolve_check(&service, &instance.cluster);
-        self.update_facts(id, (&service, &instance), &check, healthy);
+        let check = self.resolve(subject);
+        self.update_facts(id, subject, &check, healthy);
         let reason = match self.probes.get(id).and_then(|probe| probe.state.last.as_ref()) {
             _ if healthy => "host.outvoted the check passes on the other members".to_owned(),
-            Some((_, last)) if matches!(last.outcome, Outcome::Failed | Outcome::FailedNow) => {
+            Some((_, last)) if last.outcome.is_failure() => {
                 format!("{} {}", last.code, last.message)
             }
             // Another probe has finished while the members were asked.
             _ => audit::CONFIRMED_BY_MEMBERS.to_owned(),
         };
-        self.record_transition(service, &instance, healthy, reason.trim());
+        self.proposals.set_health(subject, healthy, reason.trim());
     }
 }

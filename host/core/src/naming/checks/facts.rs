@@ -3,12 +3,14 @@
 //! Only the checking member has the verdicts. It compares each with the replicated overlay and proposes the
 //! difference, so a lost write or a takeover is corrected by the next check.
 
-use super::fact_mask::FactMask;
 use super::facts_state::FactValue;
-use super::{Naming, ResolvedCheck, TargetId};
-use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY};
+use super::{HealthChecks, ResolvedCheck, Subject};
+use crate::facts::{self, FACT_PREFIX, KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE};
 use crate::ids::ServiceKey;
-use crate::instance::{Instance, Metadata};
+use crate::instance::Metadata;
+use crate::naming::TargetId;
+use crate::naming::fact_mask::FactMask;
+use crate::naming::registry::Registry;
 use crate::plugin::Outcome;
 use crate::roles;
 use std::collections::BTreeMap;
@@ -38,18 +40,17 @@ pub struct FactSamples {
     pub dropped: usize,
 }
 
-impl Naming {
+impl HealthChecks {
     /// Returns the instance's committed facts, by metadata key. Those of a previous registration do not count.
-    pub(super) fn published_facts(&self, service: &ServiceKey, instance: &Instance) -> Metadata {
-        let overlay = self.registry.overlays.get(service).and_then(|all| all.get(&instance.metadata_id()));
-        let overlay = overlay.filter(|_| self.mask_of(service, instance) != Some(FactMask::Ended));
+    pub(super) fn published_facts(&self, subject: Subject<'_>) -> Metadata {
+        let overlay = subject.overlay().filter(|_| self.mask_of(subject) != Some(FactMask::Ended));
         overlay.map(|overlay| overlay.facts.clone()).unwrap_or_default()
     }
 
     /// Removes the published facts of an instance that is no longer checked.
-    pub(super) fn withdraw_facts(&mut self, service: &ServiceKey, instance: &Instance) {
-        if !self.published_facts(service, instance).is_empty() {
-            self.propose_facts(service, instance, Metadata::new());
+    pub(super) fn withdraw_facts(&mut self, subject: Subject<'_>) {
+        if !self.published_facts(subject).is_empty() {
+            self.propose_facts(subject, Metadata::new());
         }
     }
 
@@ -60,8 +61,8 @@ impl Naming {
         }
     }
 
-    pub(super) fn propose_facts(&mut self, service: &ServiceKey, instance: &Instance, facts: Metadata) {
-        self.pending_facts.entry(service.clone()).or_default().insert(instance.metadata_id(), facts);
+    pub(super) fn propose_facts(&mut self, subject: Subject<'_>, facts: Metadata) {
+        self.proposals.set_facts(subject.service.key, subject.instance.metadata_id(), facts);
     }
 
     /// Updates the published facts from the target's last verdict. `healthy` includes a transition that is
@@ -69,23 +70,23 @@ impl Naming {
     pub(super) fn update_facts(
         &mut self,
         id: TargetId,
-        (service, instance): (&ServiceKey, &Instance),
+        subject: Subject<'_>,
         check: &ResolvedCheck,
         healthy: bool,
     ) {
         let Some(probe) = self.probes.get(id) else { return };
         let Some((now, verdict)) = probe.state.last.clone() else { return };
-        let published = self.published_facts(service, instance);
+        let published = self.published_facts(subject);
         let had_role = probe.facts.as_ref().is_some_and(|state| state.accepted_role.is_some())
             || published.get(KEY_ROLE).is_some();
         if check.facts.is_empty() && published.is_empty() && !had_role && roles::reported(&verdict).is_none()
         {
             self.forget_facts(id);
-            return self.update_mask(now, service, instance, None);
+            return self.update_mask(subject, None);
         }
-        let is_superseded = self.is_superseded_primary(service, instance, &published);
+        let is_superseded = subject.is_superseded_primary(&published);
         let rejected_role =
-            if healthy { None } else { self.rejected_role(service, &verdict, &published, had_role) };
+            if healthy { None } else { subject.rejected_role(&verdict, &published, had_role) };
         let Some(probe) = self.probes.get_mut(id) else { return };
         let state = probe.facts.get_or_insert_default();
 
@@ -99,7 +100,7 @@ impl Naming {
         let is_inconclusive = verdict.outcome == Outcome::Inconclusive;
         state.inconclusive = if is_inconclusive { state.inconclusive.saturating_add(1) } else { 0 };
         // A failure below the `fall` threshold changes neither the health nor the facts that it lacks.
-        let is_tolerated = healthy && matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow);
+        let is_tolerated = healthy && verdict.outcome.is_failure();
         let mut limiters = std::mem::take(&mut state.limiters);
         let mut next: Vec<(String, &str)> = Vec::new();
         let mut is_stale = false;
@@ -124,23 +125,15 @@ impl Naming {
         next.extend(rejected_role.map(|role| (KEY_REJECTED_ROLE.to_owned(), role)));
         let next: Metadata = next.into_iter().collect();
         if next != published {
-            self.propose_facts(service, instance, next.clone());
+            self.propose_facts(subject, next.clone());
         }
-        self.await_commit(now, id, (service, instance), next, (&verdict, healthy));
-    }
-
-    /// Returns whether `published` names a stale primary while the service has a confirmed one. The stale
-    /// marker must be committed, so that two primaries whose plugin broke cannot yield to each other.
-    fn is_superseded_primary(&self, service: &ServiceKey, instance: &Instance, published: &Metadata) -> bool {
-        published.get(KEY_STALE).is_some()
-            && published.get(KEY_ROLE) == Some(PRIMARY)
-            && self.has_other_primary(service, instance)
+        self.await_commit(now, id, subject, next, (&verdict, healthy));
     }
 
     /// Returns the exported facts in the last verdicts of the instances that this node checks.
-    pub fn fact_samples(&self) -> FactSamples {
+    pub(in crate::naming) fn fact_samples(&self, registry: &Registry) -> FactSamples {
         let mut services: Vec<_> = self
-            .checks
+            .resolved
             .iter()
             .filter(|(_, clusters)| clusters.values().any(|check| !check.facts.metrics.is_empty()))
             .collect();
@@ -148,13 +141,13 @@ impl Naming {
         services.sort_unstable_by_key(|(service, _)| *service);
         let mut all = FactSamples::default();
         for (service, clusters) in services {
-            let Some(entry) = self.registry.services.get(service) else { continue };
+            let Some(entry) = registry.services.get(service) else { continue };
             for (client, publication) in entry.sorted() {
                 let Some(instance) = publication.instances.first() else { continue };
                 let Some(check) = clusters.get(&*instance.cluster) else { continue };
                 let Some(probe) = publication.target.and_then(|id| self.probes.get(id)) else { continue };
                 let (Some((_, verdict)), Some(state)) = (&probe.state.last, &probe.facts) else { continue };
-                if !self.is_checking_member(client) {
+                if !self.ring.owns(client) {
                     continue;
                 }
                 for fact in &check.facts.metrics {

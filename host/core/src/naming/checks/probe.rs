@@ -3,7 +3,6 @@
 //! Overload never fails a target: a probe that cannot start is queued, the next one is scheduled from its
 //! actual start, and the delay is measured.
 
-use super::effect::TargetId;
 use super::facts_state::FactState;
 use super::history::VerdictHistory;
 use super::host_queue::HostQueues;
@@ -11,6 +10,7 @@ use super::warnings::WarningCounts;
 use crate::damping::FlapDamping;
 use crate::health::{self, CheckProfile, VerdictCounts};
 use crate::ids::{ClientId, ServiceKey};
+use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
 use crate::roles;
 use crate::time::Millis;
@@ -28,7 +28,7 @@ pub struct ProbeReport {
 }
 
 /// State of one target, for `explain`.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProbeState {
     /// Consecutive results.
     pub counts: VerdictCounts,
@@ -157,17 +157,7 @@ impl ProbeScheduler {
         due: Millis,
         interval: Millis,
     ) -> TargetId {
-        let state = ProbeState {
-            counts: VerdictCounts::default(),
-            interval,
-            runs: 0,
-            inconclusive: 0,
-            last: None,
-            history: VerdictHistory::default(),
-            damping: FlapDamping::default(),
-            lateness: Millis(0),
-            unconfirmed_failures: 0,
-        };
+        let state = ProbeState { interval, ..ProbeState::default() };
         let probe = ProbeTarget {
             client: client.clone(),
             service: service.clone(),
@@ -301,7 +291,7 @@ impl ProbeScheduler {
         let was_suppressed = state.damping.suppressed();
         let transition = if has_new_role {
             (state.counts, state.damping) = Default::default();
-            Some(matches!(outcome, Outcome::Passed | Outcome::Warning)).filter(|new| *new != healthy)
+            Some(outcome.is_pass()).filter(|new| *new != healthy)
         } else {
             let transition = state.counts.record(state.damping.undamped_health(healthy), outcome, profile);
             state.damping.apply(now, healthy, outcome, transition, &profile.damping())
@@ -342,9 +332,7 @@ impl ProbeScheduler {
         self.running = self.running.saturating_sub(1);
         self.queues.ended(host);
     }
-}
 
-impl ProbeScheduler {
     /// Records an outcome, and returns the new warning state if it changed. A warning lasts until `rise`
     /// conclusive verdicts without one, so an intermittent warning is logged once.
     pub(super) fn update_warning(&mut self, id: TargetId, outcome: Outcome, rise: u32) -> Option<bool> {

@@ -1,9 +1,9 @@
 //! Check warnings: logged when they begin and end, and published as metadata if the service opts in.
 
-use super::effect::TargetId;
-use super::{Naming, ResolvedCheck};
+use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::ids::ServiceKey;
-use crate::instance::{Instance, KEY_WARNING, KEY_WARNINGS, Metadata};
+use crate::instance::{KEY_WARNING, KEY_WARNINGS, Metadata};
+use crate::naming::TargetId;
 use crate::persist::MetadataEdit;
 use crate::plugin::{Outcome, Verdict};
 use std::collections::BTreeMap;
@@ -30,25 +30,17 @@ impl WarningCounts {
     }
 }
 
-impl Naming {
-    /// Returns whether the instance's metadata shows a warning.
-    pub(super) fn shows_warning(&self, service: &ServiceKey, instance: &Instance) -> bool {
-        let overlays = self.registry.overlays.get(service);
-        let overlay = overlays.and_then(|all| all.get(&instance.metadata_id()));
-        overlay.is_some_and(|overlay| overlay.metadata.get(KEY_WARNING).is_some())
-    }
-
+impl HealthChecks {
     /// Updates the warning state from a local verdict.
     pub(super) fn track_warning(
         &mut self,
         id: TargetId,
-        instance: &Instance,
-        service: &ServiceKey,
+        subject: Subject<'_>,
         verdict: &Verdict,
         check: &ResolvedCheck,
     ) {
         let Verdict { outcome, code, message, .. } = verdict;
-        let address = || instance.address();
+        let (service, address) = (subject.service.key, || subject.instance.address());
         match self.probes.update_warning(id, *outcome, check.profile.rise) {
             Some(true) => {
                 tracing::warn!(%service, address = address(), code, reason = message, "health check passed with a warning");
@@ -58,27 +50,23 @@ impl Naming {
         }
         let is_warned = self.probes.get(id).is_some_and(|probe| probe.warning_countdown > 0);
         match outcome {
-            Outcome::Warning => self.show_warning(service, instance, Some(code)),
+            Outcome::Warning => self.show_warning(subject, Some(code)),
             Outcome::Passed | Outcome::Failed | Outcome::FailedNow if !is_warned => {
-                self.show_warning(service, instance, None);
+                self.show_warning(subject, None);
             }
             _ => {}
         }
     }
 
     /// Publishes or clears a warning's code. A second code does not replace the first.
-    pub(super) fn show_warning(&mut self, service: &ServiceKey, instance: &Instance, code: Option<&str>) {
-        let is_enabled = || {
-            let metadata = self.registry.metadata.get(service);
-            metadata.and_then(|all| all.metadata.get(KEY_WARNINGS)).is_some_and(|value| value == "true")
-        };
-        let code = code.filter(|_| is_enabled());
-        let is_shown = self.shows_warning(service, instance);
+    pub(super) fn show_warning(&mut self, subject: Subject<'_>, code: Option<&str>) {
+        let setting = || subject.service.metadata?.metadata.get(KEY_WARNINGS);
+        let (code, is_shown) = (code.filter(|_| setting() == Some("true")), subject.shows_warning());
         let edit = match code {
             Some(code) if !is_shown => MetadataEdit::Put(Metadata::from([(KEY_WARNING.into(), code.into())])),
             None if is_shown => MetadataEdit::Remove(vec![KEY_WARNING.into()]),
             _ => return,
         };
-        self.findings.entry((service.clone(), edit)).or_default().push((instance.metadata_id(), None));
+        self.proposals.edit_overlay(subject, edit, None);
     }
 }

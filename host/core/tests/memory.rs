@@ -1,14 +1,17 @@
-//! Measures the health history with a counting allocator, which is why this is a program of its own.
+//! Measures the registry and the health history with a counting allocator, which is why this is a program of its own.
 
 use muster_core::events::{HealthHistory, Reason, ServiceTracker, ServiceUpdate};
 use muster_core::instance::Cause;
-use muster_core::naming::ServiceSnapshot;
-use muster_core::{Instance, Millis, ServiceKey};
+use muster_core::naming::{Naming, ServiceSnapshot};
+use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-static ALLOCATED: AtomicUsize = AtomicUsize::new(0);
+thread_local! {
+    /// Per thread, because the tests run side by side.
+    static ALLOCATED: Cell<usize> = const { Cell::new(0) };
+}
 
 struct Counting;
 
@@ -16,13 +19,13 @@ struct Counting;
 // SAFETY: every call is forwarded to the system allocator unchanged.
 unsafe impl GlobalAlloc for Counting {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        ALLOCATED.fetch_add(layout.size().next_multiple_of(16), Ordering::Relaxed);
+        ALLOCATED.set(ALLOCATED.get().wrapping_add(layout.size().next_multiple_of(16)));
         // SAFETY: the caller upholds the same contract.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        ALLOCATED.fetch_sub(layout.size().next_multiple_of(16), Ordering::Relaxed);
+        ALLOCATED.set(ALLOCATED.get().wrapping_sub(layout.size().next_multiple_of(16)));
         // SAFETY: the caller upholds the same contract.
         unsafe { System.dealloc(pointer, layout) }
     }
@@ -34,7 +37,7 @@ static ALLOCATOR: Counting = Counting;
 /// Registers 100,000 instances, lets all fail a check with the longest reason, and replaces each instance and
 /// service by a new one. Returns the bytes that the history then holds.
 fn history_bytes(per_service: u16) -> usize {
-    let before = ALLOCATED.load(Ordering::Relaxed);
+    let before = ALLOCATED.get();
     let (mut tracker, mut history) = (ServiceTracker::default(), HealthHistory::default());
     let message = "x".repeat(190);
     for (generation, state) in
@@ -58,7 +61,7 @@ fn history_bytes(per_service: u16) -> usize {
         }
     }
     drop(tracker);
-    ALLOCATED.load(Ordering::Relaxed) - before
+    ALLOCATED.get().wrapping_sub(before)
 }
 
 #[test]
@@ -68,4 +71,21 @@ fn history_of_100_000_instances_takes_at_most_32_mb() {
         println!("{per_service} instances per service: {bytes} bytes");
         assert!((4_000_000..32_000_000).contains(&bytes), "{per_service} per service: {bytes} bytes");
     }
+}
+
+#[test]
+fn service_of_one_instance_takes_at_most_700_bytes_of_the_naming_state() {
+    const SERVICES: u16 = 25_000;
+    let mut naming = Naming::default();
+    let before = ALLOCATED.get();
+    for port in 0..SERVICES {
+        let (now, service) = (Millis(port.into()), ServiceKey::new("", "", &format!("orders-{port}")));
+        let metadata = [("preserved.register.source", "SPRING_CLOUD")].into_iter().collect();
+        let instance = Instance { metadata, ..Instance::new("127.0.0.1", port) };
+        naming.register(now, &ClientId::address("127.0.0.1", port, true), &service, instance).unwrap();
+        naming.take_effects(now);
+    }
+    let bytes = ALLOCATED.get().wrapping_sub(before) / usize::from(SERVICES);
+    println!("{bytes} bytes per service");
+    assert!((300..=700).contains(&bytes), "{bytes} bytes per service");
 }

@@ -1,37 +1,32 @@
 //! The effect of a reported role on an instance's health.
 
-use super::{Naming, TargetId};
-use crate::facts::{self, KEY_REJECTED_ROLE, KEY_ROLE, PRIMARY, UNKNOWN_ROLE};
-use crate::ids::ServiceKey;
-use crate::instance::{Instance, Metadata};
+use super::{HealthChecks, Subject};
+use crate::facts::{KEY_REJECTED_ROLE, KEY_ROLE, KEY_STALE, PRIMARY, UNKNOWN_ROLE};
+use crate::instance::Metadata;
+use crate::naming::TargetId;
 use crate::plugin::{Outcome, Verdict};
 use crate::roles;
 
 /// Maximum number of instances that are searched for a role.
 const MAX_SEARCHED_INSTANCES: usize = 1_000;
 
-impl Naming {
+impl HealthChecks {
     /// Fails a primary that returns while another is healthy, in a service that declares a single one: it has probably
     /// been replaced, and would lose the writes that it accepts. The verdict has no role, so no client selects it by that.
     ///
     /// An instance that was last seen in another role has been promoted, and is not held back.
-    pub(super) fn hold_returning_primary(
-        &self,
-        service: &ServiceKey,
-        instance: &Instance,
-        verdict: &mut Verdict,
-    ) {
+    pub(super) fn hold_returning_primary(&self, subject: Subject<'_>, verdict: &mut Verdict) {
         let was_promoted = || {
-            let published = self.published_facts(service, instance);
+            let published = self.published_facts(subject);
             let mut known = [KEY_ROLE, KEY_REJECTED_ROLE].into_iter().filter_map(|key| published.get(key));
             known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
         };
-        if matches!(verdict.outcome, Outcome::Passed | Outcome::Warning)
+        if verdict.outcome.is_pass()
             && roles::reported(verdict) == Some(PRIMARY)
-            && self.declares_single_primary(service)
-            && !self.is_healthy(service, instance)
+            && subject.expects_single_primary()
+            && !subject.is_healthy()
             && !was_promoted()
-            && self.has_other_primary(service, instance)
+            && subject.has_other_primary()
         {
             let message = "the server has returned as a primary, but another instance is the primary";
             *verdict = Verdict::from_host(Outcome::Failed, "host.second-primary", message);
@@ -40,22 +35,17 @@ impl Naming {
 
     /// Records the role in a verdict, and returns whether it has changed. Such a verdict sets the health at
     /// once: thresholds, damping and second opinions guard against noise, which a server's own report is not.
-    pub(super) fn track_role(
-        &mut self,
-        id: TargetId,
-        (service, instance): (&ServiceKey, &Instance),
-        verdict: &Verdict,
-    ) -> bool {
+    pub(super) fn track_role(&mut self, id: TargetId, subject: Subject<'_>, verdict: &Verdict) -> bool {
         let Some(probe) = self.probes.get_mut(id) else { return false };
         let role = roles::reported(verdict);
         if verdict.outcome == Outcome::Inconclusive || (role.is_none() && probe.facts.is_none()) {
             return false;
         }
-        let has_passed = matches!(verdict.outcome, Outcome::Passed | Outcome::Warning);
+        let has_passed = verdict.outcome.is_pass();
         let accepted = &mut probe.facts.get_or_insert_default().accepted_role;
         let accepted =
             if has_passed { std::mem::replace(accepted, role.map(str::to_owned)) } else { accepted.clone() };
-        let published = self.published_facts(service, instance);
+        let published = self.published_facts(subject);
         let rejected = published.get(KEY_REJECTED_ROLE);
         match role {
             Some(role) if has_passed => {
@@ -70,51 +60,56 @@ impl Naming {
             None => {
                 !has_passed
                     && published.get(KEY_ROLE) == Some(PRIMARY)
-                    && self.declares_single_primary(service)
-                    && self.has_other_primary(service, instance)
+                    && subject.expects_single_primary()
+                    && subject.has_other_primary()
             }
         }
     }
 
+    /// Returns whether the committed facts say that the instance has failed for its role.
+    pub(in crate::naming) fn has_rejected_role(&self, subject: Subject<'_>) -> bool {
+        self.published_facts(subject).get(KEY_REJECTED_ROLE).is_some()
+    }
+}
+
+impl Subject<'_> {
     /// Returns the value of [`KEY_REJECTED_ROLE`] for an unhealthy instance, given its last verdict.
     pub(super) fn rejected_role<'a>(
-        &self,
-        service: &ServiceKey,
+        self,
         verdict: &'a Verdict,
         published: &'a Metadata,
         had_role: bool,
     ) -> Option<&'a str> {
         let current = published.get(KEY_REJECTED_ROLE);
-        let is_silent = || {
-            matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow)
-                && roles::reported(verdict).is_none()
-        };
-        let may_be_replaced =
-            || self.declares_single_primary(service) || (had_role && self.rejects_replicas(service));
+        let is_silent = || verdict.outcome.is_failure() && roles::reported(verdict).is_none();
+        let may_be_replaced = || self.expects_single_primary() || (had_role && self.rejects_replicas());
         // A known role stays until the instance is healthy, so that a plugin cannot cause a write per check.
         let known = current.filter(|role| *role != UNKNOWN_ROLE).or(roles::rejected(verdict));
         known.or(current).or_else(|| (is_silent() && may_be_replaced()).then_some(UNKNOWN_ROLE))
     }
 
-    pub(super) fn declares_single_primary(&self, service: &ServiceKey) -> bool {
-        let stored = self.registry.metadata.get(service);
-        stored.is_some_and(|stored| facts::declares_single_primary(&stored.metadata))
+    /// Returns whether `published` names a stale primary while the service has a confirmed one. The stale
+    /// marker must be committed, so that two primaries whose plugin broke cannot yield to each other.
+    pub(super) fn is_superseded_primary(self, published: &Metadata) -> bool {
+        published.get(KEY_STALE).is_some()
+            && published.get(KEY_ROLE) == Some(PRIMARY)
+            && self.has_other_primary()
     }
 
-    /// Returns whether an instance has failed in a role other than primary.
-    fn rejects_replicas(&self, service: &ServiceKey) -> bool {
-        let overlays = self.registry.overlays.get(service).into_iter().flat_map(|all| all.values());
+    /// Returns whether an instance of the service has failed in a role other than primary.
+    fn rejects_replicas(self) -> bool {
+        let overlays = self.service.overlays.into_iter().flat_map(|all| all.values());
         let mut rejected =
             overlays.take(MAX_SEARCHED_INSTANCES).filter_map(|overlay| overlay.facts.get(KEY_REJECTED_ROLE));
         rejected.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
     }
 
     /// Returns whether an instance other than this one is a confirmed primary.
-    pub(super) fn has_other_primary(&self, service: &ServiceKey, instance: &Instance) -> bool {
-        let snapshot = self.registry.services.get(service).and_then(|entry| entry.snapshot.as_ref());
+    fn has_other_primary(self) -> bool {
+        let snapshot = self.service.entry.and_then(|entry| entry.snapshot.as_ref());
         let listed = snapshot.into_iter().flat_map(|snapshot| &snapshot.instances);
         listed
             .take(MAX_SEARCHED_INSTANCES)
-            .any(|other| other.sort_key() != instance.sort_key() && roles::is_confirmed_primary(other))
+            .any(|other| other.sort_key() != self.instance.sort_key() && roles::is_confirmed_primary(other))
     }
 }

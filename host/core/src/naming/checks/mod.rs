@@ -1,0 +1,183 @@
+//! Health checks, and the facts and roles that they report.
+//!
+//! Persistent instances are checked unless their service cluster disables it. Ephemeral instances are checked
+//! if their service cluster has a stored or named check; the result is an overlay on what the client registered.
+//!
+//! [`HealthChecks`] reads the registry, in which it sets only the target of a publication. Everything else leaves it
+//! as an effect, such as a probe or a proposal, or as a mask of facts.
+
+mod facts;
+mod facts_state;
+mod history;
+mod host_queue;
+mod opinions;
+mod outdated_facts;
+mod parked;
+mod probe;
+mod proposals;
+mod roles;
+mod selection;
+mod subject;
+mod targets;
+mod verdicts;
+mod warnings;
+
+pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
+pub use facts_state::FactValue;
+pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
+pub use probe::{ProbeLimits, ProbeReport, ProbeState};
+pub(super) use subject::Subject;
+
+use super::distro::Ring;
+use super::fact_mask::FactMasks;
+use super::registry::Registry;
+use super::{Effect, NamingCounters, TargetId};
+use crate::health::CheckRules;
+use crate::ids::{ServiceKey, ServiceMap};
+use crate::switches::Switches;
+use crate::time::Millis;
+use crate::wheel::TimerWheel;
+use probe::ProbeScheduler;
+use proposals::Proposals;
+use selection::ResolvedCheck;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Maximum number of services in [`NamingCounters::warned`].
+const MAX_WARNED_SERVICES: usize = 1_000;
+
+#[derive(Debug)]
+enum Timer {
+    Probe(TargetId),
+    /// The deadline of a change of facts.
+    Commit(TargetId),
+}
+
+/// The health checks of one node.
+#[derive(Debug)]
+pub(super) struct HealthChecks {
+    rules: Arc<CheckRules>,
+    switches: Arc<Switches>,
+    ring: Ring,
+    /// Since when this node has missed durable writes.
+    cut_off_since: Option<Millis>,
+    /// The checks of service clusters, cached until their settings, the rules or the switches change.
+    resolved: ServiceMap<BTreeMap<String, Arc<ResolvedCheck>>>,
+    /// Services whose targets still follow these earlier rules.
+    outdated: Vec<(ServiceKey, Arc<CheckRules>)>,
+    probes: ProbeScheduler,
+    timers: TimerWheel<Timer>,
+    /// Targets without a timer.
+    parked: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
+    masks: ServiceMap<FactMasks>,
+    /// Services whose masks have changed.
+    remasked: Vec<ServiceKey>,
+    proposals: Proposals,
+    effects: Vec<Effect>,
+    random: u64,
+}
+
+impl HealthChecks {
+    pub(super) fn new(rules: CheckRules, limits: ProbeLimits, seed: u64) -> Self {
+        Self {
+            rules: Arc::new(rules),
+            switches: Arc::default(),
+            ring: Ring::default(),
+            cut_off_since: None,
+            resolved: ServiceMap::default(),
+            outdated: Vec::new(),
+            probes: ProbeScheduler::new(limits),
+            timers: TimerWheel::default(),
+            parked: BTreeMap::new(),
+            masks: ServiceMap::default(),
+            remasked: Vec::new(),
+            proposals: Proposals::default(),
+            effects: Vec::new(),
+            random: seed | 1,
+        }
+    }
+
+    pub(super) fn set_ring(&mut self, ring: Ring) {
+        self.ring = ring;
+    }
+
+    pub(super) fn set_switches(&mut self, now: Millis, switches: Arc<Switches>) {
+        self.switches = switches;
+        self.resolved.clear();
+        self.wake_all(now, None);
+    }
+
+    pub(super) fn next_deadline(&self) -> Option<Millis> {
+        if self.outdated.is_empty() { self.timers.next_deadline() } else { Some(Millis(0)) }
+    }
+
+    /// Runs all timers that are due.
+    pub(super) fn tick(&mut self, now: Millis, registry: &mut Registry) {
+        self.follow_rules(now, registry);
+        let mut due = Vec::new();
+        self.timers.advance(now, |timer| due.push(timer));
+        for timer in due {
+            match timer {
+                Timer::Probe(id) => self.probe_due(now, registry, id),
+                Timer::Commit(id) => self.commit_due(now, registry, id),
+            }
+        }
+        self.start_queued(now, registry);
+    }
+
+    /// Appends the effects since the last call. A member that misses durable writes drops its proposals, which would be
+    /// committed when it returns. The next check finds again what still holds.
+    pub(super) fn take_effects(&mut self, effects: &mut Vec<Effect>) {
+        effects.extend(std::mem::take(&mut self.effects));
+        let proposals = std::mem::take(&mut self.proposals);
+        if self.cut_off_since.is_none() {
+            proposals.append_to(effects);
+        }
+    }
+
+    /// Returns the services whose masks have changed since the last call.
+    pub(super) fn take_remasked(&mut self) -> Vec<ServiceKey> {
+        std::mem::take(&mut self.remasked)
+    }
+
+    pub(super) fn masks(&self, service: &ServiceKey) -> Option<&FactMasks> {
+        self.masks.get(service)
+    }
+
+    pub(super) fn state(&self, id: TargetId) -> Option<&ProbeState> {
+        self.probes.get(id).map(|probe| &probe.state)
+    }
+
+    /// Returns the statistics that concern checks.
+    pub(super) fn counters(&self) -> NamingCounters {
+        NamingCounters {
+            targets: self.probes.len(),
+            checks_running: self.probes.running(),
+            checks_waiting: self.probes.waiting(),
+            damped: self.probes.suppressed,
+            damped_total: self.probes.suppressions,
+            warned: self.probes.warned.first(MAX_WARNED_SERVICES),
+            checks_overlapped: self.probes.overlaps,
+            ..NamingCounters::default()
+        }
+    }
+
+    /// Returns the next xorshift64* number. Not for secrets.
+    fn random(&mut self) -> u64 {
+        self.random ^= self.random >> 12;
+        self.random ^= self.random << 25;
+        self.random ^= self.random >> 27;
+        self.random.wrapping_mul(0x2545_F491_4F6C_DD1D)
+    }
+
+    /// Returns a random number in `0..=max`.
+    fn random_up_to(&mut self, max: u64) -> u64 {
+        if max == 0 { 0 } else { self.random() % (max + 1) }
+    }
+
+    /// Returns the numbers of timers and of services with parked targets.
+    #[cfg(test)]
+    pub(super) fn timers_and_parked(&self) -> (usize, usize) {
+        (self.timers.len(), self.parked.len())
+    }
+}

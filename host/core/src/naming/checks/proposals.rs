@@ -1,0 +1,76 @@
+//! The durable writes that result from checks, batched within a step.
+
+use super::Subject;
+use crate::audit::{self, ResourceChange};
+use crate::ids::ServiceKey;
+use crate::instance::{CHECK_FAILED, KEY_CHECKED, Metadata};
+use crate::naming::Effect;
+use crate::persist::{Command, HealthTransition, MetadataEdit};
+use std::collections::BTreeMap;
+
+/// An instance's `ip:port:cluster`, and the health transition that a check caused, if any.
+type Finding = (String, Option<ResourceChange>);
+
+/// Results that wait to be proposed.
+#[derive(Debug, Default)]
+pub(super) struct Proposals {
+    /// By `ip:port:cluster`.
+    facts: BTreeMap<ServiceKey, BTreeMap<String, Metadata>>,
+    /// Those of persistent instances.
+    transitions: Vec<(HealthTransition, ResourceChange)>,
+    /// Edits of overlays.
+    findings: BTreeMap<(ServiceKey, MetadataEdit), Vec<Finding>>,
+}
+
+impl Proposals {
+    pub(super) fn set_facts(&mut self, service: &ServiceKey, id: String, facts: Metadata) {
+        self.facts.entry(service.clone()).or_default().insert(id, facts);
+    }
+
+    pub(super) fn cancel_facts(&mut self, service: &ServiceKey, id: &str) {
+        self.facts.get_mut(service).and_then(|pending| pending.remove(id));
+    }
+
+    pub(super) fn edit_overlay(
+        &mut self,
+        subject: Subject<'_>,
+        edit: MetadataEdit,
+        transition: Option<ResourceChange>,
+    ) {
+        let findings = self.findings.entry((subject.service.key.clone(), edit)).or_default();
+        findings.push((subject.instance.metadata_id(), transition));
+    }
+
+    pub(super) fn set_health(&mut self, subject: Subject<'_>, healthy: bool, reason: &str) {
+        let (service, address) = (subject.service.key.clone(), subject.instance.address());
+        let transition = audit::health_transition(&service, &address, healthy, reason);
+        if !subject.instance.ephemeral {
+            return self.transitions.push((HealthTransition { service, address, healthy }, transition));
+        }
+        let edit = if healthy {
+            MetadataEdit::Remove(vec![KEY_CHECKED.into()])
+        } else {
+            MetadataEdit::Put(Metadata::from([(KEY_CHECKED.into(), CHECK_FAILED.into())]))
+        };
+        self.edit_overlay(subject, edit, Some(transition));
+    }
+
+    pub(super) fn append_to(self, effects: &mut Vec<Effect>) {
+        let mut propose = |command, transitions| effects.push(Effect::Propose { command, transitions });
+        // Facts come first: the protection threshold may show an unhealthy primary as healthy.
+        for (service, facts) in self.facts.into_iter().filter(|(_, facts)| !facts.is_empty()) {
+            propose(Command::SetFacts { service, facts }, Vec::new());
+        }
+        if !self.transitions.is_empty() {
+            let (transitions, changes) = self.transitions.into_iter().unzip();
+            propose(Command::SetHealth { transitions }, changes);
+        }
+        for ((service, edit), findings) in self.findings {
+            let (metadata_ids, changes): (_, Vec<_>) = findings.into_iter().unzip();
+            propose(
+                Command::BatchMetadata { service, metadata_ids, edit },
+                changes.into_iter().flatten().collect(),
+            );
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Starts the probes that are due, and handles their verdicts.
+
+use super::probe::DueAction;
+use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject, Timer};
+use crate::health::CheckProfile;
+use crate::naming::registry::Registry;
+use crate::naming::{Effect, ProbedTargets, TargetId};
+use crate::time::Millis;
+
+impl HealthChecks {
+    /// Handles a target's timer. The next probe is scheduled from the start of this one.
+    pub(super) fn probe_due(&mut self, now: Millis, registry: &Registry, id: TargetId) {
+        let Some(subject) = self.subject(registry, id) else { return };
+        let check = self.resolve(subject);
+        let is_disabled = !self.is_enabled(subject.service.key) || check.checker.is_none();
+        let is_probed_here = !is_disabled && self.checks_here(id);
+        self.review_mask(now, subject, is_probed_here);
+        if !is_probed_here {
+            self.probes.clear_warning(id);
+            self.forget_facts(id);
+            if check.checker.is_none() && self.checks_here(id) {
+                self.show_warning(subject, None);
+                self.withdraw_facts(subject);
+            }
+            // A warning that is shown, or that a running probe may return, still has to be cleared.
+            let is_running = self.probes.get(id).is_some_and(|probe| probe.running);
+            let has_facts = check.checker.is_none() && !self.published_facts(subject).is_empty();
+            if is_disabled && !is_running && !has_facts && !subject.shows_warning() {
+                return self.park(id, subject.service.key.clone());
+            }
+            return self.schedule_next_probe(now, id, &check.profile);
+        }
+        match self.probes.on_due(id, &check.profile) {
+            DueAction::Start => self.start_probe(now, id, subject, &check),
+            DueAction::Skip => self.schedule_next_probe(now, id, &check.profile),
+            DueAction::Wait => {}
+        }
+    }
+
+    /// Returns the targets that this node probes with `plugin`.
+    pub(in crate::naming) fn probed_targets(&mut self, registry: &Registry, plugin: &str) -> ProbedTargets {
+        let mut targets = ProbedTargets::default();
+        for id in self.probes.ids() {
+            let Some(subject) = self.subject(registry, id) else { continue };
+            let check = self.resolve(subject);
+            if check.checker.kind == plugin && self.is_enabled(subject.service.key) && self.checks_here(id) {
+                targets.ids.push(id);
+                targets.max_interval = targets.max_interval.max(check.profile.max_interval);
+            }
+        }
+        targets
+    }
+
+    /// Starts probes that were queued behind a concurrency limit.
+    pub(super) fn start_queued(&mut self, now: Millis, registry: &Registry) {
+        while let Some(id) = self.probes.next_waiting() {
+            let Some(subject) = self.subject(registry, id) else { continue };
+            let check = self.resolve(subject);
+            self.start_probe(now, id, subject, &check);
+        }
+    }
+
+    fn start_probe(&mut self, now: Millis, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
+        self.probes.start(now, id);
+        self.schedule_next_probe(now, id, &check.profile);
+        let lateness = self.state(id).map_or(Millis(0), |state| state.lateness);
+        self.effects.push(Effect::Probe(check.job(id, subject, lateness)));
+    }
+
+    fn schedule_next_probe(&mut self, now: Millis, id: TargetId, profile: &CheckProfile) {
+        let Some(interval) = self.state(id).map(|state| state.interval) else { return };
+        let jitter = Millis(self.random_up_to(fraction_of(interval, profile.jitter)));
+        if let Some(due) = self.probes.reschedule(now, id, jitter) {
+            self.timers.insert(due, Timer::Probe(id));
+        }
+    }
+
+    /// Handles the result of a probe.
+    pub(in crate::naming) fn complete_probe(
+        &mut self,
+        now: Millis,
+        registry: &Registry,
+        id: TargetId,
+        mut report: ProbeReport,
+    ) {
+        let Some(subject) = self.subject(registry, id) else { return };
+        let (check, service) = (self.resolve(subject), subject.service.key);
+        self.hold_returning_primary(subject, &mut report.verdict);
+        let verdict = report.verdict.clone();
+        let mut has_new_role = false;
+        if self.checks_here(id) {
+            self.track_warning(id, subject, &verdict, &check);
+            has_new_role = self.track_role(id, subject, &verdict);
+        }
+        let mut is_healthy = subject.is_healthy();
+        let transition = self.probes.finish(now, id, report, is_healthy, has_new_role, &check.profile);
+        if self.checks_here(id) && self.is_enabled(service) {
+            match transition {
+                // Nothing is proposed, but the facts that readers see here are masked accordingly.
+                _ if self.cut_off_since.is_some() => is_healthy = transition.unwrap_or(is_healthy),
+                Some(false) if !has_new_role && self.request_opinions(now, id, subject, &check) => {}
+                Some(healthy) => {
+                    let address = subject.instance.address();
+                    tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
+                    is_healthy = healthy;
+                    let reason = format!("{} {}", verdict.code, verdict.message);
+                    self.proposals.set_health(subject, healthy, reason.trim());
+                }
+                None if !is_healthy && verdict.outcome.is_failure() => {
+                    self.review_failure(now, id, subject, &check)
+                }
+                None => {}
+            }
+            if !check.checker.is_none() {
+                self.update_facts(id, subject, &check, is_healthy);
+            }
+        }
+        self.start_queued(now, registry);
+    }
+}
+
+/// Returns `fraction` (0 to 1) of an interval, in milliseconds.
+fn fraction_of(interval: Millis, fraction: f64) -> u64 {
+    #[allow(
+        clippy::cast_precision_loss,
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "an interval is far below 2^52 ms and never negative"
+    )]
+    let millis = (fraction.clamp(0.0, 1.0) * interval.0 as f64) as u64;
+    millis
+}

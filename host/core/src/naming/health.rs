@@ -1,0 +1,101 @@
+//! The steps and queries of the naming state that concern its [health checks](super::checks).
+
+use super::checks::Subject;
+use super::{FactSamples, Naming, ProbeReport, ProbedTargets, TargetId};
+use crate::health::{CheckProfile, CheckRules, ParamOrigin};
+use crate::ids::ServiceKey;
+use crate::instance::Instance;
+use crate::named_check::SelectedCheck;
+use crate::plugin::{Outcome, Target};
+use crate::service::{CheckerSettings, ClusterSettings};
+use crate::targets::TargetDenied;
+use crate::time::Millis;
+use std::sync::Arc;
+
+impl Naming {
+    /// Handles the result of a probe. A health transition is proposed, and takes effect once committed.
+    pub fn complete_probe(&mut self, now: Millis, id: TargetId, report: ProbeReport) {
+        self.checks.complete_probe(now, &self.registry, id, report);
+    }
+
+    /// Handles the second opinions of the members that responded.
+    pub fn receive_opinions(&mut self, id: TargetId, outcomes: &[Outcome]) {
+        self.checks.receive_opinions(&self.registry, id, outcomes);
+    }
+
+    /// Applies new rules and named checks to all instances. Their health stays as it is until the next verdict,
+    /// except that an ephemeral instance which loses its check becomes healthy.
+    pub fn replace_check_rules(&mut self, now: Millis, rules: CheckRules) {
+        self.checks.replace_rules(now, &mut self.registry, rules);
+    }
+
+    /// Returns the targets that this node probes with `plugin`.
+    pub fn probed_targets(&mut self, plugin: &str) -> ProbedTargets {
+        self.checks.probed_targets(&self.registry, plugin)
+    }
+
+    /// Returns the exported facts in the last verdicts of the instances that this node checks.
+    pub fn fact_samples(&self) -> FactSamples {
+        self.checks.fact_samples(&self.registry)
+    }
+
+    pub(super) fn select_check(&self, service: &ServiceKey, cluster: &str) -> SelectedCheck {
+        self.checks.select(self.registry.view(service), cluster)
+    }
+
+    /// Returns the check parameters and the origin of each.
+    pub fn explain_profile(&self, service: &ServiceKey, cluster: &str) -> (CheckProfile, Vec<ParamOrigin>) {
+        self.checks.profile(service, cluster, &self.select_check(service, cluster).settings)
+    }
+
+    /// Returns the target, checker and timeout of the probe that `instance` would get if `settings` were saved.
+    pub fn unsaved_probe(
+        &self,
+        service: &ServiceKey,
+        instance: &Instance,
+        settings: ClusterSettings,
+    ) -> (Target, Arc<CheckerSettings>, Millis) {
+        let (profile, _) = self.checks.profile(service, &instance.cluster, &settings);
+        let target = Subject { service: self.registry.view(service), instance }.probe_target(&settings);
+        (target, Arc::new(settings.checker), profile.timeout)
+    }
+
+    /// Returns whether health may be set manually, which requires the checker `NONE`.
+    pub fn health_is_manual(&self, service: &ServiceKey, cluster: &str) -> bool {
+        self.select_check(service, cluster).settings.checker.is_none()
+    }
+
+    /// Checks that a persistent instance at `host` is either not probed or an allowed target. Host names are
+    /// resolved and checked at each probe.
+    ///
+    /// # Errors
+    /// Returns [`TargetDenied`] if the target is denied.
+    pub fn admit_target(&self, service: &ServiceKey, cluster: &str, host: &str) -> Result<(), TargetDenied> {
+        if self.health_is_manual(service, cluster) {
+            return Ok(());
+        }
+        self.options.targets.check_host(host)
+    }
+
+    /// Checks that new settings do not start probing a denied target. A denied instance that already had a
+    /// checker is never probed, and does not block the change.
+    ///
+    /// # Errors
+    /// Returns [`TargetDenied`] if a target is denied.
+    pub fn admit_checker(
+        &self,
+        service: &ServiceKey,
+        cluster: &str,
+        settings: &ClusterSettings,
+    ) -> Result<(), TargetDenied> {
+        if settings.checker.is_none() || !self.health_is_manual(service, cluster) {
+            return Ok(());
+        }
+        let publishers = self.publishers(service);
+        let mut instances = publishers.iter().map(|publisher| &publisher.instance);
+        instances.try_for_each(|instance| {
+            let is_checked = !instance.ephemeral && &*instance.cluster == cluster;
+            if is_checked { self.options.targets.check_host(&instance.ip) } else { Ok(()) }
+        })
+    }
+}
