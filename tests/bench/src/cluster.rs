@@ -23,27 +23,33 @@ impl Cluster {
     pub(crate) async fn start(nodes: &Nodes) -> anyhow::Result<Self> {
         let places = (0..MEMBERS).map(|_| Ok((free_port(), temp_dir()?))).collect::<anyhow::Result<_>>()?;
         let mut cluster = Self { members: Vec::new(), places };
-        for _ in 0..MEMBERS {
-            cluster.start_next(nodes)?;
+        for index in 0..MEMBERS {
+            cluster.start_member(nodes, index)?;
         }
-        for member in &cluster.members {
+        cluster.until_ready().await?;
+        Ok(cluster)
+    }
+
+    /// Waits until all members are ready and vote.
+    pub(crate) async fn until_ready(&self) -> anyhow::Result<()> {
+        for member in &self.members {
             eventually("three voters", async || {
                 let voters = Metrics::scrape(member).await?.get("muster_raft_voters")?;
                 Ok(is_ready(member).await && voters == MEMBERS as f64)
             })
             .await?;
         }
-        Ok(cluster)
+        Ok(())
     }
 
-    /// Kills the last member and starts it again. It may not be ready yet.
-    pub(crate) fn restart_last(&mut self, nodes: &Nodes) -> anyhow::Result<()> {
-        drop(self.members.pop());
-        self.start_next(nodes)
+    /// Kills a member and starts it again. It may not be ready yet.
+    pub(crate) fn restart(&mut self, nodes: &Nodes, index: usize) -> anyhow::Result<()> {
+        drop(self.members.remove(index));
+        self.start_member(nodes, index)
     }
 
-    fn start_next(&mut self, nodes: &Nodes) -> anyhow::Result<()> {
-        let (port, dir) = &self.places[self.members.len()];
+    fn start_member(&mut self, nodes: &Nodes, index: usize) -> anyhow::Result<()> {
+        let (port, dir) = &self.places[index];
         let list = dir.path().join("members.conf");
         let addresses: Vec<_> = self.places.iter().map(|(port, _)| format!("127.0.0.1:{port}")).collect();
         std::fs::write(&list, addresses.join("\n"))?;
@@ -51,7 +57,7 @@ impl Cluster {
             "[cluster]\nsecret = 'only-for-this-benchmark'\n[lookup]\ntype = 'file'\nsettings.file = '{}'\n",
             list.display()
         );
-        self.members.push(nodes.start_on(*port, dir, &settings)?);
+        self.members.insert(index, nodes.start_on(*port, dir, &settings)?);
         Ok(())
     }
 }
@@ -60,16 +66,13 @@ pub(crate) async fn is_ready(member: &Server) -> bool {
     fetch(member.http, &request("GET", "/nacos/v1/console/health/readiness")).await.is_ok()
 }
 
-/// Returns the leader of `members`, which is the one whose `gauge` is 1, and a follower.
-pub(crate) async fn leader_and_follower<'m>(
-    members: &'m [Server],
-    gauge: &str,
-) -> anyhow::Result<[&'m Server; 2]> {
+/// Returns the indices of the leader of `members`, which is the one whose `gauge` is 1, and of a follower.
+pub(crate) async fn leader_and_follower(members: &[Server], gauge: &str) -> anyhow::Result<[usize; 2]> {
     let mut leader = 0;
     eventually("a leader", async || {
         leader = (leader + 1) % members.len();
         Ok(Metrics::scrape(&members[leader]).await?.get(gauge)? == 1.0)
     })
     .await?;
-    Ok([&members[leader], &members[(leader + 1) % members.len()]])
+    Ok([leader, (leader + 1) % members.len()])
 }

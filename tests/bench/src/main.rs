@@ -20,7 +20,6 @@ mod requests;
 mod stats;
 mod wait;
 
-use anyhow::Context as _;
 use benchmarks::Benchmark;
 use clap::{Parser, Subcommand, ValueEnum};
 use context::Context;
@@ -97,9 +96,15 @@ fn measure(arguments: Arguments) -> anyhow::Result<()> {
     let cores = Cores::split()?;
     let nodes = Nodes::new(binary, cores)?;
     let mut context = Context { nodes, peers, cores, open_files, quick, rounds, report };
+    let mut failed = Vec::new();
     for benchmark in if only.is_empty() { Benchmark::value_variants() } else { &only } {
         context.report.section(&benchmark.title())?;
-        benchmark.run(&mut context).with_context(|| format!("the benchmark {benchmark:?} failed"))?;
+        if let Err(error) = benchmark.run(&mut context) {
+            context.report.failure(&error)?;
+            failed.push(benchmark);
+        }
     }
-    page.map_or(Ok(()), |page| page.write(context.report.markdown()))
+    page.map_or(Ok(()), |page| page.write(context.report.markdown()))?;
+    anyhow::ensure!(failed.is_empty(), "these benchmarks failed: {failed:?}");
+    Ok(())
 }

@@ -29,17 +29,31 @@ impl Process {
         self.0.try_wait()?.map_or(Ok(()), |status| Err(anyhow::anyhow!("the process exited with {status}")))
     }
 
+    pub(crate) fn signal(&self, signal: Signal) -> anyhow::Result<()> {
+        Ok(kill_process(Pid::from_child(&self.0), signal)?)
+    }
+
     /// Shuts the process down gracefully.
     pub(crate) fn terminate(mut self) -> anyhow::Result<()> {
-        kill_process(Pid::from_child(&self.0), Signal::TERM)?;
+        self.signal(Signal::TERM)?;
         self.0.wait()?;
         Ok(())
     }
 
     /// Returns the anonymous resident memory (`RssAnon`) in bytes.
     pub(crate) fn heap(&self) -> anyhow::Result<u64> {
+        self.memory("RssAnon:")
+    }
+
+    /// Returns the highest resident memory so far (`VmHWM`) in bytes, which includes the program's pages.
+    pub(crate) fn peak_memory(&self) -> anyhow::Result<u64> {
+        self.memory("VmHWM:")
+    }
+
+    fn memory(&self, name: &str) -> anyhow::Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.id()))?;
-        let field = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("no RssAnon")?;
+        let field =
+            status.lines().find_map(|line| line.strip_prefix(name)).with_context(|| format!("no {name}"))?;
         Ok(field.trim().trim_end_matches(" kB").parse::<u64>()? * 1024)
     }
 }

@@ -77,6 +77,11 @@ impl Report {
         self.compare(name, &Series::new(vec![value], unit), &[])
     }
 
+    /// Ends the current table with the reason why its other rows are missing.
+    pub(crate) fn failure(&mut self, error: &anyhow::Error) -> anyhow::Result<()> {
+        self.print(&format!("\n**This benchmark failed:** `{error:#}`"))
+    }
+
     pub(crate) fn markdown(&self) -> &str {
         &self.markdown
     }

@@ -22,7 +22,7 @@ pub(crate) enum Benchmark {
     Http,
     /// Durable publishes at one node
     Publish,
-    /// Durable publishes at the leader and at a follower of three members
+    /// Durable publishes and failover on three members
     Replicated,
     /// Time until subscribers and listeners are notified
     Notify,

@@ -11,13 +11,18 @@ use crate::process::Server;
 use crate::report::Series;
 use crate::requests;
 use crate::stats::alternate;
+use crate::wait::with_timeout;
+use rustix::process::Signal;
 use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 const WRITERS: usize = 64;
 const FEW_WRITERS: usize = 16;
 /// A multiple of the writers, so that one writer makes all changes to a key, in order.
 const KEYS: usize = WRITERS * 64;
 const CONTENT_BYTES: usize = 256;
+/// Pause before a publish that was refused is repeated.
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 const LEADER: &str = r#"muster_raft_role{role="leader"}"#;
 const FSYNCS: &str = "muster_raft_fsyncs_total";
 
@@ -74,35 +79,78 @@ async fn compare(context: &mut Context, sides: &[(&Server, Protocol)], writers: 
     Ok(())
 }
 
-/// Three members of Muster against three of etcd, with all writers at the leader or at one follower.
+/// Three members of Muster against three of etcd, and then the failover of Muster's leader.
 pub(super) async fn run_replicated(context: &mut Context) -> anyhow::Result<()> {
-    let (cluster, dir) = (Cluster::start(&context.nodes).await?, temp_dir()?);
+    let mut cluster = Cluster::start(&context.nodes).await?;
+    compare_replicated(context, &cluster).await?;
+    let mut pauses = [Vec::new(), Vec::new()];
+    for _ in 0..context.rounds {
+        for (signal, pauses) in [Signal::STOP, Signal::KILL].into_iter().zip(&mut pauses) {
+            pauses.push(failover(context, &mut cluster, signal).await?.as_secs_f64());
+        }
+    }
+    let [frozen, killed] = pauses.map(|pauses| Series::new(pauses, "s"));
+    context.report.compare("pause of writes when the leader freezes", &frozen, &[("a killed leader", killed)])
+}
+
+async fn compare_replicated(context: &mut Context, cluster: &Cluster) -> anyhow::Result<()> {
+    let dir = temp_dir()?;
     let etcd = context.peers.etcd(context.cores, &dir, MEMBERS).await?;
     // More writers would starve three unoptimised members on one core.
-    let (writers, duration) =
-        context.size((WRITERS, Duration::from_secs(2)), (2, Duration::from_millis(200)));
-    for (index, role) in ["the leader", "a follower"].into_iter().enumerate() {
+    let (many, duration) = context.size((WRITERS, Duration::from_secs(2)), (2, Duration::from_millis(200)));
+    for (writers, index, role) in [(1, 0, "the leader"), (many, 0, "the leader"), (many, 1, "a follower")] {
         let member = leader_and_follower(&cluster.members, LEADER).await?[index];
-        let mut sides = vec![(member, Protocol::NacosGrpc)];
+        let mut sides = vec![(&cluster.members[member], Protocol::NacosGrpc)];
         if !etcd.is_empty() {
-            sides
-                .push((leader_and_follower(&etcd, "etcd_server_is_leader").await?[index], Protocol::EtcdPut));
+            let member = leader_and_follower(&etcd, "etcd_server_is_leader").await?[index];
+            sides.push((&etcd[member], Protocol::EtcdPut));
         }
         let mut loads: Vec<_> =
             sides.iter().map(|&(server, protocol)| load(server, protocol, writers)).collect();
         let rounds = alternate(&mut loads, context.rounds, async |load| load.round(duration).await).await?;
+        let (name, unit, value): (_, _, fn(f64) -> f64) = match writers {
+            1 => ("time of a durable publish over gRPC, one writer".to_owned(), "ms", |rate| 1e3 / rate),
+            _ => (format!("durable publish over gRPC, {writers} writers"), "a second", |rate| rate),
+        };
         let mut series = Vec::new();
         for (&(server, protocol), rounds) in sides.iter().zip(rounds) {
             read_back(server, protocol, writers).await?;
             series.push((
                 server.name,
-                Series::new(rounds.iter().map(|round| round.rate).collect(), "a second"),
+                Series::new(rounds.iter().map(|round| value(round.rate)).collect(), unit),
             ));
         }
-        let name = format!("durable publish over gRPC, {writers} writers at {role} of three");
-        context.report.compare(&name, &series[0].1, &series[1..])?;
+        context.report.compare(&format!("{name} at {role} of three"), &series[0].1, &series[1..])?;
     }
     Ok(())
+}
+
+/// Sends `signal` to the leader, and returns the time until a publish at a follower succeeds. The former leader is then
+/// restarted.
+async fn failover(context: &Context, cluster: &mut Cluster, signal: Signal) -> anyhow::Result<Duration> {
+    // Lets the member that was last restarted settle.
+    sleep(Duration::from_secs(context.size(3, 0))).await;
+    let [leader, follower] = leader_and_follower(&cluster.members, LEADER).await?;
+    let address = cluster.members[follower].http;
+    let publish = async |content| {
+        with_timeout("a publish", async {
+            while fetch(address, &requests::publish("failover", content)).await.is_err() {
+                sleep(RETRY_DELAY).await;
+            }
+            Ok(())
+        })
+        .await
+    };
+    publish("before").await?;
+    let start = Instant::now();
+    cluster.members[leader].process.signal(signal)?;
+    publish("after").await?;
+    let pause = start.elapsed();
+    let stored = fetch(address, &requests::read_config("failover")).await?;
+    anyhow::ensure!(stored == b"after", "read \"{}\" after the failover", stored.escape_ascii());
+    cluster.restart(&context.nodes, leader)?;
+    cluster.until_ready().await?;
+    Ok(pause)
 }
 
 fn key(protocol: Protocol, writers: usize, index: usize) -> String {

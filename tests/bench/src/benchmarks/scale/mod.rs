@@ -34,13 +34,14 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let mut watchers: Observers =
         cluster.members.iter().map(|member| count_suspicions(member.http, suspicions.clone())).collect();
     let mut observers = fill(context, &cluster, &fleet).await?;
-    let (member, period) = (&cluster.members[1], Duration::from_millis(context.size(20_000, 200)));
+    cluster.until_ready().await?;
+    let (member, period) = (&cluster.members[1], Duration::from_millis(context.size(10_000, 200)));
     context.report.add("CPU of a member, idle", cpu_percent(member, period).await?, "% of a core")?;
 
     observers.spawn(churn(cluster.members[0].http, fleet.clone()));
     let name = format!("CPU of a member, with {CHANGES_PER_SECOND} changes a second");
     context.report.add(&name, cpu_percent(member, period).await?, "% of a core")?;
-    context.report.add("heap of a member", heap_mib(member)?, "MiB")?;
+    context.report.add("heap of a member", mib(member.process.heap()?), "MiB")?;
     let times = with_timeout("pushes", push_times(&cluster, context.size(100, 2))).await?;
     let slowest = times.iter().copied().fold(0.0, f64::max);
     context.report.compare(
@@ -59,7 +60,7 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
 /// Starts the clients, and returns them once every member has all instances.
 async fn fill(context: &mut Context, cluster: &Cluster, fleet: &Arc<Fleet>) -> anyhow::Result<Observers> {
     let (start, mut clients) = (Instant::now(), fleet.start());
-    eventually("all clients", async || ensure_running(&mut clients).map(|()| fleet.is_settled())).await?;
+    until_settled(fleet, &mut clients).await?;
     for member in &cluster.members {
         eventually("all instances", async || {
             Ok(Metrics::scrape(member).await?.get("muster_instances")? == fleet.instances() as f64)
@@ -81,28 +82,47 @@ async fn restart(
 ) -> anyhow::Result<()> {
     let start = Instant::now();
     fleet.expect_failover();
-    cluster.restart_last(&context.nodes)?;
+    cluster.restart(&context.nodes, MEMBERS - 1)?;
     let restarted = &cluster.members[MEMBERS - 1];
     eventually("the restarted member", async || Ok(is_ready(restarted).await)).await?;
     context.report.add("a killed member is ready again", start.elapsed().as_secs_f64(), "s")?;
     ensure_all_complete(restarted, fleet).await?;
-    eventually("its clients", async || ensure_running(observers).map(|()| fleet.is_settled())).await?;
+    until_settled(fleet, observers).await?;
     // Longer than the time for which the instances of its former connections may stay listed.
     sleep(Duration::from_secs(context.size(40, 0))).await;
+    cluster.until_ready().await?;
     for member in &cluster.members {
         ensure_all_complete(member, fleet).await?;
     }
-    context.report.add("heap of that member afterwards", heap_mib(restarted)?, "MiB")?;
-    context.report.add("heap of a member that kept running", heap_mib(&cluster.members[1])?, "MiB")?;
-    for (member, name) in
-        [(restarted, "the restarted member"), (&cluster.members[1], "a member that kept running")]
-    {
+    let running = &cluster.members[1];
+    let [heap, other] =
+        [restarted.process.heap()?, running.process.heap()?].map(|heap| Series::new(vec![mib(heap)], "MiB"));
+    context.report.compare(
+        "heap of that member afterwards",
+        &heap,
+        &[("a member that kept running", other)],
+    )?;
+    for (member, name) in [(restarted, "the restarted member"), (running, "a member that kept running")] {
+        context.report.add(&format!("peak memory of {name}"), mib(member.process.peak_memory()?), "MiB")?;
         // Releases before 0.5.0 do not measure it.
         if let Ok(seconds) = Metrics::scrape(member).await?.get("muster_naming_longest_step_seconds") {
             context.report.add(&format!("longest step of {name}"), seconds * 1e3, "ms")?;
         }
     }
+    context.report.add("a running member sent a client away", fleet.unexpected_moves() as f64, "times")?;
     ensure_running(observers)
+}
+
+/// Waits until all clients have registered and have complete lists. Only a time without any progress is limited.
+async fn until_settled(fleet: &Fleet, clients: &mut Observers) -> anyhow::Result<()> {
+    while !fleet.is_settled() {
+        let before = fleet.connections();
+        eventually("all clients", async || {
+            ensure_running(clients).map(|()| fleet.is_settled() || fleet.connections() > before)
+        })
+        .await?;
+    }
+    Ok(())
 }
 
 fn ensure_running(tasks: &mut Observers) -> anyhow::Result<()> {
@@ -117,8 +137,8 @@ async fn ensure_all_complete(member: &Server, fleet: &Fleet) -> anyhow::Result<(
     Ok(())
 }
 
-fn heap_mib(member: &Server) -> anyhow::Result<f64> {
-    Ok(member.process.heap()? as f64 / f64::from(1 << 20))
+fn mib(bytes: u64) -> f64 {
+    bytes as f64 / f64::from(1 << 20)
 }
 
 async fn count_suspicions(member: SocketAddr, count: Arc<AtomicUsize>) -> anyhow::Result<()> {
@@ -139,7 +159,10 @@ async fn churn(member: SocketAddr, fleet: Arc<Fleet>) -> anyhow::Result<()> {
         let (name, host) = (service(turn * STRIDE % fleet.services()), fleet.clients + turn);
         for change in [requests::register(&name, host, 1, METADATA), requests::deregister(&name, host)] {
             ticks.tick().await;
-            connection.send(&change, 0).await?;
+            if let Err(error) = connection.send(&change, 0).await.map(drop) {
+                fleet.after_refusal(0, &error).await?;
+                connection = Connection::open(member).await?;
+            }
         }
     }
     Ok(())
