@@ -98,9 +98,7 @@ pub(super) fn poll(call: &Call<'_>) -> Result<LongPollFuture, ApiError> {
     if immediate || !outdated.is_empty() {
         return Ok(Box::pin(ready(poll_response(&changed(&lines, &outdated)))));
     }
-    let hold = Duration::from_millis(timeout)
-        .saturating_sub(RESPONSE_MARGIN)
-        .clamp(MIN_POLL_TIMEOUT, MAX_POLL_TIMEOUT);
+    let hold = hold_time(Duration::from_millis(timeout));
     let too_many = |error: TooManyListeners| {
         ApiError::coded(StatusCode::TOO_MANY_REQUESTS, codes::SERVER_ERROR, error.to_string())
     };
@@ -114,6 +112,11 @@ pub(super) fn poll(call: &Call<'_>) -> Result<LongPollFuture, ApiError> {
         outdated.retain(|at| lines.get(*at).is_some_and(|line| may_receive(&(&line.key).into())));
         poll_response(&changed(&lines, &outdated))
     }))
+}
+
+/// Returns how long a poll with the client's `timeout` is held if nothing changes.
+fn hold_time(timeout: Duration) -> Duration {
+    timeout.saturating_sub(RESPONSE_MARGIN).clamp(MIN_POLL_TIMEOUT, MAX_POLL_TIMEOUT)
 }
 
 /// Returns the outdated lines, form-encoded (C-061).
@@ -245,7 +248,11 @@ pub(super) async fn v3_by_client(call: &Call<'_>) -> HttpResult {
 mod tests {
     use super::*;
 
-    use super::all_changed;
+    #[test]
+    fn c055_c056_poll_is_held_until_just_before_its_timeout_within_limits() {
+        let held = [0, 5, 30, 3_600].map(|seconds| hold_time(Duration::from_secs(seconds)).as_millis());
+        assert_eq!(held, [10_000, 10_000, 29_500, 120_000]);
+    }
 
     #[test]
     fn c057_c058_c059_c060_c061_response_echoes_the_requested_names() {

@@ -62,7 +62,7 @@ impl GrpcServer {
                 if let Some(why) = unserved.or_else(|| close_reason(&connection, now)) {
                     tracing::info!(connection = &*connection.id, why, "connection closed");
                     connection.close.cancel();
-                } else if connection.setup().is_some() && connection.idle(now) >= DETECTION_DELAY {
+                } else if needs_detection(&connection, now) {
                     self.detect(&connection, now);
                 }
             }
@@ -118,6 +118,10 @@ impl ServerRequest for DetectionRequest {
     }
 }
 
+fn needs_detection(connection: &Connection, now: Millis) -> bool {
+    connection.setup().is_some() && connection.idle(now) >= DETECTION_DELAY
+}
+
 /// Returns why the connection must be closed, if it must.
 fn close_reason(connection: &Connection, now: Millis) -> Option<&'static str> {
     let idle = connection.idle(now);
@@ -137,6 +141,14 @@ fn close_reason(connection: &Connection, now: Millis) -> Option<&'static str> {
 mod tests {
     use super::super::connection::{ClientInfo, ConnectionSource};
     use super::*;
+
+    #[test]
+    fn n222_client_is_probed_after_20_s_without_activity() {
+        let connection = Connection::new(Millis(0), "10.0.0.9:1".parse().unwrap(), ConnectionSource::Sdk);
+        connection.register(ClientInfo::default());
+        connection.touch(Millis(1_000));
+        assert_eq!([20_999, 21_000].map(|now| needs_detection(&connection, Millis(now))), [false, true]);
+    }
 
     #[test]
     fn idle_timeout_is_60_s_before_setup_and_26_s_after() {

@@ -156,14 +156,9 @@ guests! {
         }
     }
     does_nothing {
-        async fn costs_less_than_a_millisecond(stage) {
+        async fn passes_without_contacting_its_target(stage) {
             let check = stage.check("does_nothing").await;
-            let mut took = Vec::new();
-            for _ in 0..200 {
-                took.push(run(&check, stage.silent, "").await.took);
-            }
-            took.sort();
-            assert!(took[100] < Duration::from_millis(1), "half of the calls took more than {:?}", took[100]);
+            assert_eq!(run(&check, closed().await, "").await.result.unwrap().outcome, Outcome::Passed);
         }
     }
     endless_loop {

@@ -1,5 +1,6 @@
 use super::outbox::MAX_QUEUED_MESSAGES;
 use super::*;
+use crate::grpc::stream::ACK_TIMEOUT;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
@@ -55,7 +56,7 @@ fn slow_receiver_gets_only_the_newest_push_per_key() {
 }
 
 #[test]
-fn n264_n229_ids_are_distinct_and_acknowledged_once() {
+fn n264_n229_n223_n262_ids_are_distinct_and_acknowledged_once_within_5_s() {
     let connection = connection();
     push(&connection, "a", 1);
     push(&connection, "b", 1);
@@ -64,7 +65,7 @@ fn n264_n229_ids_are_distinct_and_acknowledged_once() {
     assert!(connection.acknowledge(first).is_some());
     assert!(connection.acknowledge(first).is_none());
     assert!(connection.acknowledge(99).is_none());
-    assert_eq!(connection.take_overdue(Millis(5_000), Millis(5_000)).len(), 1);
+    assert_eq!([4_999, 5_000].map(|now| connection.take_overdue(Millis(now), ACK_TIMEOUT).len()), [0, 1]);
     assert!(connection.acknowledge(second).is_none());
 }
 
