@@ -47,4 +47,4 @@ pub use http::{Http, Reply, Request, encode};
 pub use node::Node;
 pub use proxy::Proxy;
 pub use unique::{addr, name};
-pub use wait::{Stopwatch, assert_timer, eventually, never};
+pub use wait::{Stopwatch, assert_not_before, eventually, never};

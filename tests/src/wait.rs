@@ -1,7 +1,6 @@
 //! Polling with a deadline. Tests do not sleep and hope: they poll until a condition holds, or check that it
 //! holds for a stated time.
 
-use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -74,21 +73,16 @@ pub fn never(time: Duration, mut poll: impl FnMut() -> Result<(), String>) {
     }
 }
 
-/// How much later than its nominal time a timer may be observed on a busy machine. `host/core` tests the exact times with a
-/// virtual clock.
-pub const SCHEDULING_SLACK: Duration = Duration::from_secs(8);
-
-/// Asserts that a timer fired within `nominal` seconds, or up to [`SCHEDULING_SLACK`] later. Start the clock before the event
-/// that sets the timer, so that a slow machine can only make `elapsed` longer.
+/// Asserts that a timer of `seconds` did not fire early. Start the clock before the event that sets the timer, so that a slow
+/// machine can only make `elapsed` longer. That it is not late is tested in virtual time, in the timer's crate.
 ///
 /// # Panics
-/// When it fired early, or too late.
+/// If it fired early.
 #[track_caller]
-pub fn assert_timer(elapsed: Duration, nominal: RangeInclusive<f64>) {
+pub fn assert_not_before(elapsed: Duration, seconds: f64) {
     // Allow for the resolution of the node's timers and clocks.
-    let earliest = Duration::from_secs_f64(*nominal.start()).saturating_sub(Duration::from_millis(200));
-    let latest = Duration::from_secs_f64(*nominal.end()) + SCHEDULING_SLACK;
-    assert!((earliest..=latest).contains(&elapsed), "after {elapsed:?}, not within {nominal:?} s");
+    let earliest = Duration::from_secs_f64(seconds).saturating_sub(Duration::from_millis(200));
+    assert!(elapsed >= earliest, "after {elapsed:?}, before {seconds} s");
 }
 
 /// Returns `Ok` if `condition` holds. For use in closures passed to [`eventually`].

@@ -2,10 +2,10 @@
 //! a response.
 
 use muster_tests::wait::{now_ms, pause};
-use muster_tests::{Http, Node, Request, Stopwatch};
+use muster_tests::{Config, Http, Node, Request, Stopwatch};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read, Write};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -214,14 +214,13 @@ fn graceful_shutdown_completes_every_accepted_request() {
     }
 }
 
-/// Open keep-alive connections do not delay shutdown.
+/// An open keep-alive connection does not delay the shutdown. Its idle timeout is longer than `stop` waits.
 #[test]
-fn idle_node_exits_promptly_on_sigterm() {
-    let mut node = Node::start();
-    node.get("/nacos/v1/ns/operator/metrics").json();
-    let idle = std::net::TcpStream::connect(node.addr).expect("connected");
-    let clock = Stopwatch::start();
+fn idle_node_exits_on_sigterm_without_waiting_for_its_connections() {
+    let mut node = Node::with(Config::new().text("http", "shutdown-timeout", "1h"));
+    let mut idle = std::net::TcpStream::connect(node.addr).expect("connected");
+    idle.write_all(b"GET /nacos/v1/ns/operator/metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        .expect("written");
+    idle.read_exact(&mut [0]).expect("a response");
     node.stop();
-    assert!(clock.elapsed() < Duration::from_secs(8), "{:?}", clock.elapsed());
-    drop(idle);
 }

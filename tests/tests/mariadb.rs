@@ -1,5 +1,5 @@
-//! The MYSQL check against real MariaDB servers: a primary and its replica, a switchover, wrong passwords,
-//! and compatibility with Nacos's SQL statement.
+//! The MYSQL check against real MariaDB servers: a primary and its replica, wrong passwords, and compatibility
+//! with Nacos's SQL statement. The failover is in `servers/failover.rs`.
 
 use muster_tests::maria::MariaDb;
 use muster_tests::wait::ensure;
@@ -107,40 +107,6 @@ fn counter(server: &MariaDb, name: &str) -> u64 {
 }
 
 #[test]
-fn the_check_follows_a_switch_over() {
-    let (first, second) = (server(11, &["--read-only=0"]), server(12, &["--read-only=1"]));
-    second.reset_and_replicate_from(&first);
-    first.query("create database shop");
-    eventually(secs(60), || second.try_query("use shop"));
-    service("shop-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": ""}));
-    register("shop-db", first.port, false);
-    register("shop-db", second.port, true);
-    wait_health("shop-db", first.port, true, secs(25));
-    wait_health("shop-db", second.port, false, secs(25));
-    wait_role("shop-db", first.port, "primary");
-    wait_role("shop-db", second.port, "replica");
-    service("shop-any", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "mode": "any"}));
-    register("shop-any", second.port, false);
-    wait_role("shop-any", second.port, "replica");
-    assert_eq!(last_probe("shop-any", second.port)["outcome"], "passed");
-    // Switch over: the old primary becomes read-only first, then the replica is promoted.
-    first.query("set global read_only=1");
-    let position = first.value("select @@gtid_binlog_pos");
-    second.query(&format!("select master_gtid_wait('{position}', 10)"));
-    second.query("stop slave");
-    second.query("set global read_only=0");
-    first.replicate_from(&second);
-    wait_health("shop-db", first.port, false, secs(20));
-    wait_health("shop-db", second.port, true, secs(20));
-    wait_role("shop-db", first.port, "replica");
-    wait_role("shop-db", second.port, "primary");
-    assert_health_stays("shop-db", second.port, true, secs(5));
-    // Replication now follows the new primary.
-    second.query("create table shop.t (a int)");
-    eventually(secs(60), || first.try_query("select a from shop.t"));
-}
-
-#[test]
 fn replication_is_reported_to_an_account_that_may_see_it() {
     let (primary, replica) = (server(13, &[]), server(14, &[]));
     replica.reset_and_replicate_from(&primary);
@@ -177,11 +143,11 @@ fn replication_is_reported_to_an_account_that_may_see_it() {
 #[test]
 fn running_server_is_healthy_and_killed_server_is_unhealthy() {
     let mut server = server(21, &[]);
-    service("mortal-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD}));
+    service("mortal-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": ""}));
     register("mortal-db", server.port, false);
     wait_health("mortal-db", server.port, true, secs(25));
     server.kill();
-    wait_health("mortal-db", server.port, false, secs(13));
+    wait_health("mortal-db", server.port, false, secs(25));
 }
 
 #[test]

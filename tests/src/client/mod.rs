@@ -6,8 +6,8 @@ mod slots;
 
 pub use report::{Feature, prove};
 pub use sdk::{
-    ALL, GO_GRPC, JAVA_2, JAVA_2_3, JAVA_3, JAVA_HTTP, NODE_HTTP, NotifyMode, PYTHON_2, PYTHON_3,
-    PYTHON_HTTP, RUST_GRPC, Sdk, Transport,
+    ALL, GO_GRPC, JAVA_2, JAVA_2_3, JAVA_3, JAVA_HTTP, NODE_HTTP, PYTHON_2, PYTHON_3, PYTHON_HTTP, RUST_GRPC,
+    Sdk, Transport,
 };
 
 use crate::process::Process;

@@ -16,15 +16,6 @@ pub enum Transport {
     Grpc,
 }
 
-/// How a subscriber learns of a change.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NotifyMode {
-    /// The node pushes it over UDP or the gRPC connection.
-    Push,
-    /// The SDK polls.
-    Polling,
-}
-
 /// Kind of driver program.
 #[derive(Clone, Copy, Debug)]
 enum DriverKind {
@@ -47,8 +38,6 @@ pub struct Sdk {
     pub package: &'static str,
     /// Protocol to the node.
     pub transport: Transport,
-    /// How subscribers learn of changes.
-    pub notify_mode: NotifyMode,
     /// Whether a new subscription reports the existing instances.
     pub notifies_on_subscribe: bool,
     /// Minimum outage that an idle SDK detects.
@@ -64,7 +53,6 @@ impl Sdk {
             name,
             package,
             transport: Transport::Grpc,
-            notify_mode: NotifyMode::Push,
             notifies_on_subscribe: true,
             disconnect_detection_time: Duration::from_secs(2),
             loses_subscriptions: None,
@@ -79,7 +67,6 @@ impl Sdk {
 
 /// HTTP with heartbeats and polling.
 pub static PYTHON_HTTP: Sdk = Sdk {
-    notify_mode: NotifyMode::Polling,
     notifies_on_subscribe: false,
     // Its timer is not rearmed after an exception.
     loses_subscriptions: Some(

@@ -22,7 +22,6 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
-use tokio::sync::Notify;
 use wire::{check_status, read_all, read_messages, request};
 
 /// Timeout for a call on a busy machine.
@@ -53,7 +52,6 @@ struct ConnectionState {
     received: Mutex<Vec<Message>>,
     auto_reply: AtomicBool,
     send_stream: Mutex<Option<SendStream<Bytes>>>,
-    freeze: Notify,
     closed: AtomicBool,
     stream_closed: AtomicBool,
 }
@@ -137,14 +135,8 @@ impl Grpc {
         let pings = Mutex::new(connection.ping_pong());
         let watcher = shared.clone();
         let task = runtime().spawn(async move {
-            let frozen = tokio::select! {
-                _ = &mut connection => false,
-                () = watcher.freeze.notified() => true,
-            };
-            if frozen {
-                // Keep the connection open without polling it.
-                std::future::pending::<()>().await;
-            }
+            // An error also ends the connection.
+            let _ = connection.await;
             watcher.closed.store(true, Ordering::Relaxed);
         });
         Ok(Self { sender, shared, task, pings, local })
@@ -286,11 +278,6 @@ impl Grpc {
     /// Resumes replying to requests on the stream.
     pub fn resume_replying(&self) {
         self.shared.auto_reply.store(true, Ordering::Relaxed);
-    }
-
-    /// Simulates a power loss: the connection stays open, but nothing responds.
-    pub fn freeze(&self) {
-        self.shared.freeze.notify_one();
     }
 
     /// Sends an HTTP/2 ping and waits for the pong.

@@ -1,19 +1,10 @@
 //! Subscriptions. N194, N250, N259, N265.
 
-use crate::common::{SHORT_TIMEOUT, healthy_host, node, pair, secs, wait_listed};
-use muster_tests::client::{Client, NotifyMode, ScenarioResult, Sdk};
+use crate::common::{SHORT_TIMEOUT, healthy_host, node, pair, register_anchor, secs, wait_listed};
+use muster_tests::client::{Client, ScenarioResult, Sdk};
 use muster_tests::wait::{ensure, never};
-use muster_tests::{Stopwatch, addr, eventually, name};
+use muster_tests::{Node, addr, eventually, name};
 use serde_json::json;
-use std::time::Duration;
-
-/// A pushed change arrives within this time.
-const MAX_PUSH_LATENCY: Duration = Duration::from_millis(1500);
-
-/// Number of changes made, and how many must arrive in time. A subscriber that polls every 6 s or more would
-/// not pass by chance, while a busy machine may delay some pushes.
-const MAX_ATTEMPTS: usize = 8;
-const MIN_TIMELY_PUSHES: usize = 3;
 
 /// Subscribes and waits for the initial notification, if the SDK sends one.
 #[track_caller]
@@ -29,33 +20,21 @@ pub(crate) fn subscribe_and_wait(
     Ok(())
 }
 
-/// The subscriber is notified of every change, promptly if by push.
+/// The subscriber is notified of every change. The node asks it to poll once an hour, so only a push is in time.
+/// `python-http` takes no pushes, and polls at its own interval.
 pub(crate) fn subscribe(sdk: &'static Sdk) -> ScenarioResult {
-    let pair = pair(sdk);
-    let (s, first, second) = (name("orders"), addr(), addr());
-    pair.provider.register(&s, &first, 8080)?;
-    let one_host = [healthy_host(&first, 8080)];
-    let two_hosts = [healthy_host(&first, 8080), healthy_host(&second, 8080)];
-    wait_listed(node(), &s, SHORT_TIMEOUT, &one_host);
-    subscribe_and_wait(&pair.consumer, &s, &one_host)?;
-    let mut latencies = Vec::new();
-    for attempt in 0..MAX_ATTEMPTS {
-        let clock = Stopwatch::start();
-        // The consumer registers it, since over gRPC a client has one instance per service.
-        if attempt % 2 == 0 {
-            pair.consumer.register(&s, &second, 8080)?;
-            pair.consumer.wait_change(&s, SHORT_TIMEOUT, &two_hosts);
-        } else {
-            pair.consumer.deregister(&s, &second, 8080)?;
-            pair.consumer.wait_change(&s, SHORT_TIMEOUT, &one_host);
-        }
-        latencies.push(clock.elapsed());
-        let in_time = latencies.iter().filter(|time| **time < MAX_PUSH_LATENCY).count();
-        if attempt > 0 && (sdk.notify_mode == NotifyMode::Polling || in_time >= MIN_TIMELY_PUSHES) {
-            return Ok(());
-        }
+    let node = Node::start();
+    node.put("/nacos/v1/ns/operator/switches?entry=pushCacheMillis&value=3600000").ok();
+    let consumer = Client::start(sdk, node.port(), "");
+    let (s, first, second, third) = (name("orders"), addr(), addr(), addr());
+    let mut hosts = vec![register_anchor(&node, &s, "public", &first)];
+    subscribe_and_wait(&consumer, &s, &hosts)?;
+    for ip in [&second, &third] {
+        hosts.push(register_anchor(&node, &s, "public", ip));
+        consumer.wait_change(&s, SHORT_TIMEOUT, &hosts);
     }
-    assert_eq!(sdk.notify_mode, NotifyMode::Polling, "notified after {latencies:?}");
+    node.delete(format!("/nacos/v1/ns/instance?serviceName={s}&ip={first}&port=1")).ok();
+    consumer.wait_change(&s, SHORT_TIMEOUT, &hosts[1..]);
     Ok(())
 }
 

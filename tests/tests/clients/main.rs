@@ -43,8 +43,8 @@ macro_rules! tests_of {
                 dies: Dies, crate::life::dies;
                 restart: Restart, crate::redo::restart;
                 cut: Cut, crate::redo::cut;
-                is_seen_by_all: SeenByAll, crate::everyone::is_seen_by_all;
-                hears_all: HearsAll, crate::everyone::hears_all;
+                is_seen_by_all: SeenByAll, crate::everyone::all_see_each_other;
+                hears_all: HearsAll, crate::everyone::all_see_each_other;
                 configure: Configure, crate::configs::configure;
                 listen: Listen, crate::configs::listen;
                 listens_on: ListenOn, crate::configs::listens_on;

@@ -1,11 +1,11 @@
 //! Clients redo their registrations and subscriptions after a restart or disconnect.
 
 use crate::changes::subscribe_and_wait;
-use crate::common::{healthy_host, listed, register_anchor, secs, service_info, wait_listed};
+use crate::common::{healthy_host, listed, register_anchor, service_info, wait_listed};
 use muster_tests::client::{ALL, Client, ScenarioResult, Sdk, Transport, Unsupported};
 use muster_tests::ports::free_port;
 use muster_tests::wait::{ensure, pause};
-use muster_tests::{Config, Node, Proxy, Stopwatch, addr, eventually, name};
+use muster_tests::{Config, Node, Proxy, addr, eventually, name};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -134,34 +134,22 @@ fn n230_every_grpc_sdk_leaves_a_drained_connection() {
     });
 }
 
-/// A silent connection is probed after 20 s and has 5 s to respond, or is closed at 26 s if it cannot be
-/// probed. The client's last message may precede the silence by 5 s. Its instances are then removed, and it
-/// registers them again when the network recovers. N222, N223.
+/// The instances of a silent connection are removed, and its client registers them again when the network
+/// recovers. N222, N223.
 #[test]
-fn n223_silent_connections_are_dropped_after_20_seconds_and_redone() {
+fn n223_silent_connections_are_dropped_and_redone() {
     let node = Node::start();
     let proxy = Proxy::for_clients(node.port());
     let sdks = ALL.iter().filter(|sdk| sdk.transport == Transport::Grpc);
     let clients = Client::start_each(sdks.map(|sdk| (*sdk, proxy.port(), "")).collect());
     let services: Vec<_> = clients.iter().map(|client| (name(client.sdk.name), addr())).collect();
-    let is_listed = |(service, ip): &(String, String)| listed(&node, service) == [healthy_host(ip, 8080)];
     for (client, (service, ip)) in clients.iter().zip(&services) {
         assert_eq!(client.register(service, ip, 8080), Ok(()));
         wait_listed(&node, service, REDO_TIMEOUT, &[healthy_host(ip, 8080)]);
     }
     proxy.silence();
-    let clock = Stopwatch::start();
-    let mut remaining: Vec<_> = services.iter().collect();
-    while !remaining.is_empty() {
-        remaining.retain(|&service| {
-            let before = clock.elapsed();
-            let still_listed = is_listed(service);
-            let after = clock.elapsed();
-            assert!(still_listed || after > secs(12.0), "{service:?} gone after {after:?}");
-            assert!(!still_listed || before < secs(38.0), "{service:?} still there after {before:?}");
-            still_listed
-        });
-        pause(secs(0.1));
+    for (service, _) in &services {
+        wait_listed(&node, service, REDO_TIMEOUT, &[]);
     }
     proxy.heal();
     for (service, ip) in &services {

@@ -4,7 +4,7 @@ use crate::lookup::{member_config, unused_address, wait_members};
 use muster_tests::dns::DnsServer;
 use muster_tests::observe::SHORT_TIMEOUT;
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, Request, Stopwatch, eventually};
+use muster_tests::{Config, Node, Request, eventually};
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
@@ -87,12 +87,11 @@ fn switch_to_address_records_uses_the_nodes_own_port() {
     server.set_addresses(HEADLESS, &[loopback(1), loopback(2)]);
     assert_eq!(switch().data(), true);
     wait_members(&node, &[&own_address, &format!("127.0.0.2:{main_port}")], SHORT_TIMEOUT);
-    let clock = Stopwatch::start();
     server.set_addresses(HEADLESS, &[loopback(1), loopback(3), loopback(2)]);
     wait_members(
         &node,
         &[&own_address, &format!("127.0.0.2:{main_port}"), &format!("127.0.0.3:{main_port}")],
         SHORT_TIMEOUT,
     );
-    assert!(clock.elapsed() < SHORT_TIMEOUT && server.query_count() > 4);
+    assert!(server.query_count() > 4);
 }

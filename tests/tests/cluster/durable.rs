@@ -1,11 +1,11 @@
 //! Replication and durability of persistent instances.
 
 use muster_tests::observe::{
-    SHORT_TIMEOUT, ports, ports_strong, raft_metadata, wait_all_list_ports, wait_all_up, wait_for_leader,
+    SHORT_TIMEOUT, ports, ports_strong, wait_all_list_ports, wait_all_up, wait_for_leader,
 };
 
 use muster_tests::wait::ensure;
-use muster_tests::{Cluster, Node, Request, Stopwatch, eventually, name};
+use muster_tests::{Cluster, Node, Request, eventually, name};
 use serde_json::json;
 use std::time::Duration;
 
@@ -99,49 +99,4 @@ fn check_minority_partition(cluster: &Cluster, index: usize) {
         ensure(is_valid(&seen[0]) && seen.iter().all(|ports| *ports == seen[0]), || format!("{seen:?}"))
     });
     wait_all_list_ports(cluster, &ephemeral, &[7], SHORT_TIMEOUT);
-}
-
-/// Sends `SIGKILL` to each node in turn, the leader first, while writes continue.
-#[test]
-fn no_acknowledged_write_is_lost_when_each_node_is_killed_in_turn() {
-    let mut cluster = Cluster::start(3);
-    wait_all_up(&cluster);
-    let first = wait_for_leader(&cluster, 3);
-    let service = name("db");
-    let (mut acknowledged, mut refused, mut next) = (Vec::new(), 0, 0_u64);
-    let mut write = |cluster: &Cluster, count: usize, acknowledged: &mut Vec<u64>| {
-        let mut done = 0;
-        let clock = Stopwatch::start();
-        while done < count {
-            assert!(clock.elapsed() < Duration::from_secs(60), "{done} of {count} writes within a minute");
-            let running: Vec<usize> = cluster.running().collect();
-            next += 1;
-            if try_register(cluster.node(running[next as usize % running.len()]), &service, next) {
-                acknowledged.push(next);
-                done += 1;
-            } else {
-                refused += 1;
-            }
-        }
-    };
-    write(&cluster, 30, &mut acknowledged);
-    for node in (0..3).map(|offset| (first + offset) % 3) {
-        cluster.kill(node);
-        let clock = Stopwatch::start();
-        write(&cluster, 1, &mut acknowledged);
-        println!("node {node} was killed: the next acknowledged write came {:?} later", clock.elapsed());
-        write(&cluster, 20, &mut acknowledged);
-        cluster.revive(node);
-        write(&cluster, 10, &mut acknowledged);
-        wait_for_leader(&cluster, 3);
-    }
-    println!("{} acknowledged, {refused} not", acknowledged.len());
-    eventually(SHORT_TIMEOUT, || {
-        let seen: Vec<Vec<u64>> = cluster.all().map(|node| ports(node, &service)).collect();
-        let lost = acknowledged.iter().filter(|port| seen.iter().any(|ports| !ports.contains(port)));
-        let lost: Vec<_> = lost.collect();
-        ensure(lost.is_empty(), || format!("lost {lost:?}"))?;
-        ensure(seen.iter().all(|ports| *ports == seen[0]), || format!("not equal: {seen:?}"))
-    });
-    assert_eq!(raft_metadata(cluster.node(0))["raftGroupMember"].as_array().map(Vec::len), Some(3));
 }

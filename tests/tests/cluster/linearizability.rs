@@ -3,13 +3,15 @@
 
 use muster_tests::linearizability::{Operation, RegisterAction, linearizable};
 use muster_tests::observe::{wait_all_up, wait_for_leader};
-use muster_tests::{Cluster, Http, Request, Stopwatch, name};
+use muster_tests::wait::ensure;
+use muster_tests::{Cluster, Http, Request, Stopwatch, eventually, name};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How long clients run after each fault or recovery.
-const PHASE_DURATION: Duration = Duration::from_secs(4);
+/// How many writes, and how many reads, of each key must be answered after each fault or recovery.
+const PHASE_OPERATIONS: usize = 15;
+const PHASE_DEADLINE: Duration = Duration::from_secs(120);
 const KEYS: usize = 2;
 
 struct HistoryClients {
@@ -53,6 +55,29 @@ impl HistoryClients {
         self.histories[key].lock().expect("lock is not poisoned").push(operation);
     }
 
+    /// Returns the numbers of answered writes and reads of each key.
+    fn answered(&self) -> Vec<usize> {
+        let count = |history: &Mutex<Vec<Operation>>| {
+            let history = history.lock().expect("lock is not poisoned");
+            let answered = history.iter().filter(|operation| operation.end.is_some());
+            let (writes, reads): (Vec<&Operation>, Vec<_>) =
+                answered.partition(|operation| matches!(operation.action, RegisterAction::Write(_)));
+            [writes.len(), reads.len()]
+        };
+        self.histories.iter().flat_map(count).collect()
+    }
+
+    /// Waits until enough further operations are answered. After the loss of the leader, that includes an election.
+    #[track_caller]
+    fn run_phase(&self) {
+        let before = self.answered();
+        eventually(PHASE_DEADLINE, || {
+            let now = self.answered();
+            let has_enough = now.iter().zip(&before).all(|(now, before)| now - before >= PHASE_OPERATIONS);
+            ensure(has_enough, || format!("{now:?} are answered, after {before:?}"))
+        });
+    }
+
     fn run(&self, number: usize) {
         let mut iteration = number;
         while !self.stopped.load(Ordering::Relaxed) {
@@ -89,31 +114,22 @@ fn reads_and_writes_are_linearizable_under_crashes_and_partitions() {
         }
         // Stops the clients even if a step panics.
         let _over = StopGuard(&clients.stopped);
-        let run_phase = || muster_tests::wait::pause(PHASE_DURATION);
-        run_phase();
+        clients.run_phase();
         for round in 0..2 {
             let leader_index = wait_for_leader(&cluster, 3);
             cluster.isolate(leader_index);
-            run_phase();
+            clients.run_phase();
             cluster.heal(leader_index);
-            run_phase();
+            clients.run_phase();
             let victim = (wait_for_leader(&cluster, 3) + round) % 3;
             cluster.kill(victim);
-            run_phase();
+            clients.run_phase();
             cluster.revive(victim);
-            run_phase();
+            clients.run_phase();
         }
     });
     for history in &clients.histories {
         let history = history.lock().expect("lock is not poisoned");
-        let completed = history.iter().filter(|operation| operation.end.is_some()).count();
-        let reads =
-            history.iter().filter(|operation| matches!(operation.action, RegisterAction::Read(_))).count();
-        println!("{} operations, {completed} of them answered, {reads} reads", history.len());
-        assert!(
-            completed > 200 && reads > 50,
-            "{completed} answered, {reads} reads: too few to mean anything"
-        );
         linearizable(&history).expect("the history is linearizable");
     }
 }

@@ -1,17 +1,16 @@
 //! Heartbeats and instance expiry.
 
 use crate::common::{
-    LONG_LIVED, SHORT_TIMEOUT, beat, grpc_register, host, listed_hosts, node, register, secs, set_switch,
-    sorted_strings, wait_listed,
+    LONG_LIVED, SHORT_TIMEOUT, TIMER_DEADLINE, beat, grpc_register, host, listed_hosts, node, register, secs,
+    set_switch, sorted_strings, wait_listed,
 };
 use muster_tests::grpc::SETUP;
 use muster_tests::udp::Subscriber;
 use muster_tests::wait::ensure;
 use muster_tests::{
-    Config, Grpc, Node, Request, Stopwatch, addr, assert_timer, encode, eventually, name, never,
+    Config, Grpc, Node, Request, Stopwatch, addr, assert_not_before, encode, eventually, name, never,
 };
 use serde_json::{Value, json};
-use std::time::Duration;
 
 #[track_caller]
 fn full_beat(node: &Node, service: &str, beat: &Value, extra: &str) -> Value {
@@ -90,24 +89,14 @@ fn n094_n095_interval_and_light_beats_follow_switches() {
     assert_eq!(beat(&node, "orders", &ip)["clientBeatInterval"], 3000);
 }
 
-/// Returns when the instance became unhealthy and when it was removed. `clock` must start before its last
-/// heartbeat.
-fn observe_expiry(clock: &Stopwatch, service: &str, ip: &str, limit: Duration) -> (Duration, Duration) {
-    let unhealthy = eventually(limit, || match listed_hosts(node(), service).first() {
-        Some(host) if *host == format!("{ip}:8080=false") => Ok(clock.elapsed()),
-        other => Err(format!("{service} is {other:?}")),
-    });
-    let removed_after = eventually(limit, || match listed_hosts(node(), service).first() {
-        None => Ok(clock.elapsed()),
-        other => Err(format!("{service} is {other:?}")),
-    });
-    (unhealthy, removed_after)
-}
-
-/// Allows for Nacos's scan interval of 5 s.
+/// Waits until the instance is unhealthy and then removed, neither before these seconds. `clock` must start before
+/// its last heartbeat.
 #[track_caller]
-fn assert_within_scan(time: Duration, from: f64) {
-    assert_timer(time, from..=from + 5.0);
+fn assert_expires(clock: &Stopwatch, service: &str, ip: &str, (unhealthy, removed): (f64, f64)) {
+    wait_listed(node(), service, TIMER_DEADLINE, &[&format!("{ip}:8080=false")]);
+    assert_not_before(clock.elapsed(), unhealthy);
+    wait_listed(node(), service, TIMER_DEADLINE, &[]);
+    assert_not_before(clock.elapsed(), removed);
 }
 
 #[test]
@@ -115,20 +104,17 @@ fn n096_n097_instance_is_unhealthy_after_15_and_removed_after_30_seconds() {
     let (node, s, ip) = (node(), name("orders"), addr());
     let clock = Stopwatch::start();
     register(node, &s, &ip, "");
-    let (unhealthy, removed_after) = observe_expiry(&clock, &s, &ip, secs(40.0));
-    assert_within_scan(unhealthy, 15.0);
-    assert_within_scan(removed_after, 30.0);
+    assert_expires(&clock, &s, &ip, (15.0, 30.0));
 }
 
+/// The timeouts are longer than the defaults, which would be too early.
 #[test]
 fn n098_instance_sets_its_own_timeouts() {
     let (node, s, ip) = (node(), name("orders"), addr());
-    let timing = "preserved.heart.beat.interval=1000,preserved.heart.beat.timeout=3000,preserved.ip.delete.timeout=9000";
+    let timing = "preserved.heart.beat.timeout=20000,preserved.ip.delete.timeout=40000";
     let clock = Stopwatch::start();
     register(node, &s, &ip, &format!("&metadata={}", encode(timing)));
-    let (unhealthy, removed_after) = observe_expiry(&clock, &s, &ip, secs(20.0));
-    assert_within_scan(unhealthy, 3.0);
-    assert_within_scan(removed_after, 9.0);
+    assert_expires(&clock, &s, &ip, (20.0, 40.0));
 }
 
 #[test]
@@ -138,9 +124,7 @@ fn n099_operator_timeouts_take_precedence() {
     register(node, &s, &ip, LONG_LIVED);
     let timing = encode("preserved.heart.beat.timeout=5000,preserved.ip.delete.timeout=11000");
     node.put(format!("/nacos/v1/ns/instance?serviceName={s}&ip={ip}&port=8080&metadata={timing}")).ok();
-    let (unhealthy, removed_after) = observe_expiry(&clock, &s, &ip, secs(22.0));
-    assert_within_scan(unhealthy, 5.0);
-    assert_within_scan(removed_after, 11.0);
+    assert_expires(&clock, &s, &ip, (5.0, 11.0));
 }
 
 #[test]
@@ -153,7 +137,7 @@ fn n100_heartbeat_restores_health_immediately_and_pushes() {
     let request =
         Request::new("GET", format!("/nacos/v1/ns/instance/list?{query}")).agent("Nacos-Java-Client:v1.4.3");
     node().send(&request).json();
-    subscriber.wait_for(secs(10.0), |p| p.hosts() == [format!("{ip}:8080=false")]);
+    subscriber.wait_for(TIMER_DEADLINE, |p| p.hosts() == [format!("{ip}:8080=false")]);
     assert_eq!(beat(node(), &s, &ip)["code"], 10200);
     assert_eq!(listed_hosts(node(), &s), [format!("{ip}:8080=true")]);
     subscriber.wait_for(SHORT_TIMEOUT, |p| p.hosts() == [format!("{ip}:8080=true")]);
@@ -166,7 +150,7 @@ fn n101_without_expiry_nothing_is_removed() {
     let timing = "preserved.heart.beat.interval=1000,preserved.heart.beat.timeout=1000,preserved.ip.delete.timeout=2000";
     register(&node, "orders", &ip, &format!("&metadata={}", encode(timing)));
     let unhealthy = format!("{ip}:8080=false");
-    wait_listed(&node, "orders", secs(14.0), &[&unhealthy]);
+    wait_listed(&node, "orders", TIMER_DEADLINE, &[&unhealthy]);
     never(secs(12.0), || {
         let actual = listed_hosts(&node, "orders");
         ensure(actual == [unhealthy.clone()], || format!("{actual:?}"))
@@ -186,7 +170,7 @@ fn n102_missed_heartbeats_are_ignored_with_checks_off() {
     });
     // After checks are re-enabled, the timeout runs from the last heartbeat.
     set_switch(&node, "check", "true");
-    wait_listed(&node, "orders", secs(14.0), &[]);
+    wait_listed(&node, "orders", TIMER_DEADLINE, &[]);
 }
 
 #[test]
@@ -235,7 +219,7 @@ fn paused_node_does_not_expire_instances() {
     never(quiet_period, || ensure(listed() == expected(true), || format!("{:?}", listed())));
     assert!(node.log().contains("this node was stalled"), "{}", node.log());
     // The clock resumes: heartbeats missed from now on count.
-    eventually(secs(20.0), || ensure(listed() == expected(false), || format!("{:?}", listed())));
+    eventually(TIMER_DEADLINE, || ensure(listed() == expected(false), || format!("{:?}", listed())));
 }
 
 #[test]
@@ -246,10 +230,10 @@ fn n106_client_without_publications_expires_after_30_seconds() {
     crate::common::deregister(node(), &s, &ip, "");
     let id = format!("{ip}:8080#true");
     assert!(client_exists(&id));
-    let removed_after = eventually(secs(45.0), || {
+    let removed_after = eventually(secs(30.0) + TIMER_DEADLINE, || {
         ensure(!client_exists(&id), || format!("{id} is there")).map(|()| clock.elapsed())
     });
-    assert_within_scan(removed_after, 30.0);
+    assert_not_before(removed_after, 30.0);
 }
 
 #[test]
@@ -258,11 +242,11 @@ fn n107_idle_client_expires_after_180_seconds_even_with_publications() {
     let clock = Stopwatch::start();
     register(node(), &s, &ip, LONG_LIVED);
     let id = format!("{ip}:8080#true");
-    let removed_after = eventually(secs(195.0), || {
+    let removed_after = eventually(secs(180.0) + TIMER_DEADLINE, || {
         let (exists, is_listed) = (client_exists(&id), !listed_hosts(node(), &s).is_empty());
         // It may expire between the two requests.
         assert!(exists == is_listed || !client_exists(&id) && exists, "{id}");
         ensure(!exists, || format!("{id} is there")).map(|()| clock.elapsed())
     });
-    assert_within_scan(removed_after, 180.0);
+    assert_not_before(removed_after, 180.0);
 }

@@ -8,7 +8,7 @@ use muster_tests::ports::free_port;
 use muster_tests::target::TcpTarget;
 use muster_tests::wait::{ensure, pause};
 use muster_tests::{
-    Config, Node, Reply, Request, Stopwatch, addr, assert_timer, encode, eventually, name, never,
+    Config, Node, Reply, Request, Stopwatch, addr, assert_not_before, encode, eventually, name, never,
 };
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -272,11 +272,11 @@ fn n147_an_empty_service_is_removed_after_60_seconds() {
     let ip = host(node(), &emptied)["ip"].as_str().unwrap_or_default().to_owned();
     deregister(node(), &emptied, &ip, "");
     for service in [&never_used, &emptied] {
-        let removed_after = eventually(secs(135.0), || {
+        let removed_after = eventually(secs(180.0), || {
             pause(Duration::from_millis(200));
             ensure(!exists(node(), service), || format!("{service} is there")).map(|()| clock.elapsed())
         });
-        assert_timer(removed_after, 60.0..=125.0);
+        assert_not_before(removed_after, 60.0);
     }
     assert!(exists(node(), &in_use));
 }

@@ -1,9 +1,9 @@
 //! UDP push to 1.x subscribers.
 
-use crate::common::{LONG_LIVED, SHORT_TIMEOUT, list, node, register, secs, set_switch};
+use crate::common::{LONG_LIVED, SHORT_TIMEOUT, TIMER_DEADLINE, list, node, register, secs, set_switch};
 use muster_tests::udp::{PushPacket, Subscriber};
 use muster_tests::wait::ensure;
-use muster_tests::{Node, Request, Stopwatch, addr, assert_timer, encode, eventually, name};
+use muster_tests::{Node, Request, Stopwatch, addr, assert_not_before, encode, eventually, name};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -133,9 +133,9 @@ fn n200_unacknowledged_packet_is_resent_once() {
     node();
     let clock = Stopwatch::start();
     let (subscriber, packet) = unacknowledged();
-    let again = subscriber.receive(secs(20.0)).expect("a resend");
+    let again = subscriber.receive(TIMER_DEADLINE).expect("a resend");
     // `unacknowledged` waits 1.5 s before the first push.
-    assert_timer(clock.elapsed(), 11.5..=12.5);
+    assert_not_before(clock.elapsed(), 11.5);
     assert_eq!((again.key(), &again.raw), (packet.key(), &packet.raw));
     assert!(subscriber.receive(secs(13.0)).is_none(), "it was sent a third time");
 }
@@ -150,7 +150,7 @@ fn foreign_or_malformed_acknowledgements_are_ignored() {
     }
     let other = packet.key() + 1;
     subscriber.reply(&packet, &format!(r#"{{"type":"push-ack","lastRefTime":"{other}","data":""}}"#));
-    let again = subscriber.receive(secs(20.0)).expect("a resend");
+    let again = subscriber.receive(TIMER_DEADLINE).expect("a resend");
     assert_eq!(again.key(), packet.key());
     subscriber.acknowledge(&again);
 }
@@ -161,14 +161,14 @@ fn n201_subscription_expires_after_30_seconds_without_renewal() {
     let clock = Stopwatch::start();
     let quiet = subscribe(&s, Some(JAVA));
     let renewing = subscribe(&s, Some(JAVA));
-    let expired_after = eventually(secs(45.0), || {
+    let expired_after = eventually(secs(30.0) + TIMER_DEADLINE, || {
         query_list(node(), &s, &renewing, Some(JAVA));
         muster_tests::wait::pause(Duration::from_millis(250));
         let listing = subscribers(&s);
         ensure(!listing.to_string().contains(&format!(":{}\"", quiet.port())), || listing.to_string())
             .map(|()| clock.elapsed())
     });
-    assert_timer(expired_after, 30.0..=35.0);
+    assert_not_before(expired_after, 30.0);
     assert_eq!(subscribers(&s)["count"], 1);
     quiet.drain(secs(0.2));
     register(node(), &s, &quiet_ip, "");

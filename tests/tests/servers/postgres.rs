@@ -1,4 +1,4 @@
-//! The `POSTGRES` check against real servers.
+//! The `POSTGRES` check against real servers. The failover is in `failover.rs`.
 
 use crate::fixture::{CheckedInstance, tls_files, with};
 use muster_tests::postgres::{PASSWORD, Postgres, USER};
@@ -13,7 +13,7 @@ fn check(server: &Postgres, settings: &Value) -> CheckedInstance {
 }
 
 #[test]
-fn role_and_lag_follow_a_failover() {
+fn role_link_and_lag_are_reported() {
     let mut primary = Postgres::primary();
     let replica = primary.replica();
     let (first, second) = (check(&primary, &json!({})), check(&replica, &json!({"max-lag": 1})));
@@ -32,8 +32,6 @@ fn role_and_lag_follow_a_failover() {
     primary.kill();
     first.wait_for("failed-now", "postgres.refused");
     assert_eq!(reader.wait_for("warning", "postgres.link-down")["link"], "down");
-    replica.promote();
-    assert_eq!(writer.wait_for("passed", ""), json!({"role": "primary"}));
 }
 
 #[test]

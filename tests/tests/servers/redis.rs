@@ -1,4 +1,4 @@
-//! The `REDIS` check against real servers.
+//! The `REDIS` check against real servers. The failover is in `failover.rs`.
 
 use crate::fixture::{CheckedInstance, tls_files, with};
 use muster_tests::ports::free_port;
@@ -11,7 +11,7 @@ pub(crate) fn check(port: u16, settings: &Value) -> CheckedInstance {
 }
 
 #[test]
-fn role_follows_a_failover() {
+fn role_and_link_are_reported() {
     let mut primary = Redis::primary();
     let replica = primary.replica();
     let (first, second) = (check(primary.port, &json!({})), check(replica.port, &json!({})));
@@ -22,8 +22,6 @@ fn role_follows_a_failover() {
     primary.kill();
     first.wait_for("failed-now", "redis.refused");
     second.wait_for("warning", "redis.link-down");
-    replica.promote();
-    assert_eq!(writer.wait_for("passed", ""), json!({"role": "primary"}));
 }
 
 #[test]

@@ -61,17 +61,14 @@ fn leader_partitioned_during_a_write_can_lead_again() {
         });
         cluster.heal(old);
         load.wait_converged(cluster);
-        eventually(ELECTION_TIMEOUT, || {
-            let leader_index = wait_for_leader(cluster, 3);
-            if leader_index == old {
-                return Ok(());
-            }
-            cluster.stop(leader_index);
-            load.wait_for_progress();
-            cluster.revive(leader_index);
-            Err(format!("{leader_index} led, not {old}"))
-        });
+        // Of the two members that run in the end, only the old leader has all writes, so only it can be elected.
+        let (lagging, absent) = ((old + 1) % 3, (old + 2) % 3);
+        cluster.stop(lagging);
+        load.wait_for_progress();
+        cluster.stop(absent);
+        cluster.revive(lagging);
         load.write_many(cluster, 50);
+        cluster.revive(absent);
     });
 }
 

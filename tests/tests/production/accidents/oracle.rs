@@ -16,15 +16,15 @@ use super::applications::{ARRIVALS, Application, Applications, LISTENED, STEADY,
 use super::site::{CONFIGS, Site, get, send};
 use muster_tests::client::JAVA_2;
 use muster_tests::production::MEMBERS;
-use muster_tests::wait::{SCHEDULING_SLACK, ensure};
+use muster_tests::wait::ensure;
 use muster_tests::{Stopwatch, eventually};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-/// The manual's limit on the time for which an unfit member still serves.
-pub(super) const UNFIT_BOUND: Duration = Duration::from_secs(30).saturating_add(SCHEDULING_SLACK);
+/// Deadline for an unfit member to stop serving: the manual's 30 s, and 8 s for the drill to observe it.
+pub(super) const UNFIT_BOUND: Duration = Duration::from_secs(38);
 /// That limit, plus the manual's limit on the time in which its SDKs move and register again.
 pub(super) const BOUND: Duration = UNFIT_BOUND.saturating_add(Duration::from_secs(30));
 const SHOWN_VIOLATIONS: usize = 12;
