@@ -13,7 +13,7 @@ from typing import TypeVar
 from . import plugin_cache, programs, suites
 from .commands import CheckError, run
 from .programs import Program, Totals
-from .suites import Lane, Step, Suite
+from .suites import Lane, Load, Step, Suite
 
 T = TypeVar("T")
 
@@ -28,20 +28,22 @@ class SuiteResult:
 
 
 class Machine:
-    """Lets the two busy lanes share the cores, or one of them have all."""
+    """Lets the programs of the two busy lanes share the cores, or one program have all."""
+
+    SHARES = 1 + suites.CRATE_PROGRAMS
 
     def __init__(self) -> None:
-        self._lanes = {Lane.WAITING: threading.Lock(), Lane.COMPUTING: threading.Lock()}
-        # Held while waiting for a lane, so that its next program cannot overtake.
+        self._shares = threading.Semaphore(self.SHARES)
+        # Held while waiting for shares, so that a later program cannot overtake.
         self._queue = threading.Lock()
 
     @contextmanager
-    def occupy(self, *lanes: Lane) -> Iterator[None]:
+    def occupy(self, shares: int) -> Iterator[None]:
         with ExitStack() as held:
-            if locks := [lock for lane, lock in self._lanes.items() if lane in lanes]:
+            if shares:
                 with self._queue:
-                    for lock in locks:
-                        held.enter_context(lock)
+                    for _ in range(shares):
+                        held.enter_context(self._shares)
             yield
 
 
@@ -111,24 +113,26 @@ def timed(label: str, work: Callable[[], T]) -> T:
 
 def run_suite(suite: Suite, built: Sequence[Program]) -> SuiteResult:
     began, totals = time.monotonic(), Totals()
-    for step in suite.before:
-        with MACHINE.occupy(suite.lane):
-            totals.add(run_step(step))
-    for program in built:
-        tests = suites.select(suite, program)
-        heavy, exclusive = set(program.matching(suites.CPU_HEAVY)), set(program.matching(suites.EXCLUSIVE))
-        label = f"{suite.name} {program.name}"
-        if light := [test for test in tests if test not in heavy | exclusive]:
-            threads = suites.THREADS.get(program.name, suites.DEFAULT_THREADS)
-            with MACHINE.occupy(suite.lane):
-                totals.add(programs.run_tests(program, light, threads, label))
-        for kind, group, threads in (("heavy", heavy, suites.HEAVY_THREADS), ("exclusive", exclusive, 1)):
-            if rest := [test for test in tests if test in group]:
-                with MACHINE.occupy(*Lane):
-                    totals.add(programs.run_tests(program, rest, threads, f"{label} ({kind})"))
-    for step in suite.steps:
-        with MACHINE.occupy(suite.lane):
-            totals.add(run_step(step))
+    shares = int(suite.lane in (Lane.WAITING, Lane.COMPUTING))
+
+    def run_tests(program: Program, load: Load) -> Totals:
+        tests = suites.select(suite, program, load)
+        if not tests:
+            return Totals()
+        label = f"{suite.name} {program.name}" + ("" if load is Load.LIGHT else f" ({load.name.lower()})")
+        with MACHINE.occupy(shares if load is Load.LIGHT else Machine.SHARES):
+            return programs.run_tests(program, tests, suites.threads(program, load), label)
+
+    def run_steps(steps: Sequence[Step]) -> None:
+        for step in steps:
+            with MACHINE.occupy(shares):
+                totals.add(run_step(step))
+
+    run_steps(suite.before)
+    with ThreadPoolExecutor(suites.CRATE_PROGRAMS if suite.runs_crate_tests else 1) as pool:
+        for ran in [pool.submit(run_tests, program, load) for load in Load for program in built]:
+            totals.add(ran.result())
+    run_steps(suite.steps)
     return SuiteResult(suite.name, totals, time.monotonic() - began)
 
 

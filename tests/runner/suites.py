@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from . import checks, console, programs, scenarios
+from . import checks, console, platforms, programs, scenarios
 from .programs import Program, Totals
 
 Step = Callable[[], Totals | None]
@@ -25,6 +25,15 @@ class Lane(Enum):
     IDLE = auto()
     # Steps without a deadline, at the lowest priority.
     BACKGROUND = auto()
+
+
+class Load(Enum):
+    """How much of the machine a test needs. A suite runs its tests in this order."""
+
+    LIGHT = auto()
+    # See CPU_HEAVY and EXCLUSIVE.
+    HEAVY = auto()
+    EXCLUSIVE = auto()
 
 
 @dataclass(frozen=True)
@@ -118,9 +127,9 @@ EXTENDED = [
         "Nacos's default timers, of up to three minutes, in real time",
         Lane.IDLE,
         tests=(
-            *(f"conformance::heartbeats::{name}_*" for name in ("n096", "n106", "n107", "paused_node")),
+            *(f"conformance::heartbeats::{name}_*" for name in ("n096", "n098", "n106", "n107", "paused_node")),
             "conformance::config_listen::c055_*",
-            *(f"conformance::grpc_lifecycle::{name}_*" for name in ("n222", "n224", "a_half_open_connection")),
+            *(f"conformance::grpc_lifecycle::{name}_*" for name in ("n222", "n224")),
             "conformance::grpc_naming::n103_*",
             "conformance::grpc_push::n266_*",
             "conformance::health::n303_*",
@@ -129,23 +138,23 @@ EXTENDED = [
             *(f"conformance::udp::{name}_*" for name in ("n200", "n201")),
         ),
     ),
+    # The SDKs mostly wait, beside the next four suites. The heavy tests of `cli` start once the SDKs are done.
     Suite(
-        "cluster",
-        "three processes as one cluster: kills, partitions, restarts, member lookups, rollouts",
-        # Beside another suite, a leader can stall for longer than the election timeout.
-        Lane.COMPUTING,
-        tools=("faketime",),
-        tests=("cluster::*",),
-    ),
-    Suite(
-        "cli",
-        "the command line, shipping plugins through a real OCI registry, and the commands of the manual",
-        Lane.COMPUTING,
-        tools=("oci-registry",),
-        tests=("cli::*", "manual::*"),
+        "sdks",
+        "every feature of the Java 1.4, Java 2 and Go SDKs; logins, TLS and secrets with the others too; the admin SDK",
+        Lane.WAITING,
+        tools=SDK_TOOLS,
+        tests=sdk_tests("java-http", "java-2", "go-grpc"),
     ),
     Suite(
         "authoring", "the plugin tutorial, templates and conformance", Lane.COMPUTING, tests=("tutorial::*", "plugin_check::*")
+    ),
+    Suite(
+        "languages",
+        "plugins in C, and one that misbehaves at random",
+        Lane.COMPUTING,
+        tools=("toolchains",),
+        tests=("probes::projects::*_in_c", "probes::projects::*_in_c_*", "probes::chaos::*"),
     ),
     Suite(
         "deploy",
@@ -154,13 +163,28 @@ EXTENDED = [
         tools=("kubernetes", "packaging"),
         steps=(scenarios.deployment,),
     ),
+    Suite(
+        "cli",
+        "the command line, and shipping plugins through a real OCI registry",
+        Lane.COMPUTING,
+        tools=("oci-registry",),
+        tests=("cli::*",),
+    ),
+    Suite(
+        "manual",
+        "the commands of the manual, except those that `production` and `authoring` run",
+        Lane.COMPUTING,
+        tools=("dns", "oci-registry", "postgresql", "recipes", "toolchains"),
+        tests=("manual::*",),
+    ),
     # The following suites start many processes, and have deadlines that a second suite would make them miss.
     Suite(
-        "sdks",
-        "every feature of the Java 1.4, Java 2 and Go SDKs; logins, TLS and secrets with the others too; the admin SDK",
+        "cluster",
+        "three processes as one cluster: kills, partitions, restarts, member lookups, rollouts",
+        # Beside another suite, a leader can stall for longer than the election timeout.
         Lane.COMPUTING,
-        tools=SDK_TOOLS,
-        tests=sdk_tests("java-http", "java-2", "go-grpc"),
+        tools=("faketime",),
+        tests=("cluster::*",),
     ),
     Suite(
         "drills",
@@ -172,7 +196,7 @@ EXTENDED = [
     ),
     Suite(
         "production",
-        "examples/production: its README, the manual's recipes, and the accident drill with real SDKs",
+        "examples/production: its README, the manual's commands and recipes, and the accident drill with real SDKs",
         Lane.COMPUTING,
         tools=("production", "java-2", "go-grpc"),
         tests=("production::*",),
@@ -203,13 +227,6 @@ EXTENDED = [
         tests=("spring_cloud::*", "java_parsers::*"),
     ),
     Suite("dubbo", "Dubbo 3 providers and consumers", Lane.COMPUTING, tools=("dubbo",), tests=("dubbo::*",)),
-    Suite(
-        "languages",
-        "plugins in C, and one that misbehaves at random",
-        Lane.COMPUTING,
-        tools=("toolchains",),
-        tests=("probes::projects::*_in_c", "probes::projects::*_in_c_*", "probes::chaos::*"),
-    ),
     Suite(
         "bench",
         "the benchmarks' own tests, and their short form, which shows that they run",
@@ -252,6 +269,14 @@ ON_REQUEST = [
         steps=(scenarios.rolling_upgrade,),
     ),
     Suite(
+        "platforms",
+        "the tour on the arm64 package under QEMU, and after `cargo install`; a type check for macOS",
+        Lane.COMPUTING,
+        tools=("cross",),
+        build=(platforms.build_for_arm64, platforms.install_with_cargo),
+        steps=(platforms.tour_on_arm64, platforms.tour_after_cargo_install, platforms.check_for_macos),
+    ),
+    Suite(
         "advisories",
         "known vulnerabilities in the crates and npm packages; needs the internet",
         Lane.BACKGROUND,
@@ -263,8 +288,10 @@ ON_REQUEST = [
 # Tests that mostly wait run many at a time.
 THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probes": 4, "servers": 4}
 DEFAULT_THREADS = 2
+# Test programs of the crates that run at once. Those of the store mostly wait for timers and the disk.
+CRATE_PROGRAMS = 2
 
-# Tests that need the cores, or would delay timers that others observe. They run after the rest of their program, and the
+# Tests that need the cores, or would delay timers that others observe. They run after the rest of their suite, and the
 # other lane pauses meanwhile.
 CPU_HEAVY = (
     "cli::host_limits::the_plugin_pool_fits*",
@@ -302,12 +329,18 @@ def needs_program(suite: Suite, name: str) -> bool:
     return has_remaining or any(pattern.startswith(f"{name}::") for pattern in suite.tests)
 
 
-def select(suite: Suite, program: Program) -> list[str]:
-    """Returns the tests of `program` that `suite` runs."""
-    if suite.runs_crate_tests:
-        return list(program.tests)
-    remaining = set(program.tests) - set(program.matching(EXTENDED_TESTS)) if suite.runs_remaining_tests else set()
-    return sorted(remaining | set(program.matching(suite.tests)))
+def select(suite: Suite, program: Program, load: Load) -> list[str]:
+    """Returns the tests of `program` with this load that `suite` runs."""
+    tests = set(program.tests if suite.runs_crate_tests else program.matching(suite.tests))
+    if suite.runs_remaining_tests:
+        tests |= set(program.tests) - set(program.matching(EXTENDED_TESTS))
+    loads = dict.fromkeys(program.matching(CPU_HEAVY), Load.HEAVY) | dict.fromkeys(program.matching(EXCLUSIVE), Load.EXCLUSIVE)
+    return sorted(test for test in tests if loads.get(test, Load.LIGHT) is load)
+
+
+def threads(program: Program, load: Load) -> int:
+    """Returns how many of these tests run at once."""
+    return {Load.LIGHT: THREADS.get(program.name, DEFAULT_THREADS), Load.HEAVY: HEAVY_THREADS, Load.EXCLUSIVE: 1}[load]
 
 
 def all_patterns() -> list[str]:
