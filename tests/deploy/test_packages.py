@@ -1,8 +1,11 @@
 """The build command, the tarball, the Debian package and the systemd unit."""
 
 import functools
+import json
 import os
+import platform
 import socket
+import struct
 import subprocess
 import sys
 import unittest
@@ -12,6 +15,7 @@ from support import (
     ENVIRONMENT,
     PACKAGES,
     PLUGIN_CACHE,
+    SCRATCH,
     TIMEOUT,
     artefact,
     http,
@@ -19,7 +23,14 @@ from support import (
     refusal,
     run,
     set_up_network,
+    version,
 )
+
+# The architecture that is not this machine's: its name in Debian, in QEMU and in an ELF header.
+FOREIGN = {"x86_64": ("arm64", "aarch64", 183), "aarch64": ("amd64", "x86_64", 62)}
+PT_LOAD, PT_INTERP = 1, 3
+# The build asks cargo for the licences of the crates.
+RUST_VARIABLES = [f"{name}={os.environ[name]}" for name in ("HOME", "CARGO_HOME", "RUSTUP_HOME") if name in os.environ]
 
 # Installs the package into a copy-on-write view of this machine, in a mount namespace.
 IN_OVERLAY = """
@@ -70,13 +81,62 @@ class Build(unittest.TestCase):
         self.assertEqual(checked.splitlines(), [f"{artefact(suffix).name}: OK" for suffix in (".tar.gz", ".deb", ".oci.tar")])
 
     def test_missing_tools_are_named_before_compiling(self):
-        message = refusal(sys.executable, DEPLOY / "build", env={"PATH": str(new_directory("empty"))})
-        for fix in ("rustup", "musl-tools", "dpkg"):
+        both = ["--arch=amd64", "--arch=arm64"]
+        message = refusal(sys.executable, DEPLOY / "build", *both, env={"PATH": str(new_directory("empty"))})
+        for fix in ("rustup", "musl-tools", "dpkg", "qemu-user", "pip install cargo-zigbuild"):
             self.assertIn(fix, message)
 
     def test_another_program_is_not_packaged(self):
-        message = refusal(DEPLOY / "build", "--binary", "/bin/true", "--out", new_directory("out"))
-        self.assertIn("not a Muster binary", message)
+        for program, reason in (("/bin/true", "not a Muster binary"), (DEPLOY / "build", "not a Linux program")):
+            self.assertIn(reason, refusal(DEPLOY / "build", "--binary", program, "--out", new_directory("out")))
+
+
+class TwoArchitectures(unittest.TestCase):
+    """The other binary is only ELF headers, and its emulator runs the native one. `tests/run platforms` has real ones."""
+
+    def setUp(self):
+        self.directory = new_directory("foreign")
+        self.native = unpacked_deb() / "usr/bin/muster"
+        self.name, self.machine, self.elf_machine = FOREIGN[platform.machine()]
+
+    def build(self, *, segment=PT_LOAD, emulator='shift; exec "$NATIVE" "$@"'):
+        """Returns the command that packages both binaries."""
+        foreign, qemu = self.directory / "muster", self.directory / f"qemu-{self.machine}"
+        header = struct.pack("<18sH12xQ14xHH6x", b"\x7fELF\x02\x01", self.elf_machine, 64, 56, 1)
+        foreign.write_bytes(header + struct.pack("<I52x", segment))
+        qemu.write_text(f"#!/bin/sh\n{emulator}\n")
+        qemu.chmod(0o755)
+        variables = [f"PATH={self.directory}:{ENVIRONMENT['PATH']}", f"NATIVE={self.native}", *RUST_VARIABLES]
+        options = ["--binary", foreign, "--binary", self.native, "--no-compression", "--out", self.directory / "out"]
+        return ["env", *variables, DEPLOY / "build", *options]
+
+    def test_each_gets_its_packages_and_one_image_has_both(self):
+        run(*self.build())
+        out, prefix = self.directory / "out", f"muster-{version()}-linux"
+        checked = run("env", "-C", out, "sha256sum", "--check", "--strict", "SHA256SUMS")
+        self.assertEqual(checked.count(": OK"), 7, checked)
+        for name in ("amd64", "arm64"):
+            binary = self.directory / "muster" if name == self.name else self.native
+            tarball, deb, image, root = (new_directory(name) for _ in range(4))
+            run("tar", "-xzf", out / f"{prefix}-{name}.tar.gz", "-C", tarball, "--strip-components=1")
+            (package,) = out.glob(f"*_{name}.deb")
+            self.assertEqual(run("dpkg-deb", "--field", package, "Architecture"), f"{name}\n")
+            run("dpkg-deb", "--extract", package, deb)
+
+            skopeo = ["skopeo", "--insecure-policy", "--tmpdir", SCRATCH, "--override-arch", name]
+            run(*skopeo, "copy", f"oci-archive:{out / prefix}.oci.tar", f"dir:{image}")
+            details = json.loads(run(*skopeo, "inspect", f"dir:{image}"))
+            self.assertEqual(details["Architecture"], name)
+            own = json.loads(run(*skopeo, "inspect", f"oci-archive:{out / prefix}-{name}.oci.tar"))
+            self.assertEqual(details["Digest"], own["Digest"])
+            run("tar", "--no-same-owner", "-xf", image / details["Layers"][0].removeprefix("sha256:"), "-C", root)
+            for installed in (tarball, deb / "usr", root / "usr"):
+                run("cmp", binary, installed / "bin/muster")
+
+    def test_binaries_that_do_not_fit_together_are_refused(self):
+        self.assertIn("needs shared libraries", refusal(*self.build(segment=PT_INTERP)))
+        self.assertIn("different versions", refusal(*self.build(emulator="echo muster 0.0.1")))
+        self.assertIn("one --binary for each", refusal(*self.build(), "--binary", self.native))
 
 
 class Packages(unittest.TestCase):
