@@ -24,11 +24,11 @@ plugins = {{ cache-dir = {cache} }}
 """
 
 
-def fill() -> None:
+def fill(binary: Path = MUSTER) -> None:
     """Compiles the common bundled plugins once. Otherwise dozens of nodes compile them at once, and their requests time out."""
     with tempfile.TemporaryDirectory() as directory:
         Path(directory, "muster.toml").write_text(SETTINGS.format(cache=json.dumps(str(CACHE))))
-        command = [str(MUSTER), "serve", "--config", "muster.toml"]
+        command = [str(binary), "serve", "--config", "muster.toml"]
         with subprocess.Popen(
             command, cwd=directory, env=ENVIRONMENT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as node:
