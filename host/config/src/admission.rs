@@ -42,7 +42,7 @@ pub(crate) enum Run {
 }
 
 /// The number of new configurations that earlier edits add, for each scope with a quota.
-pub type PlannedCounts = BTreeMap<String, u64>;
+pub(crate) type PlannedCounts = BTreeMap<String, u64>;
 
 /// Problems that did not prevent a publish.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -389,7 +389,7 @@ impl ConfigService {
         if let Some(syntax_error) = verdict.syntax_error.clone().filter(|_| mode == SyntaxCheck::Reject) {
             verdict.refuse(Err(PublishError::Syntax { kind, syntax_error }));
         }
-        verdict.validation = self.run_validators(key, content, metadata, context).await;
+        verdict.validation = self.run_validators(key, content, metadata, context).await?;
         let refusing: Vec<_> =
             verdict.validation.findings.iter().filter(|one| one.refuses).cloned().collect();
         if !refusing.is_empty() {

@@ -1,7 +1,11 @@
 use super::*;
 use crate::cache::LARGE_CONTENT_BYTES;
+use futures_util::future::BoxFuture;
 use muster_core::Millis;
-use muster_core::config::{ConfigKey, ConfigType, PublishMetadata, SyntaxCheck};
+use muster_core::config::{
+    ConfigKey, ConfigType, PublishMetadata, SyntaxCheck, ValidatorBinding, ValidatorFinding, ValidatorInput,
+    ValidatorMode,
+};
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_raft::{ChangeFeed, RaftOptions, RowObserver};
 use std::time::Duration;
@@ -9,9 +13,14 @@ use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 pub(super) async fn test_service() -> (TempDir, ConfigService) {
+    open_service(true).await
+}
+
+/// Without `bootstrap`, the store never catches up.
+async fn open_service(bootstrap: bool) -> (TempDir, ConfigService) {
     let dir = tempfile::tempdir().unwrap();
     let index = Arc::new(ConfigIndex::default());
-    let options = RaftOptions { path: dir.path().join("muster.redb"), ..RaftOptions::default() };
+    let options = RaftOptions { path: dir.path().join("muster.redb"), bootstrap, ..RaftOptions::default() };
     let feed = ChangeFeed { naming: mpsc::channel(16).0, observer: Some(index.clone()) };
     let (store, rows) = Store::open(options, feed).await.unwrap();
     assert!(rows.all().await.unwrap().is_empty());
@@ -108,6 +117,43 @@ async fn syntax_error_is_reported_or_rejected() {
             .syntax_error,
         None
     );
+}
+
+/// A validator of all configurations that finds nothing.
+struct AcceptAll(ValidatorMode);
+
+impl ValidatorPlugins for AcceptAll {
+    fn bindings(&self) -> Arc<[ValidatorBinding]> {
+        [ValidatorBinding { mode: self.0, ..ValidatorBinding::default() }].into()
+    }
+
+    fn is_quarantined(&self, _: &str) -> bool {
+        false
+    }
+
+    fn inspect<'a>(
+        &'a self,
+        _: &'a str,
+        _: &'a ValidatorInput,
+        _: bool,
+    ) -> BoxFuture<'a, Result<Vec<ValidatorFinding>, String>> {
+        Box::pin(std::future::ready(Ok(Vec::new())))
+    }
+}
+
+#[tokio::test]
+async fn a_member_that_cannot_read_the_input_of_a_validator_does_not_call_the_content_invalid() {
+    let (_dir, configs) = open_service(false).await;
+    configs.set_validators(Arc::new(AcceptAll(ValidatorMode::Refuse)));
+    let error = configs.publish(publication("a"), Author::default()).await.unwrap_err();
+    assert!(matches!(error, PublishError::Read(ReadError::NotCaughtUp)), "{error}");
+    assert_eq!(muster_protocols::http::error::ApiError::from(error).status(), 503);
+
+    let (_dir, configs) = open_service(false).await;
+    configs.set_validators(Arc::new(AcceptAll(ValidatorMode::Warn)));
+    let (metadata, context) = Default::default();
+    let findings = configs.run_validators(&key(), "a", &metadata, &context).await.unwrap().findings;
+    assert!(matches!(&findings[..], [finding] if !finding.refuses), "{findings:?}");
 }
 
 #[tokio::test]

@@ -93,11 +93,17 @@ fn may_read_rules(caller: &Principal, binding: &ValidatorBinding, key: &ConfigKe
 enum NoVerdict {
     Skipped(SkipReason, String),
     Failed(String),
+    /// This member cannot read the rules or the stored content at the moment.
+    Unknown(ReadError),
 }
 
 impl From<ReadError> for NoVerdict {
     fn from(error: ReadError) -> Self {
-        Self::Failed(error.to_string())
+        match error {
+            // No member can validate until an operator acts, which the finding tells how to do.
+            ReadError::KeyMissing { .. } | ReadError::NotAuthentic { .. } => Self::Failed(error.to_string()),
+            ReadError::Get(_) | ReadError::Busy | ReadError::NotCaughtUp => Self::Unknown(error),
+        }
     }
 }
 
@@ -116,6 +122,18 @@ fn to_finding(binding: &ValidatorBinding, finding: ValidatorFinding, existing: b
     let severity = if is_error { FindingSeverity::Error } else { FindingSeverity::Warning };
     let refuses = is_error && !existing && binding.mode == ValidatorMode::Refuse;
     ConfigFinding { plugin: binding.plugin.clone(), severity, path, line, message, existing, refuses }
+}
+
+/// Returns the error that takes the place of a verdict on `key`.
+fn failure_finding(binding: &ValidatorBinding, key: &ConfigKey, reason: &str) -> ConfigFinding {
+    let mut message = format!("cannot validate: {reason}");
+    if binding.mode == ValidatorMode::Refuse && binding.covers(key) {
+        message += &format!(
+            ". An operator can suspend the validator with `muster plugin quarantine {}`, or remove its [[validator]]",
+            binding.plugin
+        );
+    }
+    to_finding(binding, ValidatorFinding { is_error: true, path: String::new(), line: None, message }, false)
 }
 
 impl ConfigService {
@@ -139,13 +157,16 @@ impl ConfigService {
     }
 
     /// Runs every binding that concerns `key`. Also warns of a `cipher-` name whose content would not be encrypted.
+    ///
+    /// # Errors
+    /// Fails if this member cannot read the input of a validator that may refuse the content.
     pub(crate) async fn run_validators(
         &self,
         key: &ConfigKey,
         content: &str,
         metadata: &PublishMetadata,
         context: &ValidationContext<'_>,
-    ) -> Validation {
+    ) -> Result<Validation, ReadError> {
         let mut validation = Validation::default();
         if key.data_id().starts_with(CIPHER_PREFIX)
             && metadata.encrypted_key.is_empty()
@@ -161,7 +182,7 @@ impl ConfigService {
                 refuses: false,
             });
         }
-        let Some(plugins) = self.validators.plugins.get() else { return validation };
+        let Some(plugins) = self.validators.plugins.get() else { return Ok(validation) };
         for binding in plugins.bindings().iter() {
             if !binding.covers(key) && !binding.has_rules_in(key) {
                 continue;
@@ -194,23 +215,19 @@ impl ConfigService {
                     validation.skipped.push(SkippedValidator { plugin: plugin.clone(), reason, message });
                     "skipped"
                 }
+                Err(NoVerdict::Unknown(error)) if binding.mode == ValidatorMode::Refuse => return Err(error),
+                Err(NoVerdict::Unknown(error)) => {
+                    validation.findings.push(failure_finding(binding, key, &error.to_string()));
+                    "failed"
+                }
                 Err(NoVerdict::Failed(reason)) => {
-                    let mut message = format!("cannot validate: {reason}");
-                    if binding.mode == ValidatorMode::Refuse && binding.covers(key) {
-                        message += &format!(
-                            ". An operator can suspend the validator with `muster plugin quarantine {plugin}`, \
-                             or remove its [[validator]]"
-                        );
-                    }
-                    let failure =
-                        ValidatorFinding { is_error: true, path: String::new(), line: None, message };
-                    validation.findings.push(to_finding(binding, failure, false));
+                    validation.findings.push(failure_finding(binding, key, &reason));
                     "failed"
                 }
             };
             *self.validators.counts.lock().entry((plugin.clone(), result)).or_default() += 1;
         }
-        validation
+        Ok(validation)
     }
 
     /// Returns a warning if the missing rules of `key` have a history. Rules that never existed are no mistake.
