@@ -61,7 +61,7 @@ groups:
           summary: "{{ $labels.instance }} is disconnected from at least one member"
 
       - alert: MusterMembersDiffer
-        expr: muster_member_differences{topic!~"settings|plugins|last-known|older-release|unknown"} > 0
+        expr: muster_member_differences{topic!~"settings|plugins|last-known|unknown"} > 0
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -5,6 +5,7 @@
 
 use muster_core::cluster::NodeId;
 use muster_core::cluster::fitness::Standing;
+use muster_core::persist::PREVIOUS_RELEASE;
 use muster_raft::IdentityRejection;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -25,6 +26,12 @@ pub enum ConnectFailure {
     /// The node there is of another cluster.
     #[error("it belongs to another Raft group, so the two exchange no data")]
     ForeignGroup(Standing),
+    /// Its release is older than the previous one.
+    #[error(
+        "it is refused, because it runs a release older than {PREVIOUS_RELEASE}: upgrade all members to \
+         {PREVIOUS_RELEASE} first, or stop them all and start them with this release"
+    )]
+    OlderRelease,
     /// The address is that of a member of the Raft group, but leads to this node or to another member.
     #[error("its address leads to a different member; check its DNS record")]
     WrongNode,
@@ -47,6 +54,8 @@ impl ConnectFailure {
     pub(super) const fn rejecting_peer(self) -> Option<Standing> {
         match self {
             Self::SecretMismatch(standing) | Self::ForeignGroup(standing) => Some(standing),
+            // It never withdraws, so this node does unless it has a quorum.
+            Self::OlderRelease => Some(Standing::Fit),
             Self::WrongNode | Self::Outdated | Self::Copy | Self::Removed | Self::RefusesThisMember => None,
         }
     }

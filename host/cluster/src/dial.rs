@@ -7,9 +7,10 @@ use super::hub::{CONNECT_TIMEOUT, ClusterHub};
 use super::link;
 use super::links::MemberLink;
 use super::secure::{self, HandshakeError, PeerHello, SessionReader, SessionWriter};
-use muster_base::member::PORT_OFFSET;
+use muster_core::cluster::PORT_OFFSET;
 use muster_core::cluster::fitness::Standing;
 use muster_core::cluster::{MemberState, NodeId};
+use muster_core::persist::MIN_COMMAND_LEVEL;
 use muster_raft::{IdentityError, IdentityRejection, JoinState, PeerGuard, RaftGroupId};
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,13 +44,11 @@ impl ClusterHub {
             if !is_due || !state.dialing.insert(address.clone()) {
                 continue;
             }
-            let hub = self.clone();
-            self.tasks().spawn("member link dial", |stop| async move {
-                if let Some(Err(error)) = stop.run_until_cancelled(hub.open(&address)).await {
+            self.spawn("member link dial", |hub| async move {
+                if let Err(error) = hub.open(&address).await {
                     hub.record_failure(&address, &error);
                 }
                 hub.state().dialing.remove(&address);
-                Ok(())
             });
         }
     }
@@ -223,14 +222,9 @@ impl ClusterHub {
                     continue;
                 }
             };
-            let hub = self.clone();
-            self.tasks().spawn("member link accept", |stop| async move {
+            self.spawn("member link accept", |hub| async move {
                 let _permit = permit;
-                tokio::select! {
-                    () = hub.handle_inbound(stream) => {}
-                    () = stop.cancelled() => {}
-                }
-                Ok(())
+                hub.handle_inbound(stream).await;
             });
         }
     }
@@ -275,17 +269,15 @@ impl ClusterHub {
         Ok(session)
     }
 
-    /// Verifies the peer's identity claim after the handshake, then registers the connection.
+    /// Verifies the peer's release and identity claim after the handshake, then registers the connection.
     ///
     /// Each side reports the outcome in its first encrypted message, which only the real peer can have
     /// produced.
     async fn verify_session(self: &Arc<Self>, session: Session, initiator: NodeId) -> Result<(), DialError> {
         let (hello, mut reader, mut writer) = session;
-        let verified = match &hello.claim {
-            Some(claim) => self.store().verify_peer(claim).await.map(Some),
-            None => Ok(None),
-        };
-        let (first_frame, verified) = match verified {
+        let claim = hello.claim.as_ref().filter(|claim| claim.level >= Some(MIN_COMMAND_LEVEL));
+        let claim = claim.ok_or(ConnectFailure::OlderRelease)?;
+        let (first_frame, verified) = match self.store().verify_peer(claim).await {
             Ok(peer_guard) => (MemberFrame::KeepAlive, Ok(peer_guard)),
             Err(IdentityError::Refused(rejection)) => {
                 let failure = ConnectFailure::from(&rejection);
@@ -296,22 +288,19 @@ impl ClusterHub {
         let first_frame = serde_json::to_vec(&first_frame).map_err(DialError::other)?;
         writer.write(&first_frame).await.map_err(DialError::other)?;
         let peer_guard = verified?;
-        // Older releases send no claim and wait for the other side to send first.
-        if initiator != self.options().id || hello.claim.is_some() {
-            let message = timeout(VERIFY_TIMEOUT, reader.read())
-                .await
-                .map_err(|_| DialError::other("timed out waiting for the peer's first message"))?;
-            let message = message.map_err(DialError::other)?;
-            if let Ok(MemberFrame::Refused(rejection)) = serde_json::from_slice(&message) {
-                self.store().on_rejected(hello.id, rejection);
-                // Only a new connection can clear the refusal, and none is opened while one exists.
-                if let Some(link) = self.links().get(NodeId(hello.id)) {
-                    self.links().remove(&link);
-                }
-                return Err(ConnectFailure::RefusesThisMember.into());
+        let message = timeout(VERIFY_TIMEOUT, reader.read())
+            .await
+            .map_err(|_| DialError::other("timed out waiting for the peer's first message"))?;
+        let message = message.map_err(DialError::other)?;
+        if let Ok(MemberFrame::Refused(rejection)) = serde_json::from_slice(&message) {
+            self.store().on_rejected(hello.id, rejection);
+            // Only a new connection can clear the refusal, and none is opened while one exists.
+            if let Some(link) = self.links().get(NodeId(hello.id)) {
+                self.links().remove(&link);
             }
-            self.store().on_accepted(hello.id);
+            return Err(ConnectFailure::RefusesThisMember.into());
         }
+        self.store().on_accepted(hello.id);
         self.register_link(&hello, initiator, peer_guard, reader, writer);
         Ok(())
     }
@@ -321,7 +310,7 @@ impl ClusterHub {
         self: &Arc<Self>,
         hello: &PeerHello,
         initiator: NodeId,
-        peer_guard: Option<PeerGuard>,
+        peer_guard: PeerGuard,
         reader: SessionReader,
         writer: SessionWriter,
     ) {
@@ -344,12 +333,10 @@ impl ClusterHub {
 
     /// Sends a status report at once and resends unacknowledged data.
     fn announce_link(self: &Arc<Self>, link: MemberLink) {
-        let hub = self.clone();
-        self.tasks().spawn("member link announce", |_| async move {
+        self.spawn("member link announce", |hub| async move {
             hub.send_report(&link);
             // If the naming loop is overloaded, it resends what is needed later.
             let _ = hub.replication().on_connected(link.id).await;
-            Ok(())
         });
     }
 }

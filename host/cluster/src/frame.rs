@@ -24,7 +24,7 @@ pub(super) enum MemberFrame {
         /// Request id, echoed in the response.
         call: u64,
         body: CallBody,
-        /// The client's request that caused the call, if the sender traces requests. Older releases ignore it.
+        /// The client's request that caused the call, if the sender traces requests.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         trace: Option<Box<TraceContext>>,
     },
@@ -85,7 +85,7 @@ pub(super) struct StatusReport {
     pub(super) address: String,
     /// Whether it is not serving: not yet, or because it has withdrawn.
     pub(super) starting: bool,
-    /// Whether it has started, and is unfit. Older releases take it for starting, and so give it no checks either.
+    /// Whether it has started, and is unfit. 0.4.0 takes it for starting, and so gives it no checks either.
     #[serde(default)]
     pub(super) withdrawn: bool,
     /// Its Raft group, once it has joined one.
@@ -93,22 +93,26 @@ pub(super) struct StatusReport {
     /// The member itself and those it has reached.
     #[serde(rename = "sees")]
     pub(super) reached_members: BTreeSet<NodeId>,
-    /// Index of the last applied log entry. `None` from older releases.
-    #[serde(default)]
+    /// Index of the last applied log entry.
     pub(super) applied: Option<u64>,
     /// Displayed metadata, such as `version` and `raftPort`.
     pub(super) info: BTreeMap<String, serde_json::Value>,
-    /// Whether it responds to unknown calls. Older releases close the connection instead.
-    #[serde(default)]
-    #[serde(rename = "answers_any")]
-    pub(super) accepts_unknown_calls: bool,
-    /// Whether it accepts calls with an attachment. Older releases close the connection instead.
-    #[serde(default)]
-    #[serde(rename = "takes_attachments")]
-    pub(super) accepts_attachments: bool,
-    /// Whether it expects handshakes that only check an address. Older releases log a warning for each.
-    #[serde(default)]
-    pub(super) accepts_address_checks: bool,
+    #[serde(flatten, skip_deserializing)]
+    pub(super) capabilities: Capabilities,
+}
+
+/// What 0.4.0 must be told before it uses it. Every member that is accepted has all of it.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub(super) struct Capabilities {
+    answers_any: bool,
+    takes_attachments: bool,
+    accepts_address_checks: bool,
+}
+
+impl Default for Capabilities {
+    fn default() -> Self {
+        Self { answers_any: true, takes_attachments: true, accepts_address_checks: true }
+    }
 }
 
 #[cfg(test)]
@@ -139,7 +143,7 @@ mod tests {
             trace: None,
         };
         let plain = call(Vec::new()).encode().unwrap();
-        assert_eq!(plain, br#"{"call":{"call":7,"body":{"raft":"\u0000"}}}"#, "as older releases read it");
+        assert_eq!(plain, br#"{"call":{"call":7,"body":{"raft":"\u0000"}}}"#);
         let bytes: Vec<u8> = (0..=255).collect();
         let message = call(bytes.clone()).encode().unwrap();
         assert_eq!(message.len(), plain.len() + 1 + bytes.len());
@@ -150,9 +154,12 @@ mod tests {
     }
 
     #[test]
-    fn report_of_older_release_has_no_capabilities() {
-        let older = r#"{"address":"127.0.0.1:1","starting":false,"group":null,"sees":[],"info":{}}"#;
-        let report: StatusReport = serde_json::from_str(older).unwrap();
-        assert!(!report.accepts_unknown_calls && !report.accepts_attachments);
+    fn report_announces_the_capabilities_that_the_previous_release_asks_for() {
+        let report = serde_json::json!({
+            "address": "127.0.0.1:1", "starting": false, "withdrawn": false, "group": null, "sees": [], "applied": 1,
+            "info": {}, "answers_any": true, "takes_attachments": true, "accepts_address_checks": true,
+        });
+        let read: StatusReport = serde_json::from_str(&report.to_string()).unwrap();
+        assert_eq!(serde_json::json!(read), report);
     }
 }

@@ -29,7 +29,7 @@ const NACOS_GROUPS: [&str; 4] = [
 
 /// Returns the displayed Raft address of a node: the main port minus 1000.
 pub fn raft_address(host: &str, port: u16) -> String {
-    let port = port.checked_sub(muster_base::member::RAFT_OFFSET).filter(|port| *port > 0).unwrap_or(port);
+    let port = port.checked_sub(crate::member::RAFT_OFFSET).filter(|port| *port > 0).unwrap_or(port);
     format!("{host}:{port}")
 }
 
@@ -302,9 +302,7 @@ mod tests {
             reached_members: reached.iter().copied().map(NodeId).collect(),
             applied: None,
             info: BTreeMap::new(),
-            accepts_unknown_calls: true,
-            accepts_attachments: true,
-            accepts_address_checks: true,
+            capabilities: Default::default(),
         };
         Some(PeerObservation { id: NodeId(id), linked: true, up: true, report })
     }

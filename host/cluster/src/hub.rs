@@ -133,33 +133,27 @@ impl ClusterHub {
     pub async fn start(self: &Arc<Self>, listener: TcpListener) -> Result<(), HubError> {
         // The group task may run first, and must not bootstrap as if this node were the only member.
         self.state().members.set_addresses(&self.listed_addresses());
-        let hub = self.clone();
-        self.tasks.spawn("member listener", |stop| async move {
-            tokio::select! {
-                () = hub.accept(listener) => Ok(()),
-                () = stop.cancelled() => Ok(()),
-            }
-        });
-        let hub = self.clone();
-        self.tasks.spawn("members", |stop| async move {
-            tokio::select! {
-                () = hub.maintain_members() => Ok(()),
-                () = stop.cancelled() => Ok(()),
-            }
-        });
-        let hub = self.clone();
-        self.tasks.spawn("raft group", |stop| async move {
-            tokio::select! {
-                () = hub.maintain_group() => Ok(()),
-                () = stop.cancelled() => Ok(()),
-            }
-        });
+        self.spawn("member listener", |hub| async move { hub.accept(listener).await });
+        self.spawn("members", |hub| async move { hub.maintain_members().await });
+        self.spawn("raft group", |hub| async move { hub.maintain_group().await });
         self.verify_identity().await?;
         self.sync_members().await?;
         self.replication.load().await?;
         // No deadline: the load ends by itself once it makes no progress.
         self.options.links.until_loaded().await;
         Ok(())
+    }
+
+    /// Runs `work` as a task until it ends or the node stops.
+    pub(super) fn spawn<F>(self: &Arc<Self>, name: &'static str, work: impl FnOnce(Arc<Self>) -> F)
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let work = work(self.clone());
+        self.tasks.spawn(name, |stop| async move {
+            stop.run_until_cancelled(work).await;
+            Ok(())
+        });
     }
 
     /// Waits until the durable data has caught up with the group. Gives up if no group is reachable; the node
@@ -264,9 +258,7 @@ impl ClusterHub {
             reached_members: self.reached_members(),
             applied: self.options.store.status().last_applied,
             info,
-            accepts_unknown_calls: true,
-            accepts_attachments: true,
-            accepts_address_checks: true,
+            capabilities: Default::default(),
         }
     }
 
@@ -387,17 +379,11 @@ impl ClusterHub {
 
     /// Exchanges status reports with the member at `address`.
     pub(super) fn report(self: &Arc<Self>, address: String) {
-        let hub = self.clone();
-        self.tasks.spawn("member report", |stop| async move {
-            let outcome = tokio::select! {
-                outcome = hub.request_report(&address) => outcome,
-                () = stop.cancelled() => return Ok(()),
-            };
-            match outcome {
+        self.spawn("member report", |hub| async move {
+            match hub.request_report(&address).await {
                 Ok((id, report)) => hub.mark_reached(&address, id, report),
                 Err(reason) => hub.mark_failed(&address, &reason),
             }
-            Ok(())
         });
     }
 

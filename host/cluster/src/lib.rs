@@ -13,12 +13,15 @@ mod hub;
 mod link;
 mod links;
 mod list;
+pub mod member;
 mod peers;
 mod replication;
 mod request_handlers;
 mod roster;
 mod secure;
 mod send_queue;
+#[cfg(test)]
+mod tests;
 
 pub use attempts::ConnectFailure;
 pub use group::{raft_address, raft_info};

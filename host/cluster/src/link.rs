@@ -111,8 +111,8 @@ async fn read_loop(
                 if hub.is_foreign(report.group) {
                     return Err(io::Error::other("the peer has joined another Raft group"));
                 }
-                link.presence.iter().for_each(|peer_guard| peer_guard.record_applied(report.applied));
-                link.record_capabilities(&report);
+                link.presence.record_applied(report.applied);
+                link.address.get_or_init(|| report.address.clone());
                 let response = CallBody::new(own::REPORT, &hub.own_report()).map_err(io::Error::other)?;
                 hub.on_report(link.id, report);
                 let response = MemberFrame::Response { call, body: response };
@@ -168,7 +168,7 @@ async fn handle_call(hub: &ClusterHub, link: &MemberLink, request: CallBody) -> 
             None => Some(CallBody::bare(own::UNKNOWN)),
         };
     }
-    match hub.store().serve_attached(request.content.as_deref()?, request.attachment).await {
+    match hub.store().serve(request.content.as_deref()?, request.attachment).await {
         Ok(response) => Some(CallBody::raw(own::RAFT, response)),
         Err(error) => {
             tracing::warn!(member = link.id.0, %error, "failed to handle call from member");

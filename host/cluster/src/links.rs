@@ -1,7 +1,7 @@
 //! The open connections, by member.
 
 use super::attempts::ConnectFailure;
-use super::frame::{StatusReport, own};
+use super::frame::own;
 use super::request_handlers::{CallBody, RequestKind};
 use super::send_queue::{OutboundFrames, SendQueue};
 use muster_core::cluster::fitness::Standing;
@@ -34,32 +34,21 @@ pub(super) struct MemberLink {
     pub(super) closed: CancellationToken,
     /// Permits for inbound calls.
     pub(super) calls: Arc<Semaphore>,
-    /// The peer's verified identity, held while the connection lasts. `None` for older releases.
-    pub(super) presence: Option<PeerGuard>,
-    /// The peer's first report. Its address and capabilities cannot change during a connection.
-    first_report: Arc<OnceLock<StatusReport>>,
+    /// The peer's verified identity, held while the connection lasts.
+    pub(super) presence: PeerGuard,
+    /// The address in the peer's reports, which cannot change during a connection.
+    pub(super) address: Arc<OnceLock<String>>,
 }
 
 impl MemberLink {
-    /// Records the peer's address and capabilities.
-    pub(super) fn record_capabilities(&self, report: &StatusReport) {
-        self.first_report.get_or_init(|| report.clone());
-    }
-
     /// Returns the address that the peer advertises, once it has reported.
     pub(super) fn advertised_address(&self) -> Option<&str> {
-        self.first_report.get().map(|report| report.address.as_str())
+        self.address.get().map(String::as_str)
     }
 
     /// Returns whether to check from time to time that `address` still leads to this peer.
     pub(super) fn needs_check(&self, address: &str) -> bool {
-        self.first_report
-            .get()
-            .is_some_and(|report| report.accepts_address_checks && report.address != address)
-    }
-
-    fn accepts_attachments(&self) -> bool {
-        self.first_report.get().is_some_and(|report| report.accepts_attachments)
+        self.advertised_address().is_some_and(|advertised| advertised != address)
     }
 }
 
@@ -165,8 +154,7 @@ impl MemberLinks {
         body: CallBody,
         call_timeout: Duration,
     ) -> Result<CallBody, CallError> {
-        let link = self.get(to).filter(|link| body.attachment.is_empty() || link.accepts_attachments());
-        let link = link.ok_or(CallError::NotSent)?;
+        let link = self.get(to).ok_or(CallError::NotSent)?;
         let call = self.0.calls.fetch_add(1, Ordering::Relaxed);
         let (sender, response) = oneshot::channel();
         self.pending().insert(call, (to, sender));
@@ -200,14 +188,6 @@ impl MemberLinks {
         request: &impl Serialize,
         call_timeout: Duration,
     ) -> Result<A, PeerRequestError> {
-        let link = self.get(to).ok_or(PeerRequestError::NoResponse)?;
-        if !kind.supported_by_all {
-            match link.first_report.get().map(|report| report.accepts_unknown_calls) {
-                Some(true) => {}
-                Some(false) => return Err(PeerRequestError::Unsupported),
-                None => return Err(PeerRequestError::NoResponse),
-            }
-        }
         let mut body = CallBody::new(kind.name, request).map_err(|_| PeerRequestError::NoResponse)?;
         // A request without content is encoded as its name alone.
         body.content = body.content.filter(|content| content.get() != "null");
@@ -272,7 +252,7 @@ impl MemberLinks {
         id: NodeId,
         incarnation: u64,
         initiator: NodeId,
-        peer_guard: Option<PeerGuard>,
+        presence: PeerGuard,
     ) -> Option<(MemberLink, OutboundFrames)> {
         let mut links = self.lock_links();
         if let Some(existing) = links.get(&id) {
@@ -294,8 +274,8 @@ impl MemberLinks {
             queue,
             closed,
             calls,
-            presence: peer_guard,
-            first_report: Arc::default(),
+            presence,
+            address: Arc::default(),
         };
         links.insert(id, link.clone());
         drop(links);
@@ -324,15 +304,7 @@ impl MemberLinks {
 }
 
 impl Transport for MemberLinks {
-    fn call(&self, target: u64, request: Box<RawValue>, call_timeout: Duration) -> CallFuture {
-        self.call_attached(target, request, Vec::new(), call_timeout)
-    }
-
-    fn supports_attachments(&self, target: u64) -> bool {
-        self.get(NodeId(target)).is_some_and(|link| link.accepts_attachments())
-    }
-
-    fn call_attached(
+    fn call(
         &self,
         target: u64,
         request: Box<RawValue>,
@@ -365,19 +337,17 @@ mod tests {
     use super::*;
     use crate::frame::MemberFrame;
     use crate::send_queue::FRAME_QUOTA;
-    use futures_util::FutureExt;
-    use std::collections::BTreeMap;
 
     const OWN_ID: NodeId = NodeId(5);
 
     #[test]
     fn connection_opened_by_lower_id_wins() {
         let links = MemberLinks::default();
-        let (theirs, _) = links.admit(OWN_ID, NodeId(3), 1, NodeId(3), None).unwrap();
-        assert!(links.admit(OWN_ID, NodeId(3), 1, OWN_ID, None).is_none());
+        let (theirs, _) = links.admit(OWN_ID, NodeId(3), 1, NodeId(3), Default::default()).unwrap();
+        assert!(links.admit(OWN_ID, NodeId(3), 1, OWN_ID, Default::default()).is_none());
         assert!(!theirs.closed.is_cancelled());
-        let (ours, _) = links.admit(OWN_ID, NodeId(9), 1, NodeId(9), None).unwrap();
-        let (preferred, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        let (ours, _) = links.admit(OWN_ID, NodeId(9), 1, NodeId(9), Default::default()).unwrap();
+        let (preferred, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, Default::default()).unwrap();
         assert!(ours.closed.is_cancelled() && !preferred.closed.is_cancelled());
         links.remove(&ours);
         assert!(links.get(NodeId(9)).is_some(), "removing the replaced link keeps the new one");
@@ -388,15 +358,15 @@ mod tests {
     #[test]
     fn new_incarnation_replaces_existing_connection() {
         let links = MemberLinks::default();
-        let (previous, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
-        assert!(links.admit(OWN_ID, NodeId(9), 2, NodeId(9), None).is_some());
+        let (previous, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, Default::default()).unwrap();
+        assert!(links.admit(OWN_ID, NodeId(9), 2, NodeId(9), Default::default()).is_some());
         assert!(previous.closed.is_cancelled());
     }
 
     #[test]
     fn full_queue_drops_and_counts_messages() {
         let links = MemberLinks::default();
-        let _queue = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        let _queue = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, Default::default()).unwrap();
         for seq in 0..=FRAME_QUOTA as u64 {
             links.send(NodeId(9), Box::new(DistroMessage::Ack { seq }));
         }
@@ -409,17 +379,21 @@ mod tests {
         let links = MemberLinks::default();
         let raw = || RawValue::from_string("1".into()).unwrap();
         let call_timeout = Duration::from_secs(30);
-        assert_eq!(Transport::call(&links, 9, raw(), call_timeout).await.unwrap_err(), CallError::NotSent);
-        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        assert_eq!(
+            Transport::call(&links, 9, raw(), Vec::new(), call_timeout).await.unwrap_err(),
+            CallError::NotSent
+        );
+        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, Default::default()).unwrap();
         let respond = |call, from| links.complete_call(NodeId(from), call, CallBody::raw(own::RAFT, raw()));
-        let (completed, ()) = tokio::join!(Transport::call(&links, 9, raw(), call_timeout), async {
-            let Some(MemberFrame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
-            respond(call, 8);
-            respond(call, 9);
-        });
+        let (completed, ()) =
+            tokio::join!(Transport::call(&links, 9, raw(), Vec::new(), call_timeout), async {
+                let Some(MemberFrame::Call { call, .. }) = queue.recv().await else { panic!("a call") };
+                respond(call, 8);
+                respond(call, 9);
+            });
         assert_eq!(completed.unwrap().get(), "1");
         // Closing the connection fails the call before its timeout.
-        let (lost, ()) = tokio::join!(Transport::call(&links, 9, raw(), call_timeout), async {
+        let (lost, ()) = tokio::join!(Transport::call(&links, 9, raw(), Vec::new(), call_timeout), async {
             queue.recv().await.unwrap();
             links.remove(&link);
         });
@@ -428,46 +402,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unsupported_calls_are_not_sent_to_older_releases() {
-        const STATUS: RequestKind = RequestKind { name: "status", supported_by_all: false };
-        let links = MemberLinks::default();
-        let call_timeout = Duration::from_secs(30);
-        assert_eq!(
-            links.request::<String>(NodeId(9), STATUS, &(), call_timeout).await,
-            Err(PeerRequestError::NoResponse)
-        );
-        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
-        assert_eq!(
-            links.request::<String>(NodeId(9), STATUS, &(), call_timeout).await,
-            Err(PeerRequestError::NoResponse),
-            "it has not reported yet"
-        );
-        let report = |accepts_unknown_calls| StatusReport {
-            address: "127.0.0.1:8848".into(),
-            starting: false,
-            withdrawn: false,
-            group: None,
-            reached_members: BTreeSet::new(),
-            info: BTreeMap::new(),
-            applied: None,
-            accepts_unknown_calls,
-            accepts_attachments: accepts_unknown_calls,
-            accepts_address_checks: accepts_unknown_calls,
-        };
-        link.record_capabilities(&report(false));
-        assert_eq!(
-            links.request::<String>(NodeId(9), STATUS, &(), call_timeout).await,
-            Err(PeerRequestError::Unsupported)
-        );
-        let attached = links.call_attached(9, RawValue::NULL.to_owned(), vec![1], call_timeout).await;
-        assert_eq!(attached.unwrap_err(), CallError::NotSent);
-        assert!(queue.recv().now_or_never().is_none(), "nothing was sent");
-
-        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 2, OWN_ID, None).unwrap();
-        link.record_capabilities(&report(true));
+    async fn request_without_content_is_sent_as_its_name() {
+        const STATUS: RequestKind = RequestKind { name: "status" };
+        let (links, call_timeout) = (MemberLinks::default(), Duration::from_secs(30));
+        let (_, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, Default::default()).unwrap();
         let (status, ()) = tokio::join!(links.request(NodeId(9), STATUS, &(), call_timeout), async {
             let Some(MemberFrame::Call { call, body, .. }) = queue.recv().await else { panic!("a call") };
-            assert_eq!(serde_json::to_string(&body).unwrap(), r#""status""#, "as earlier releases read it");
+            assert_eq!(serde_json::to_string(&body).unwrap(), r#""status""#);
             links.complete_call(NodeId(9), call, CallBody::new("status", &"well").unwrap());
         });
         assert_eq!(status, Ok("well".to_owned()));
@@ -475,9 +416,9 @@ mod tests {
 
     #[tokio::test]
     async fn failed_call_names_its_cause() {
-        const KIND: RequestKind = RequestKind { name: "test", supported_by_all: true };
+        const KIND: RequestKind = RequestKind { name: "test" };
         let links = MemberLinks::default();
-        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
+        let (link, mut queue) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, Default::default()).unwrap();
         let request = |call_timeout| links.request::<()>(NodeId(9), KIND, &(), call_timeout);
         for (name, error) in
             [(own::BUSY, PeerRequestError::Overloaded), (own::FAILED, PeerRequestError::Failed)]
@@ -497,8 +438,8 @@ mod tests {
     #[tokio::test]
     async fn closing_a_replaced_connection_spares_the_calls_of_its_successor() {
         let links = MemberLinks::default();
-        let (replaced, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, None).unwrap();
-        let (_, mut queue) = links.admit(OWN_ID, NodeId(9), 2, OWN_ID, None).unwrap();
+        let (replaced, _) = links.admit(OWN_ID, NodeId(9), 1, OWN_ID, Default::default()).unwrap();
+        let (_, mut queue) = links.admit(OWN_ID, NodeId(9), 2, OWN_ID, Default::default()).unwrap();
         let call = links.call(NodeId(9), CallBody::bare("test"), Duration::from_secs(30));
         let (response, ()) = tokio::join!(call, async {
             let Some(MemberFrame::Call { call, body, .. }) = queue.recv().await else { panic!("a call") };

@@ -1,7 +1,7 @@
 //! The published member list: this node first, then the members found by the lookup.
 
+use crate::member::{Member, MemberState};
 use arc_swap::ArcSwap;
-use muster_base::member::{Member, MemberState};
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::members::Peer;
@@ -46,32 +46,28 @@ impl MemberList {
 
     /// Marks this node as serving.
     pub fn mark_ready(&self) {
-        let mut this = self.lock_own_member();
-        this.state = MemberState::Up;
-        let mut members = Vec::clone(&self.list.load());
-        members[0] = this.clone();
-        self.list.store(Arc::new(members));
+        self.update_own(|this| this.state = MemberState::Up);
     }
 
     /// Sets an `extendInfo` entry of this node.
     pub fn set_info(&self, key: &str, value: serde_json::Value) {
-        let mut this = self.lock_own_member();
-        if this.extend_info.get(key) == Some(&value) {
-            return;
-        }
-        this.extend_info.insert(key.to_owned(), value);
-        let mut members = Vec::clone(&self.list.load());
-        members[0] = this.clone();
-        self.list.store(Arc::new(members));
+        self.update_own(|this| drop(this.extend_info.insert(key.to_owned(), value)));
     }
 
     /// Sets the id of this node.
     pub fn set_id(&self, id: NodeId) {
+        self.update_own(|this| this.id = Some(id));
+    }
+
+    fn update_own(&self, change: impl FnOnce(&mut Member)) {
         let mut this = self.lock_own_member();
-        this.id = Some(id);
-        let mut members = Vec::clone(&self.list.load());
-        members[0] = this.clone();
-        self.list.store(Arc::new(members));
+        change(&mut this);
+        let list = self.list.load();
+        if list[0] != *this {
+            let mut members = Vec::clone(&list);
+            members[0] = this.clone();
+            self.list.store(Arc::new(members));
+        }
     }
 
     /// Records whether the listed `address` leads to this node, and so is not another member. Returns whether
@@ -148,7 +144,7 @@ impl MemberList {
             member.id = peer.id;
             if let Some(info) = info.get(member.address.as_str()) {
                 // It may have restarted without hooks.
-                member.extend_info.remove(muster_base::member::HOOKS_INFO);
+                member.extend_info.remove(crate::member::HOOKS_INFO);
                 member.extend_info.extend(info.iter().map(|(key, value)| (key.clone(), value.clone())));
             }
         }

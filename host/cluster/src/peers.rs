@@ -57,11 +57,6 @@ impl MissingMember {
         Self { code, ..Self::new(member, error) }
     }
 
-    /// Returns whether the member runs a release that does not support the request.
-    pub fn is_older_release(&self) -> bool {
-        self.code == "older-release"
-    }
-
     /// Sorts `missing` and keeps one entry per member, for a result that took several requests.
     pub fn merge(mut missing: Vec<Self>) -> Vec<Self> {
         missing.sort_by(|a, b| a.member.cmp(&b.member));
@@ -260,10 +255,10 @@ impl MemberClient {
 mod tests {
     use super::*;
     use crate::frame::{MemberFrame, own};
+    use crate::member::{Member, MemberState};
     use crate::request_handlers::CallBody;
     use arc_swap::ArcSwap;
     use muster_base::clock::Clock;
-    use muster_base::member::{Member, MemberState};
     use serde_json::json;
 
     #[tokio::test]
@@ -278,7 +273,8 @@ mod tests {
         let links = MemberLinks::default();
         let roster = MemberRoster::new(list, Arc::default(), Clock::system());
         let peers = MemberClient::new(NodeId(1), roster, Some(links.clone()));
-        let mut queues = [2, 3].map(|id| links.admit(NodeId(1), NodeId(id), 1, NodeId(1), None).unwrap().1);
+        let mut queues =
+            [2, 3].map(|id| links.admit(NodeId(1), NodeId(id), 1, NodeId(1), Default::default()).unwrap().1);
         let respond = async {
             let bodies = [(2, CallBody::new("count", &7).unwrap()), (3, CallBody::bare(own::UNKNOWN))];
             for (queue, (id, body)) in queues.iter_mut().zip(bodies) {
@@ -286,7 +282,7 @@ mod tests {
                 links.complete_call(NodeId(id), call, body);
             }
         };
-        let kind = RequestKind { name: "count", supported_by_all: true };
+        let kind = RequestKind { name: "count" };
         let (all, ()) = tokio::join!(peers.request_all::<u32>(kind, &()), respond);
 
         let responses: Vec<_> = all.value.iter().map(|item| (item.member.as_str(), item.value)).collect();

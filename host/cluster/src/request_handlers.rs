@@ -14,9 +14,6 @@ use std::sync::Arc;
 pub struct RequestKind {
     /// Name on the wire.
     pub name: &'static str,
-    /// Whether every release supports it. Other requests are sent only to members that accept unknown calls;
-    /// older releases would close the connection.
-    pub supported_by_all: bool,
 }
 
 /// A name with optional content: `"status"` or `{"look":…}`.
@@ -124,6 +121,18 @@ impl RequestHandlers {
         self.0.insert(name, Arc::new(handler));
     }
 
+    /// Like [`register`](Self::register), for a handler that takes a clone of `state`.
+    pub fn register_with<S, Q, A, F>(&mut self, kind: RequestKind, state: &S, handler: fn(S, Q) -> F)
+    where
+        S: Clone + Send + Sync + 'static,
+        Q: DeserializeOwned + 'static,
+        A: Serialize + 'static,
+        F: Future<Output = Option<A>> + Send + 'static,
+    {
+        let state = state.clone();
+        self.register(kind, move |request| handler(state.clone(), request));
+    }
+
     pub(crate) fn get(&self, name: &str) -> Option<RequestHandler> {
         self.0.get(name).cloned()
     }
@@ -147,7 +156,7 @@ mod tests {
     #[tokio::test]
     async fn registered_handler_responds() {
         let mut handlers = RequestHandlers::default();
-        let kind = RequestKind { name: "double", supported_by_all: false };
+        let kind = RequestKind { name: "double" };
         handlers.register(kind, |number: u32| async move { Some(number * 2) });
         let response = handlers.get("double").unwrap()(CallBody::new("double", &4).unwrap()).await.unwrap();
         assert_eq!((response.name.as_str(), response.read::<u32>().unwrap()), ("double", 8));

@@ -96,7 +96,7 @@ pub(super) struct PeerHello {
     pub(super) incarnation: u64,
     /// Its `ip:port` in the member list.
     pub(super) address: String,
-    /// Identifies whose data directory it has, and since when. `None` from older releases.
+    /// Identifies whose data directory it has, and since when. `None` from release 0.1.0, which is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) claim: Option<IdentityClaim>,
     /// Decides which of two members of different Raft groups withdraws.
@@ -132,7 +132,7 @@ pub(super) async fn initiate(
     stream.write_all(&PREAMBLE).await?;
     write_chunk(&mut stream, &buffer[..length]).await?;
     read_preamble(&mut stream).await?;
-    // An older release with a different secret closes the connection here without a response.
+    // Release 0.4.0 with a different secret closes the connection here without a response.
     let response = read_chunk(&mut stream, &mut buffer).await.map_err(|error| match error.kind() {
         io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
             HandshakeError::Secret(Standing::default())

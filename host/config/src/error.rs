@@ -141,13 +141,8 @@ pub enum SecretError {
         /// The members without it.
         members: Vec<String>,
     },
-    /// A member's release has no secrets.
-    #[error("secrets need every member to be upgraded, and {0} runs an older release")]
-    OlderMember(String),
     /// A member did not report its keys.
-    #[error(
-        "cannot tell whether {member} has the key ({reason}): start, upgrade or remove that member first"
-    )]
+    #[error("cannot tell whether {member} has the key ({reason}): start or remove that member first")]
     KeysUnknown {
         /// Its address.
         member: String,

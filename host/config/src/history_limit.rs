@@ -1,10 +1,10 @@
 //! Keeps the history within its size limit by trimming the largest namespaces first.
 //!
 //! The node that receives a write checks the size periodically, and proposes the trims that [`HistoryUsage`]
-//! plans. While any voter's release lacks trims, each write carries the limit instead, and the oldest records
-//! of any namespace are removed.
+//! plans. While trims fail, each write carries twice the limit instead, and the oldest records of any namespace
+//! are removed.
 
-use muster_core::config::{ConfigKey, HistoryTrim, HistoryUsage};
+use muster_core::config::{ConfigCounters, ConfigKey, HistoryTrim, HistoryUsage};
 use muster_core::persist::{Command, Row, RowKey};
 use muster_raft::{GetError, ProposeError, Store};
 use std::sync::Arc;
@@ -69,12 +69,8 @@ impl HistoryLimit {
         let task = tokio::spawn(async move {
             let _trimming = trimming;
             let outcome = limit.trim().await;
-            let fallback = match &outcome {
-                Ok(()) => u64::MAX,
-                Err(TrimError::Propose(ProposeError::Unstorable { .. })) => limit.max_bytes,
-                // A transient failure, such as an election, must not cost other namespaces their history.
-                Err(_) => limit.max_bytes.saturating_mul(2),
-            };
+            // A transient failure, such as an election, must not cost other namespaces their history.
+            let fallback = if outcome.is_ok() { u64::MAX } else { limit.max_bytes.saturating_mul(2) };
             if let (u64::MAX, Err(error)) = (limit.fallback.swap(fallback, Relaxed), outcome) {
                 tracing::warn!(%error, "cannot trim the history by namespace; its oldest records may be removed instead");
             }
@@ -85,13 +81,15 @@ impl HistoryLimit {
     }
 
     async fn trim(&self) -> Result<(), TrimError> {
-        let counters = self.store.get(&RowKey::ConfigCounters).await?;
-        let is_over = matches!(counters, Some(Row::ConfigCounters(counters)) if counters.history_bytes > self.max_bytes);
-        if is_over || self.fallback_bytes() < u64::MAX {
-            // An empty trim tests whether trims are supported, without the cost of the scans.
-            self.store.execute::<()>(Command::TrimHistory(Vec::new())).await?;
+        let counters = match self.store.get(&RowKey::ConfigCounters).await? {
+            Some(Row::ConfigCounters(counters)) => counters,
+            _ => ConfigCounters::default(),
+        };
+        if !counters.append_enabled {
+            // Happens once in the life of a cluster, before its first record.
+            self.store.execute::<()>(Command::EnableHistoryAppend).await?;
         }
-        if !is_over {
+        if counters.history_bytes <= self.max_bytes {
             return Ok(());
         }
         let (mut usage, mut from) = (HistoryUsage::default(), 0);

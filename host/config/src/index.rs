@@ -42,10 +42,9 @@ pub struct ListenerInfo {
     pub ip: String,
     /// The MD5 that the client reported; empty if it has no content.
     pub md5: String,
-    /// How the client's version compares with the current one. `None` from members of older releases.
-    #[serde(default)]
+    /// How the client's version compares with the current one.
     #[serde(rename = "holding")]
-    pub status: Option<ClientVersionStatus>,
+    pub status: ClientVersionStatus,
     /// `None` if the listener's member did not report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<ListenerClient>,

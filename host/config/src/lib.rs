@@ -65,9 +65,7 @@ use muster_base::clock::Clock;
 use muster_core::config::{Config, ConfigReader, ConfigVersion, Md5, Namespace};
 use muster_raft::Store;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use tokio::sync::Semaphore;
-use upload::ChunkUploader;
 
 /// Returns the name and MD5 of the version visible to `reader`.
 fn visible(config: &Config, reader: ConfigReader<'_>) -> Option<(String, Md5)> {
@@ -88,9 +86,7 @@ pub struct ConfigService {
     index: Arc<ConfigIndex>,
     cache: Arc<ContentCache>,
     store: Store,
-    uploader: Arc<ChunkUploader>,
-    /// Whether the store is known to append history records.
-    history_append_enabled: Arc<AtomicBool>,
+    uploads: Arc<Semaphore>,
     history_limit: Arc<HistoryLimit>,
     listener_limit: Arc<ListenerLimit>,
     syntax_checks: Arc<Semaphore>,
@@ -123,8 +119,7 @@ impl ConfigService {
             peer_keys: Arc::default(),
             rules: Arc::default(),
             store,
-            uploader: Arc::default(),
-            history_append_enabled: Arc::default(),
+            uploads: Arc::new(Semaphore::new(upload::MAX_UPLOADS)),
             clock,
             options,
         }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use tokio::task::{JoinError, spawn_blocking};
 
 /// The member request for a node's listeners.
-pub const LISTENER_QUERY: RequestKind = RequestKind { name: "config-listening", supported_by_all: false };
+pub const LISTENER_QUERY: RequestKind = RequestKind { name: "config-listening" };
 
 /// Maximum number of listeners in one response to another member.
 const MAX_LISTENERS: usize = 20_000;

@@ -2,23 +2,25 @@
 //!
 //! Limits and quotas apply as to any write. The syntax check does not: clients already use this content.
 
-pub use crate::admission::PlannedCounts;
+use crate::admission::PlannedCounts;
 use crate::cache::LARGE_CONTENT_BYTES;
+use crate::write::check_outcome;
 use crate::{Author, ConfigService, PublishError, ReadError, md5_of, offload_if, version_of};
 use futures_util::future::join_all;
+use muster_api::import_items::{ConfigItem, SourceVersion};
 use muster_core::Millis;
 use muster_core::access::Principal;
 use muster_core::config::{
     CIPHER_PREFIX, ConfigAnnotations, ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigVersion,
-    EditTerms, GrayRule, HistoryOp, HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5,
-    Namespace, NamespaceOp, PublishMetadata, canonical_namespace, check, check_metadata,
+    EditTerms, HistoryOp, HistoryRecord, InvalidConfig, MAX_CONTENT_LEN, MAX_GRAY_VERSIONS, Md5, Namespace,
+    NamespaceOp, PublishMetadata, canonical_namespace, check, check_metadata,
 };
 use muster_core::ids::PUBLIC;
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_core::name_rules::NameRules;
-use muster_core::persist::outcome::PublishOutcome;
+use muster_core::persist::Command;
+use muster_core::persist::outcome::EditOutcome;
 use muster_core::validate;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// Dumps have times in whole seconds, and Nacos stamps a change and its history record separately.
@@ -30,122 +32,55 @@ const MAX_IP_CHARS: usize = 50;
 /// Source: Nacos, columns `tenant_name` and `tenant_desc`.
 const MAX_NAMESPACE_CHARS: (usize, usize) = (128, 256);
 
-/// An item to import.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum ConfigItem {
-    /// A namespace.
-    Namespace {
-        /// Its id.
-        id: String,
-        /// Display name.
-        name: String,
-        /// Free-form description.
-        description: String,
-    },
-    /// The formal version of a configuration, or a gray version.
-    Version(Box<SourceVersion>),
-    /// A history record. The records of a configuration must be sent oldest first.
-    History(HistoryOp, Box<SourceVersion>),
-    /// Deletes a version, by its gray name.
-    Delete(ConfigKey, String),
-    /// Compares the MD5 of a version, by its gray name. Writes nothing.
-    Verify(ConfigKey, String, Md5),
+fn source_author(source: &SourceVersion) -> Author {
+    Author::new(source.user.as_deref(), &source.ip.chars().take(MAX_IP_CHARS).collect::<String>())
 }
 
-/// A version as the source has it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct SourceVersion {
-    /// The configuration.
-    pub key: ConfigKey,
-    /// The rule of a gray version.
-    pub gray: Option<GrayRule>,
-    /// The content. A dry run needs none.
-    pub content: Option<String>,
-    /// MD5 of the content.
-    pub md5: Md5,
-    /// Content size in bytes.
-    pub size: u64,
-    /// Metadata. Omitted fields are empty.
-    pub metadata: PublishMetadata,
-    /// The last author.
-    pub user: Option<String>,
-    /// The last author's address.
-    pub ip: String,
-    /// Creation time, since the Unix epoch.
-    pub created: Option<Millis>,
-    /// Time of the last change, since the Unix epoch.
-    pub modified: Option<Millis>,
-}
-
-impl SourceVersion {
-    fn gray_name(&self) -> String {
-        self.gray.as_ref().map(GrayRule::name).unwrap_or_default()
-    }
-
-    fn author(&self) -> Author {
-        Author::new(self.user.as_deref(), &self.ip.chars().take(MAX_IP_CHARS).collect::<String>())
-    }
-
-    /// Returns the version as it is stored.
-    fn stored(&self, now: Millis) -> ConfigVersion {
-        let PublishMetadata { kind, app, tags, description, usage, effect, schema, encrypted_key, .. } =
-            self.metadata.clone();
-        let annotations =
-            ConfigAnnotations { tags: tags.unwrap_or_default(), description, usage, effect, schema };
-        let Author { user, ip, .. } = self.author();
-        ConfigVersion {
-            md5: self.md5,
-            size: self.size,
-            kind: kind.unwrap_or_default(),
-            modified: self.modified.unwrap_or(now),
-            app: app.unwrap_or_default(),
-            encrypted_key,
-            user,
-            ip,
-            annotations: (annotations != ConfigAnnotations::default()).then(|| Box::new(annotations)),
-            imported: true,
-            seal: None,
-        }
-    }
-
-    fn validate(&self, names: NameRules, is_history: bool) -> Result<(), ImportResult> {
-        let key = &self.key;
-        let name =
-            validate::namespace(key.namespace()).and_then(|()| names.config(key.group(), key.data_id()));
-        name.map_err(|error| ImportResult::refused("invalid-name", error))?;
-        let is_blank = key.group().is_empty() || key.data_id().is_empty();
-        if is_blank || *key != ConfigKey::new(key.namespace(), key.group(), key.data_id()) {
-            return Err(ImportResult::refused("invalid-name", "a part of the name is blank or padded"));
-        }
-        let checked = if self.size > MAX_CONTENT_LEN as u64 {
-            Err(InvalidConfig::ContentTooLong(MAX_CONTENT_LEN))
-        } else if is_history {
-            check_metadata(&self.metadata)
-        } else {
-            check(self.content.as_deref().unwrap_or("-"), &self.metadata, self.gray.as_ref())
-        };
-        checked.map_err(|error| ImportResult::refused("invalid", error))
-    }
-
-    /// Takes the content. Returns `None` if it is missing, or does not have the stated MD5 and size.
-    async fn take_content(&mut self) -> Option<String> {
-        let content = self.content.take().filter(|content| content.len() as u64 == self.size)?;
-        let hashed = offload_if(content.len() > LARGE_CONTENT_BYTES, move || (md5_of(&content), content));
-        hashed.await.ok().filter(|(md5, _)| *md5 == self.md5).map(|(_, content)| content)
+/// Returns the version as it is stored.
+fn stored_version(source: &SourceVersion, now: Millis) -> ConfigVersion {
+    let PublishMetadata { kind, app, tags, description, usage, effect, schema, encrypted_key, .. } =
+        source.metadata.clone();
+    let annotations =
+        ConfigAnnotations { tags: tags.unwrap_or_default(), description, usage, effect, schema };
+    let Author { user, ip, .. } = source_author(source);
+    ConfigVersion {
+        md5: source.md5,
+        size: source.size,
+        kind: kind.unwrap_or_default(),
+        modified: source.modified.unwrap_or(now),
+        app: app.unwrap_or_default(),
+        encrypted_key,
+        user,
+        ip,
+        annotations: (annotations != ConfigAnnotations::default()).then(|| Box::new(annotations)),
+        imported: true,
+        seal: None,
     }
 }
 
-impl ConfigItem {
-    /// Returns the configuration that it changes.
-    pub fn key(&self) -> Option<&ConfigKey> {
-        match self {
-            Self::Namespace { .. } | Self::Verify(..) => None,
-            Self::Version(version) | Self::History(_, version) => Some(&version.key),
-            Self::Delete(key, _) => Some(key),
-        }
+fn check_source(source: &SourceVersion, names: NameRules, is_history: bool) -> Result<(), ImportResult> {
+    let key = &source.key;
+    let name = validate::namespace(key.namespace()).and_then(|()| names.config(key.group(), key.data_id()));
+    name.map_err(|error| ImportResult::refused("invalid-name", error))?;
+    let is_blank = key.group().is_empty() || key.data_id().is_empty();
+    if is_blank || *key != ConfigKey::new(key.namespace(), key.group(), key.data_id()) {
+        return Err(ImportResult::refused("invalid-name", "a part of the name is blank or padded"));
     }
+    let checked = if source.size > MAX_CONTENT_LEN as u64 {
+        Err(InvalidConfig::ContentTooLong(MAX_CONTENT_LEN))
+    } else if is_history {
+        check_metadata(&source.metadata)
+    } else {
+        check(source.content.as_deref().unwrap_or("-"), &source.metadata, source.gray.as_ref())
+    };
+    checked.map_err(|error| ImportResult::refused("invalid", error))
+}
+
+/// Takes the content. Returns `None` if it is missing, or does not have the stated MD5 and size.
+async fn take_content(source: &mut SourceVersion) -> Option<String> {
+    let content = source.content.take().filter(|content| content.len() as u64 == source.size)?;
+    let hashed = offload_if(content.len() > LARGE_CONTENT_BYTES, move || (md5_of(&content), content));
+    hashed.await.ok().filter(|(md5, _)| *md5 == source.md5).map(|(_, content)| content)
 }
 
 fn damaged_content() -> ImportResult {
@@ -210,7 +145,7 @@ impl ConfigService {
 
     /// Takes the content of `source`, and returns it as it is stored, with its MD5.
     async fn take_stored(&self, source: &mut SourceVersion) -> Result<Option<(String, Md5)>, PublishError> {
-        let Some(content) = source.take_content().await else { return Ok(None) };
+        let Some(content) = take_content(source).await else { return Ok(None) };
         source.metadata.seal = None;
         if !self.is_current_secret(&source.key) {
             return Ok(Some((content, source.md5)));
@@ -222,14 +157,16 @@ impl ConfigService {
         let current = |key, gray| self.index.get(key).and_then(|config| version_of(&config, gray).cloned());
         Ok(match item {
             ConfigItem::Namespace { id, name, description } => self.assess_namespace(id, name, description),
-            ConfigItem::Version(version) => match version.validate(self.options.names, false) {
+            ConfigItem::Version(version) => match check_source(version, self.options.names, false) {
                 Ok(()) => self.assess_version(version).await?,
                 Err(refused) => refused,
             },
-            ConfigItem::History(operation, version) => match version.validate(self.options.names, true) {
-                Ok(()) => self.assess_history(*operation, version).await?,
-                Err(refused) => refused,
-            },
+            ConfigItem::History(operation, version) => {
+                match check_source(version, self.options.names, true) {
+                    Ok(()) => self.assess_history(*operation, version).await?,
+                    Err(refused) => refused,
+                }
+            }
             ConfigItem::Delete(key, gray) => match current(key, gray) {
                 None => ImportStatus::Unchanged.into(),
                 Some(version) if version.imported => ImportStatus::Changed.into(),
@@ -275,7 +212,7 @@ impl ConfigService {
                 ImportStatus::New.into()
             });
         };
-        let new = source.stored(self.clock.date());
+        let new = stored_version(source, self.clock.date());
         let rule = config.gray.get(gray.as_str()).map(|gray| &gray.rule);
         let has_same_content = (current.md5, &current.encrypted_key, rule)
             == (new.md5, &new.encrypted_key, source.gray.as_ref());
@@ -327,7 +264,6 @@ impl ConfigService {
         items: Vec<(usize, ConfigItem)>,
         overwrite: bool,
     ) -> Result<Vec<(usize, ImportResult)>, PublishError> {
-        self.enable_history_append().await?;
         let mut by_key: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (position, item) in items {
             by_key.entry(item.key().cloned()).or_default().push((position, item));
@@ -386,7 +322,7 @@ impl ConfigService {
                 };
                 let (size, seal) = (content.len() as u64, source.metadata.seal.take());
                 self.history_limit.before_write(size).await;
-                let version = ConfigVersion { md5, size, seal, ..source.stored(now) };
+                let version = ConfigVersion { md5, size, seal, ..stored_version(&source, now) };
                 let (at, user, ip) = (version.modified, version.user.clone(), version.ip.clone());
                 let gray = source.gray.map(|rule| (rule.name().into(), rule));
                 let record = HistoryRecord {
@@ -408,7 +344,7 @@ impl ConfigService {
                 let Some((content, md5)) = self.take_stored(&mut source).await? else {
                     return Ok(Some(damaged_content()));
                 };
-                let author = source.author();
+                let author = source_author(&source);
                 let SourceVersion { key, gray, size, mut metadata, created, modified, .. } = *source;
                 let _reservation = match self.index.reserve(&key, usize::try_from(size).unwrap_or(usize::MAX))
                 {
@@ -420,12 +356,7 @@ impl ConfigService {
                 metadata.kind.get_or_insert_default();
                 metadata.app.get_or_insert_default();
                 metadata.tags.get_or_insert_default();
-                let metadata = Box::new(metadata);
-                let uploaded = self.uploader.upload(&self.store, &content).await?;
-                let op = match &uploaded {
-                    Some(uploaded) => uploaded.publish_op(md5, metadata, gray, None),
-                    None => ConfigOp::Publish { content, md5, metadata, gray, expected_md5: None },
-                };
+                let op = self.publish_op(content, md5, Box::new(metadata), gray, None).await?;
                 let at = modified.unwrap_or(now);
                 let (edit, created) = (edit(key, op, at, author), created.unwrap_or(at));
                 self.commit_import(ConfigImport::Edit { edit, created, overwrite }).await
@@ -434,16 +365,15 @@ impl ConfigService {
     }
 
     async fn commit_import(&self, import: ConfigImport) -> Result<Option<ImportResult>, PublishError> {
-        match self.store.execute(import.command()).await? {
-            PublishOutcome::Done => Ok(None),
+        match self.store.execute(Command::ImportConfig(Box::new(import))).await? {
             // A client wrote it after the comparison.
-            PublishOutcome::Conflict | PublishOutcome::Exists => {
+            EditOutcome::Conflict | EditOutcome::Exists => {
                 Ok(Some(ImportStatus::Conflicting.because("written-here")))
             }
-            PublishOutcome::TooMany => {
+            EditOutcome::TooMany => {
                 Ok(Some(ImportResult::refused("invalid", PublishError::TooManyGrayVersions)))
             }
-            PublishOutcome::IncompleteUpload => Err(PublishError::IncompleteUpload),
+            outcome => check_outcome(outcome, false).map(|()| None),
         }
     }
 }

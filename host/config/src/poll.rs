@@ -72,7 +72,7 @@ impl ConfigListener for LongPoll {
             key: key.clone(),
             ip,
             md5: md5.clone(),
-            status: Some(status),
+            status,
             client: Some(crate::ListenerClient { tag: self.client.tag.clone(), ..Default::default() }),
         })
     }

@@ -24,7 +24,7 @@ impl ConfigService {
         let fits_slot = matches!(edits[..], [Edit { op: ConfigOp::Publish { gray: None, .. }, .. }]);
         let (terms, mut staged) = (EditTerms { comment, ..EditTerms::default() }, Vec::new());
         for (edit, verdict) in edits.into_iter().zip(verdicts) {
-            staged.push(self.stage(edit, verdict.is_secret, author, terms.clone()).await?.0);
+            staged.push(self.stage(edit, verdict.is_secret, author, terms.clone()).await?);
         }
         let id: Box<str> = hex::encode(rand::random::<[u8; 6]>()).into();
         let forget = self.index.proposals().expired(self.retention().since);

@@ -4,7 +4,6 @@ use crate::admission::{Admitted, PublishWarnings, Purpose, Run};
 use crate::change::{Author, Change, Edit, Publication};
 use crate::error::PublishError;
 use crate::index::QuotaReservation;
-use crate::upload::UploadedContent;
 use crate::{ConfigService, md5_of, version_of};
 use muster_core::Millis;
 use muster_core::config::{
@@ -13,7 +12,6 @@ use muster_core::config::{
 use muster_core::persist::outcome::{CreateOutcome, EditOutcome};
 use muster_core::persist::{ChangeCommand, Command};
 use muster_raft::ProposeError;
-use std::sync::atomic::Ordering;
 
 /// Converts the reply to a command. A failed condition is reported as Nacos's compare-and-set if it `is_cas`.
 pub(crate) fn check_outcome(outcome: EditOutcome, is_cas: bool) -> Result<(), PublishError> {
@@ -69,7 +67,7 @@ impl ConfigService {
         Ok(warnings)
     }
 
-    /// Commits a change atomically. A single edit uses a command that older members can apply.
+    /// Commits a change atomically. A single edit uses a command that 0.4.0 can apply.
     pub(crate) async fn commit(&self, admitted: Admitted, author: &Author) -> Result<(), PublishError> {
         let _reservations = self.reserve_quota(&admitted)?;
         let (Change { edits, comment, .. }, verdicts) = admitted.into_parts();
@@ -82,7 +80,7 @@ impl ConfigService {
             if is_single {
                 return self.commit_edit(edit, verdict.is_secret, author, terms).await;
             }
-            staged.push(self.stage(edit, verdict.is_secret, author, terms.clone()).await?.0);
+            staged.push(self.stage(edit, verdict.is_secret, author, terms.clone()).await?);
         }
         check_outcome(self.execute_change(ChangeCommand::Apply(staged)).await?, false)
     }
@@ -122,52 +120,43 @@ impl ConfigService {
     ) -> Result<(), PublishError> {
         let is_cas =
             edit.expected.is_empty() && matches!(edit.op, ConfigOp::Publish { expected_md5: Some(_), .. });
-        let (edit, _upload) = self.stage(edit, is_secret, author, terms).await?;
+        let edit = self.stage(edit, is_secret, author, terms).await?;
         let purge = match &edit.op {
             ConfigOp::Remove { gray } => {
                 Some(ConfigEdit { op: ConfigOp::Purge { gray: gray.clone() }, ..edit.clone() })
             }
             _ => None,
         };
-        let (full, purge) = match (self.execute_edit(edit).await, purge) {
-            (Err(full @ PublishError::Propose(ProposeError::DiskFull { .. })), Some(purge)) => (full, purge),
+        let purge = match (self.execute_edit(edit).await, purge) {
+            (Err(PublishError::Propose(ProposeError::DiskFull { .. })), Some(purge)) => purge,
             (outcome, _) => return check_outcome(outcome?, is_cas),
         };
         loop {
-            match self.execute_edit(purge.clone()).await {
-                Ok(EditOutcome::NotEmpty) => {}
-                Err(PublishError::Propose(ProposeError::Unstorable { .. })) => return Err(full),
-                outcome => break check_outcome(outcome?, false)?,
+            match self.execute_edit(purge.clone()).await? {
+                EditOutcome::NotEmpty => {}
+                outcome => break check_outcome(outcome, false)?,
             }
         }
         tracing::warn!(key = %purge.key, "the disk is full: a configuration was deleted together with its history");
         Ok(())
     }
 
-    /// Converts an edit to its form in the log: encrypts a secret, and uploads a large content. The pieces that old
-    /// members take instead of chunks are safe only while the returned upload is held.
+    /// Converts an edit to its form in the log: encrypts a secret, and uploads a large content.
     pub(crate) async fn stage(
         &self,
         Edit { key, op, expected }: Edit,
         is_secret: bool,
         author: &Author,
         mut terms: EditTerms,
-    ) -> Result<(ConfigEdit, Option<UploadedContent<'_>>), PublishError> {
+    ) -> Result<ConfigEdit, PublishError> {
         terms.expected = expected;
-        let (name, mut upload) = (op.version(), None);
+        let name = op.version();
         let mut op = match op {
             ConfigOp::Publish { content, mut metadata, gray, expected_md5, .. } => {
-                // A voter of an older release can apply only this condition.
-                let expected_md5 = expected_md5.or_else(|| terms.as_cas_md5(gray.as_ref()));
                 terms.same_as = is_secret.then(|| self.stored_md5_of(&key, &name, &content)).flatten();
                 let (content, md5) = self.stored_form(&key, content, &mut metadata, is_secret).await?;
                 self.history_limit.before_write(self.largest_version(&key).max(content.len() as u64)).await;
-                self.enable_history_append().await?;
-                upload = self.uploader.upload(&self.store, &content).await?;
-                match &upload {
-                    Some(upload) => upload.publish_op(md5, metadata, gray, expected_md5),
-                    None => ConfigOp::Publish { content, md5, metadata, gray, expected_md5 },
-                }
+                self.publish_op(content, md5, metadata, gray, expected_md5).await?
             }
             op => {
                 self.history_limit.before_write(self.largest_version(&key)).await;
@@ -175,7 +164,7 @@ impl ConfigService {
             }
         };
         self.translate_conditions(&key, &mut op, &mut terms).await?;
-        Ok((ConfigEdit { terms, ..self.edit(key, op, author.clone()) }, upload))
+        Ok(ConfigEdit { terms, ..self.edit(key, op, author.clone()) })
     }
 
     /// Returns the stored MD5 of the encrypted version `name`, if its plain text is `content`.
@@ -193,43 +182,13 @@ impl ConfigService {
         versions.map(|version| version.size).max().unwrap_or_default()
     }
 
-    /// Switches the store to appended history records once all voters support them.
-    pub(crate) async fn enable_history_append(&self) -> Result<(), ProposeError> {
-        if !self.history_append_enabled.load(Ordering::Relaxed) {
-            match self.store.execute(Command::EnableHistoryAppend).await {
-                Ok(()) => self.history_append_enabled.store(true, Ordering::Relaxed),
-                Err(ProposeError::Unstorable { .. }) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
-    }
-
     pub(crate) fn edit(&self, key: ConfigKey, op: ConfigOp, author: Author) -> ConfigEdit {
         let (at, retention) = (self.clock.date(), self.retention());
         ConfigEdit { key, op, at, user: author.user, ip: author.ip, retention, terms: EditTerms::default() }
     }
 
-    /// Commits an edit.
-    ///
-    /// While a voter cannot apply its terms, this node checks mere conditions itself, just before an ordinary write.
-    /// That is not atomic, but it keeps the console working during an upgrade.
-    pub(crate) async fn execute_edit(&self, mut plain: ConfigEdit) -> Result<EditOutcome, PublishError> {
-        let (terms, is_ordinary) = (std::mem::take(&mut plain.terms), !plain.op.needs_level_9());
-        if is_ordinary && terms.is_empty() {
-            return Ok(self.store.execute(plain.command()).await?);
-        }
-        match self.store.execute(ConfigEdit { terms: terms.clone(), ..plain.clone() }.command()).await {
-            Err(ProposeError::Unstorable { .. })
-                if is_ordinary && terms.comment.is_none() && terms.proposal.is_none() => {}
-            Err(ProposeError::Unstorable { reason }) => return Err(PublishError::UpgradeRequired(reason)),
-            outcome => return Ok(outcome?),
-        }
-        self.read_barrier().await?;
-        if !terms.hold_for(self.index.stored(&plain.key).as_deref()) {
-            return Err(PublishError::VersionConflict);
-        }
-        Ok(self.store.execute(plain.command()).await?)
+    pub(crate) async fn execute_edit(&self, edit: ConfigEdit) -> Result<EditOutcome, PublishError> {
+        Ok(self.store.execute(edit.command()).await?)
     }
 
     /// Commits a command that every voter must have this release for.

@@ -118,8 +118,7 @@ pub enum ProposeError {
     /// The store is shutting down. Nothing was written.
     #[error("shutting down")]
     ShuttingDown,
-    /// The command holds a value that cannot be stored, such as a number that is not finite. Nothing was
-    /// written.
+    /// The command holds a number that is not finite, or a member may be unable to apply it. Nothing was written.
     #[error("the command cannot be stored: {reason}")]
     Unstorable {
         /// The cause.
@@ -357,12 +356,11 @@ pub(crate) fn catch_corruption<T>(
     check: impl FnOnce() -> Result<T, OpenError>,
 ) -> Result<T, OpenError> {
     catch_unwind(AssertUnwindSafe(check)).unwrap_or_else(|panic| {
-        Err(OpenError::Corrupt { path: path.to_owned(), reason: panic_message(panic.as_ref()) })
+        Err(OpenError::Corrupt { path: path.to_owned(), reason: panic_message(panic.as_ref()).into() })
     })
 }
 
-fn panic_message(panic: &(dyn Any + Send)) -> String {
-    let text = panic.downcast_ref::<&str>().copied().map(str::to_owned);
-    text.or_else(|| panic.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "the storage engine panicked".into())
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("a panic without a message")
 }

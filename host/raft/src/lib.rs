@@ -99,11 +99,9 @@ pub use membership::identity::{IdentityClaim, IdentityError, IdentityRejection, 
 pub use schema::records::Member;
 pub use state::change_feed::{ChangeFeed, CommittedChanges, RowObserver};
 pub use state::initial_rows::InitialRows;
-pub use state::quarantine::{QuarantineError, QuarantinedCommand};
+pub use state::quarantine::QuarantinedCommand;
 pub use storage::file::fsyncs;
 pub use store::audit::AuditContext;
 pub use store::deletions::{DeletionFilter, Deletions};
 pub use store::read::{GetError, HistoryPage, RowCheck};
-pub use store::{
-    Corruption, JoinState, LagCause, MeasureError, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Store,
-};
+pub use store::{Corruption, JoinState, LagCause, NotLoaded, RaftRole, RaftStatus, ReplicationStatus, Store};

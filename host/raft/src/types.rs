@@ -1,6 +1,6 @@
 //! openraft's type configuration and the payload of log entries.
 
-use muster_core::persist::{Command, Reply};
+use muster_core::persist::{Command, MAX_COMMAND_LEVEL, MIN_COMMAND_LEVEL, Reply};
 use openraft::async_runtime::WatchReceiver;
 use openraft::type_config::alias::WatchReceiverOf;
 use serde::{Deserialize, Serialize};
@@ -90,23 +90,17 @@ pub(crate) fn inner_command(command: &Command) -> Option<&Command> {
     }
 }
 
-/// Returns the level of the [`Command`] variant with this serialized name.
-fn level_of(kind: Option<&str>) -> u32 {
-    match kind {
-        Some("Config" | "Namespace") => 1,
-        Some("LaterConfig" | "Piece") => 2,
-        Some("Access" | "Recorded") => 3,
-        Some("Turned" | "SetLabels" | "SetQuota") => 4,
-        Some("AppendPast") => 5,
-        Some("SetFacts" | "RemoveCluster") => 7,
-        Some("Upload" | "ChunkedConfig" | "TrimHistory" | "TrimAudit") => 6,
-        Some("PluginReview" | "ImportConfig") => 7,
-        Some("Migration" | "ForgetBases") => 8,
-        Some("Reseal" | "RecordItems" | "ImportInstance") => 10,
-        Some("ReviewedConfig" | "ImportSecret") => 9,
-        Some("ConfigChange") => 10,
-        _ => 0,
-    }
+/// Returns whether `command` can contain a floating-point number.
+fn has_floats(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::RegisterInstance { .. }
+            | Command::ImportInstance { .. }
+            | Command::CreateService { .. }
+            | Command::UpdateService { .. }
+            | Command::SetOverlay { .. }
+            | Command::PatchOverlay { .. }
+    )
 }
 
 /// A command as JSON. Cheap to clone.
@@ -128,7 +122,7 @@ impl EncodedCommand {
     /// rejected once committed.
     pub(crate) fn new(command: &Command) -> Result<Self, EncodeError> {
         let encoded = Self(serde_json::value::to_raw_value(command)?.into());
-        if inner_command(command).is_none_or(|command| command.level() > 0) {
+        if !inner_command(command).is_some_and(has_floats) {
             // Only strings and integers, which always round-trip and may be large.
             return Ok(encoded);
         }
@@ -142,45 +136,28 @@ impl EncodedCommand {
         serde_json::from_str(self.0.get())
     }
 
-    /// Returns whether to fall back at once instead of waiting for member reports: a health transition is
-    /// then written without its log entry, history in the older layout, and facts after a later check.
-    pub(crate) fn is_urgent(&self) -> bool {
-        matches!(self.kind(), Some("Turned" | "AppendPast" | "TrimHistory" | "SetFacts"))
-    }
-
     /// Returns the serialized name of the variant.
     fn kind(&self) -> Option<&str> {
         self.0.get().split('"').nth(1)
     }
 
-    /// Returns [`Command::level`] without decoding the command, which may be large.
+    /// Returns the command level that a member needs to apply it. Does not decode the command, which may be large.
     pub(crate) fn level(&self) -> u32 {
-        let kind = self.kind();
-        // No string contains this, because its quotes would be escaped.
-        let audited =
-            (kind == Some("Recorded")).then(|| self.text().split_once(r#","command":{""#)).flatten();
-        // Earlier releases cannot decode these plugin kinds.
-        let unwrapped =
-            audited.map_or_else(|| self.text().get(2..).unwrap_or_default(), |(_, command)| command);
-        if unwrapped.starts_with(r#"Plugin":{"kind":"event-hook""#) {
-            return 7;
+        // No string contains the texts that are searched for, because their quotes would be escaped.
+        let command = match self.kind() {
+            Some("Recorded") => self.text().split_once(r#","command":{"#).map_or("", |(_, command)| command),
+            _ => self.text(),
+        };
+        match command.split('"').nth(1) {
+            Some("ConfigChange" | "Reseal" | "RecordItems" | "ImportInstance") => MAX_COMMAND_LEVEL,
+            Some("Plugin") if command.contains(r#""hasPatterns":true"#) => MAX_COMMAND_LEVEL,
+            _ => MIN_COMMAND_LEVEL,
         }
-        let plugin = unwrapped.strip_prefix("PluginReview").or_else(|| unwrapped.strip_prefix("Plugin"));
-        if plugin.is_some_and(|fields| fields.starts_with(r#"":{"kind":"config-validator""#)) {
-            return 9;
-        }
-        if plugin.is_some_and(|fields| fields.contains(r#""hasPatterns":true"#)) {
-            return 10;
-        }
-        if unwrapped.starts_with(r#"Access":{"assign-group-role""#) {
-            return 9;
-        }
-        level_of(kind).max(level_of(audited.and_then(|(_, command)| command.split('"').next())))
     }
 
     /// Returns whether it is sized to fill one page of the log.
     pub(crate) fn fills_a_page(&self) -> bool {
-        matches!(self.kind(), Some("Upload" | "Piece"))
+        self.kind() == Some("Upload")
     }
 
     /// Returns the encoded form.
@@ -201,7 +178,7 @@ mod tests {
     use muster_core::audit::{AuditActor, AuditEntry};
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
-    use muster_core::persist::{AuditTrim, AuditedCommand};
+    use muster_core::persist::{AuditedCommand, ChangeCommand, Reseal};
 
     fn entry() -> AuditEntry {
         AuditEntry {
@@ -236,51 +213,9 @@ mod tests {
     }
 
     #[test]
-    fn only_commands_for_newer_plugin_kinds_need_an_upgraded_cluster() {
-        use muster_core::plugin::PluginKind;
-        for kind in PluginKind::ALL {
-            let op = muster_core::rollout::PluginOp::Activate { serial: 1 };
-            let plain = Command::Plugin { kind, name: "event-hook".into(), op };
-            let level = match kind {
-                PluginKind::HealthCheck | PluginKind::MemberLookup | PluginKind::PushFilter => 0,
-                PluginKind::EventHook => 7,
-                PluginKind::ConfigValidator => 9,
-            };
-            assert_eq!(plain.level(), level);
-            assert_eq!(EncodedCommand::new(&plain).unwrap().level(), plain.level());
-            let audited = Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(plain) }));
-            assert_eq!(EncodedCommand::new(&audited).unwrap().level(), level.max(3));
-        }
-    }
-
-    #[test]
-    fn a_role_for_a_group_needs_members_that_know_groups() {
-        let (role, group) = ("r".into(), "oidc-group:dev".into());
-        let assign = muster_core::access::AccessCommand::AssignGroupRole { role, group, at: Millis(1) };
-        let plain = Command::Access(Box::new(assign));
-        let audited =
-            Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(plain.clone()) }));
-        assert_eq!(plain.level(), 9);
-        assert_eq!([plain, audited].map(|command| EncodedCommand::new(&command).unwrap().level()), [9, 9]);
-    }
-
-    #[test]
-    fn level_is_read_without_decoding() {
-        use muster_core::config::NamespaceOp;
-        let namespace = Command::Namespace { id: "Config".into(), op: NamespaceOp::Delete };
-        let piece = Command::Piece { slot: "1".into(), number: 0, text: "x".into() };
-        let audited =
-            Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(register(1.0)) }));
-        let audited_health =
-            Command::AuditedHealth(Box::new(AuditedCommand { entry: entry(), command: Some(register(1.0)) }));
-        let upload = Command::Upload(muster_core::persist::UploadOp::Abort { id: 1 });
-        let wrapped =
-            Command::Audited(Box::new(AuditedCommand { entry: entry(), command: Some(upload.clone()) }));
-        assert_eq!(
-            EncodedCommand::new(&wrapped).unwrap().level(),
-            6,
-            "an audited command has the level of the inner one"
-        );
+    fn only_commands_that_the_previous_release_lacks_need_an_upgraded_cluster() {
+        let namespace =
+            Command::Namespace { id: "Reseal".into(), op: muster_core::config::NamespaceOp::Delete };
         let bind = |has_patterns| Command::Plugin {
             kind: muster_core::plugin::PluginKind::PushFilter,
             name: "subset".into(),
@@ -292,33 +227,24 @@ mod tests {
                 timeout: Millis(1),
             }),
         };
-        let trim = AuditTrim { log: muster_core::audit::AuditLogKind::Changes, numbers: vec![1], first: 1 };
-        assert_eq!(EncodedCommand::new(&Command::TrimAudit(trim)).unwrap().level(), 6);
-        for command in [
-            register(1.0),
-            namespace,
-            piece,
-            audited,
-            audited_health,
-            Command::EnableHistoryAppend,
-            Command::ConfigChange(Box::new(muster_core::persist::ChangeCommand::Apply(Vec::new()))),
-            Command::SetFacts { service: muster_core::ServiceKey::new("", "", "s"), facts: [].into() },
-            Command::RemoveCluster {
-                service: muster_core::ServiceKey::new("", "", "s"),
-                cluster: "A".into(),
-            },
-            upload,
-            Command::TrimHistory(Vec::new()),
-            Command::Reseal(muster_core::persist::Reseal::Audit(Vec::new())),
-            bind(false),
-            bind(true),
-            Command::PluginReview {
-                kind: muster_core::plugin::PluginKind::HealthCheck,
-                name: "ping".into(),
-                op: muster_core::rollout::PluginOp::Accept { serial: 1 },
-            },
+        let (service, address) = (ServiceKey::new("", "", "s"), String::new());
+        for (command, level) in [
+            (register(1.0), MIN_COMMAND_LEVEL),
+            (namespace, MIN_COMMAND_LEVEL),
+            (Command::EnableHistoryAppend, MIN_COMMAND_LEVEL),
+            (bind(false), MIN_COMMAND_LEVEL),
+            (bind(true), MAX_COMMAND_LEVEL),
+            (Command::ConfigChange(Box::new(ChangeCommand::Apply(Vec::new()))), MAX_COMMAND_LEVEL),
+            (Command::Reseal(Reseal::Audit(Vec::new())), MAX_COMMAND_LEVEL),
+            (
+                Command::ImportInstance { service, address, instance: None, overwrite: false },
+                MAX_COMMAND_LEVEL,
+            ),
         ] {
-            assert_eq!(EncodedCommand::new(&command).unwrap().level(), command.level());
+            let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
+            for command in [command, Command::Audited(Box::new(audited))] {
+                assert_eq!(EncodedCommand::new(&command).unwrap().level(), level, "{command:?}");
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! Second opinions: other members probe a target before it is marked unhealthy.
 
 use crate::naming::{NamingHandle, OpinionRequest};
-use crate::probe::ProbeRunner;
+use crate::probe::{ProbeContext, ProbeRunner};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -29,7 +29,7 @@ const MAX_INBOUND_PROBES: usize = 4 * MAX_OUTBOUND_REQUESTS;
 const NETWORK_ALLOWANCE: Duration = Duration::from_secs(2);
 
 /// Request to probe a target that the sender found unhealthy.
-pub const SECOND_OPINION: RequestKind = RequestKind { name: "look", supported_by_all: true };
+pub const SECOND_OPINION: RequestKind = RequestKind { name: "look" };
 
 /// A probe requested by another member.
 #[derive(Debug, Serialize, Deserialize)]
@@ -76,22 +76,16 @@ async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: O
 /// Runs single probes, for other members and for operators who test a checker. Cheap to clone.
 #[derive(Clone)]
 pub struct SecondOpinionProber {
-    plugins: PluginHost,
-    secrets: SecretStore,
-    targets: Arc<TargetAllowList>,
+    context: ProbeContext,
     permits: Arc<Semaphore>,
-}
-
-impl std::fmt::Debug for SecondOpinionProber {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("SecondOpinionProber").finish_non_exhaustive()
-    }
 }
 
 impl SecondOpinionProber {
     /// Creates a prober with this node's plugins, secrets and target allow-list.
     pub fn new(plugins: PluginHost, secrets: SecretStore, targets: Arc<TargetAllowList>) -> Self {
-        Self { plugins, secrets, targets, permits: Arc::new(Semaphore::new(MAX_INBOUND_PROBES)) }
+        // Without trials, only the active versions run.
+        let context = ProbeContext { plugins, secrets, targets, trials: Default::default() };
+        Self { context, permits: Arc::new(Semaphore::new(MAX_INBOUND_PROBES)) }
     }
 
     /// Gives a second opinion, or `None` if this node is too busy or still compiling the check. An inconclusive one
@@ -111,10 +105,9 @@ impl SecondOpinionProber {
     ) -> Option<ProbeReport> {
         // The probe outlives a caller that goes away, so it holds the permit itself.
         let permit = self.permits.clone().try_acquire_owned().ok()?;
-        let mut runner = ProbeRunner::new(self.plugins.clone(), self.secrets.clone(), self.targets.clone());
-        let report = runner.probe(target, checker, timeout);
+        let report = ProbeRunner::new(self.context.clone()).probe(target, checker, timeout);
         // Like every probe, it runs on the guest threads.
-        let task = self.plugins.guest_runtime().spawn(async move {
+        let task = self.context.plugins.guest_runtime().spawn(async move {
             let _permit = permit;
             report.await
         });

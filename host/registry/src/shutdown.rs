@@ -11,7 +11,7 @@ use muster_core::cluster::NodeId;
 use std::time::Duration;
 
 /// Carries the id of the member that shuts down.
-const SHUTDOWN: RequestKind = RequestKind { name: "shutdown", supported_by_all: false };
+const SHUTDOWN: RequestKind = RequestKind { name: "shutdown" };
 /// Maximum time that the announcement may delay a shutdown.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -39,9 +39,8 @@ async fn announce(own_id: NodeId, links: &MemberLinks, naming: &NamingHandle) {
 }
 
 /// Passes the announcements of other members on to `naming`.
-pub fn listen(handlers: &mut RequestHandlers, naming: NamingHandle) {
-    handlers.register(SHUTDOWN, move |member: NodeId| {
-        let naming = naming.clone();
-        async move { naming.step(move |naming, now| naming.handle_member_shutdown(now, member)).await.ok() }
+pub fn listen(handlers: &mut RequestHandlers, naming: &NamingHandle) {
+    handlers.register_with(SHUTDOWN, naming, |naming, member: NodeId| async move {
+        naming.step(move |naming, now| naming.handle_member_shutdown(now, member)).await.ok()
     });
 }

@@ -31,8 +31,6 @@ pub(crate) struct PluginRollouts {
     /// Serial of a version rejected on this node, and the operation that withdraws it. Proposed until it is
     /// committed.
     pub(crate) refused: Option<(u64, PluginOp)>,
-    /// Time before which a pause is not proposed again, because an older member cannot apply it.
-    pub(crate) pause_retry_at: Millis,
     /// Serial of a version that the cluster activated but this node cannot use.
     pub(crate) missed: Option<u64>,
     /// Whether the candidate was ready on every live member at the last check.

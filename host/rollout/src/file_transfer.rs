@@ -24,7 +24,7 @@ const CHUNK_BYTES: u64 = 512 << 10;
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Request for a chunk of a plugin file. Supported by all releases.
-pub const FETCH_FILE: RequestKind = RequestKind { name: "file", supported_by_all: true };
+pub const FETCH_FILE: RequestKind = RequestKind { name: "file" };
 
 /// Identifies a chunk.
 #[derive(Debug, Serialize, Deserialize)]

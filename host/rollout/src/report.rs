@@ -7,8 +7,8 @@ use crate::version_store::signing_statement;
 use arc_swap::ArcSwap;
 use muster_api::plugins::{self as api, PluginPermissionValue, PluginVersionState, PluginVersions};
 use muster_base::clock::Clock;
-use muster_base::member::Member;
 use muster_cluster::RequestKind;
+use muster_cluster::member::Member;
 use muster_core::plugin::PluginKind;
 use muster_core::rollout::{PluginDigests, RollbackReason, RolloutStage};
 use muster_wasm::{ComponentInfo, PluginHost, PluginInfo, PluginManifest, PluginState, PluginVersion};
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Request for the status of plugin versions. Supported by all releases.
-pub const PLUGIN_VERSIONS: RequestKind = RequestKind { name: "versions", supported_by_all: true };
+pub const PLUGIN_VERSIONS: RequestKind = RequestKind { name: "versions" };
 
 /// Selects the plugins to report on.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -1,6 +1,7 @@
 //! Assembles a node from the other crates of `host`, and serves its status, metrics and administration routes.
 
 mod http;
+pub mod log_dedup;
 pub mod node;
 pub mod permissions;
 mod status;
@@ -8,5 +9,4 @@ mod survey;
 mod without_data;
 
 pub use http::ConsoleFiles;
-pub use survey::health::judge_reports;
 pub use survey::rules::format_size;

@@ -9,9 +9,9 @@ use muster_api::members::{
     ServerCertificate, StatusReport,
 };
 use muster_base::clock::Clock;
-use muster_base::member::Member;
 use muster_base::status::{NodeStatus, StatusCondition};
 use muster_cluster::RequestKind;
+use muster_cluster::member::Member;
 use muster_core::Millis;
 use muster_core::name_rules::NameRules;
 use muster_core::naming::{NamingCounters, ParamLimits};
@@ -19,6 +19,7 @@ use muster_core::rollout::RolloutStage;
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
 use muster_rollout::RolloutHandle;
+use muster_rollout::plugin_failures::PluginFailures;
 use muster_wasm::{PluginHost, PluginState};
 use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
@@ -27,7 +28,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
 /// Requests a member's status.
-pub(crate) const STATUS: RequestKind = RequestKind { name: "status", supported_by_all: false };
+pub(crate) const STATUS: RequestKind = RequestKind { name: "status" };
 
 const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
 const DISK_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,6 +45,7 @@ pub(crate) struct StatusSources {
     pub(crate) naming: NamingHandle,
     pub(crate) limits: ParamLimits,
     pub(crate) plugins: PluginHost,
+    pub(crate) plugin_failures: PluginFailures,
     pub(crate) rollouts: RolloutHandle,
     /// The member list; this node is the first.
     pub(crate) members: Arc<ArcSwap<Vec<Member>>>,
@@ -77,12 +79,6 @@ pub(crate) struct DurableStatus {
     pub(crate) elections: u64,
     pub(crate) writable: bool,
     pub(crate) disk: DiskUsage,
-}
-
-impl std::fmt::Debug for StatusCollector {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("StatusCollector").finish_non_exhaustive()
-    }
 }
 
 impl StatusCollector {
@@ -150,7 +146,7 @@ impl StatusCollector {
             admission: Some(self.admission()),
             certificates: Some(certificates.collect()),
             encryption: self.0.sources.configs.encryption_status(),
-            plugin_failures: status.plugin_failures.lasting(clock.date()),
+            plugin_failures: self.0.sources.plugin_failures.lasting(clock.date()),
             quarantined_plugins: quarantined.map(|info| info.name).collect(),
             paused_rollouts: paused.map(|view| view.name.clone()).collect(),
         }

@@ -29,7 +29,6 @@ types! {
     #[serde(untagged)]
     pub enum StatusResponse {
         Health(ClusterHealth),
-        /// Older releases ignore `problems`, and send this instead.
         Members(Vec<MemberReport>),
         Node(Box<StatusReport>),
     }
@@ -72,7 +71,7 @@ types! {
         pub id: Option<NodeId>,
         pub state: MemberState,
         pub version: Option<String>,
-        /// Whether its release does not report a status.
+        /// Whether it is refused, because its release is older than the previous one.
         #[serde(default)]
         pub older: bool,
         /// Why there is no status.

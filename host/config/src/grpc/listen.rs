@@ -354,7 +354,7 @@ impl ConfigListener for ConnectionListener {
     fn describe(&self, key: &ConfigKey, config: Option<&Config>) -> Option<ListenerInfo> {
         let (connection, registrations) = (self.connection.upgrade()?, self.registrations());
         let registration = registrations.get(key)?.first()?;
-        let status = Some(registration.version.status(config, registration.reader(&connection)));
+        let status = registration.version.status(config, registration.reader(&connection));
         Some(ListenerInfo {
             key: key.clone(),
             ip: connection.client_ip().to_string(),

@@ -169,7 +169,7 @@ fn would_receive(listener: &ListenerInfo, config: Option<&Config>, rule: Option<
         labels: client.map(|client| &client.labels),
     };
     let Some(rule) = rule else {
-        return Some(listener.status.as_ref()?.expected.as_deref().is_none_or(str::is_empty));
+        return Some(listener.status.expected.as_deref().is_none_or(str::is_empty));
     };
     if client.is_none() && !matches!(rule, GrayRule::Beta(_)) {
         return None;
@@ -195,7 +195,7 @@ async fn audience(call: &Call<'_>) -> HttpResult {
         let config = configs.index().get(&key);
         found.sort_by_cached_key(|listener| listener.ip.parse::<std::net::IpAddr>().ok());
         let items = found.into_iter().map(|listener| {
-            let status = version_status(&configs, &listener);
+            let status = version_status(&listener);
             ConfigListener {
                 receives: would_receive(&listener, config.as_deref(), rule.as_ref()),
                 ip: listener.ip,

@@ -2,8 +2,8 @@
 
 use super::listen::{listeners, reply_for_client};
 use super::{Call, common};
+use crate::ListenerInfo;
 use crate::listening::ListenerQuery;
-use crate::{ConfigService, ListenerInfo};
 use arcstr::ArcStr;
 use muster_api::configs::{
     ConfigExplanation, ConfigVersionMatch, ExplainConfig, ExplainListener, ExplainedListener, ListenedConfig,
@@ -11,7 +11,7 @@ use muster_api::configs::{
 };
 use muster_cluster::Aggregated;
 use muster_cluster::missing_members;
-use muster_core::config::{ClientVersion, Config, ConfigReader, ConfigVersion, GrayRule};
+use muster_core::config::{Config, ConfigReader, ConfigVersion, GrayRule};
 use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, codes, reply};
 use muster_protocols::{async_handler, route};
 use std::collections::BTreeMap;
@@ -42,17 +42,9 @@ pub(super) fn label_texts(labels: &BTreeMap<ArcStr, ArcStr>) -> BTreeMap<String,
     labels.iter().map(|(name, value)| (name.to_string(), value.to_string())).collect()
 }
 
-/// Returns the status reported by the client's member, which knows its tag and labels. For a member of an
-/// older release, evaluates by address only.
-pub(super) fn version_status(configs: &ConfigService, listener: &ListenerInfo) -> ListenerVersion {
-    let status = listener.status.clone().unwrap_or_else(|| {
-        let (config, reader) = (
-            configs.index().get(&listener.key),
-            ConfigReader { ip: &listener.ip, ..ConfigReader::default() },
-        );
-        ClientVersion::reported(&listener.md5, config.as_deref(), reader, configs.clock.date())
-            .status(config.as_deref(), reader)
-    });
+/// Returns the status reported by the client's member, which knows its tag and labels.
+pub(super) fn version_status(listener: &ListenerInfo) -> ListenerVersion {
+    let status = listener.status.clone();
     ListenerVersion {
         md5: status.md5.to_string(),
         version: status.version,
@@ -94,9 +86,8 @@ async fn explain_config(call: &Call<'_>) -> Result<ConfigExplanation, ApiError> 
     let versions = match_versions(&config, reader);
     let Aggregated { value: found, missing } = listeners(call, ListenerQuery::Config(key.clone())).await?;
     let found = found.into_iter().filter(|found| ip.as_ref().is_none_or(|ip| *ip == found.ip));
-    let mut listeners: Vec<_> = found
-        .map(|found| ExplainedListener { status: version_status(&call.app.configs, &found), ip: found.ip })
-        .collect();
+    let mut listeners: Vec<_> =
+        found.map(|found| ExplainedListener { status: version_status(&found), ip: found.ip }).collect();
     listeners.sort_by(|left, right| (&left.ip, &left.status.md5).cmp(&(&right.ip, &right.status.md5)));
     Ok(ConfigExplanation {
         namespace_id: key.namespace().to_owned(),
@@ -119,14 +110,13 @@ async fn explain_listener(call: &Call<'_>) -> HttpResult {
     let address: IpAddr =
         ip.parse().map_err(|_| ApiError::illegal(format!("'{ip}' is not an IP address")))?;
     let ip = address.to_canonical().to_string();
-    let configs = call.app.configs.clone();
     reply_for_client(call, &ip.clone(), move |Aggregated { value: mut found, missing }| {
         found.sort_by(|left, right| (&left.key, &left.md5).cmp(&(&right.key, &right.md5)));
         let listened = found.into_iter().map(|found| ListenedConfig {
             namespace_id: found.key.namespace().to_owned(),
             group_name: found.key.group().to_owned(),
             data_id: found.key.data_id().to_owned(),
-            status: version_status(&configs, &found),
+            status: version_status(&found),
         });
         reply::enveloped(ListenerExplanation {
             ip,

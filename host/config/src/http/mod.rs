@@ -185,7 +185,6 @@ impl From<PublishError> for ApiError {
             PublishError::Secret(SecretError::TooLarge | SecretError::PlainProposal) => {
                 Self::illegal(error.to_string())
             }
-            PublishError::Secret(SecretError::OlderMember(_)) => conflict(codes::UPGRADE_REQUIRED, &error),
             PublishError::Secret(_) => key_missing(&error),
             PublishError::Read(error) => error.into(),
             PublishError::Name(problem) => problem.into(),

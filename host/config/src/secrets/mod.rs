@@ -12,7 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 /// The member request for the fingerprints of a node's keys.
-pub const KEY_QUERY: RequestKind = RequestKind { name: "config-keys", supported_by_all: false };
+pub const KEY_QUERY: RequestKind = RequestKind { name: "config-keys" };
 
 /// A publish waits for at most two queries, and SDKs wait 3 s for it.
 const KEY_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -120,9 +120,6 @@ impl ConfigService {
         let keyring = self.index.keyring();
         let first = keyring.keys.first().ok_or(SecretError::NoKey)?;
         let responses = self.peer_keys.query().await;
-        if let Some(older) = responses.missing.iter().find(|member| member.is_older_release()) {
-            return Err(SecretError::OlderMember(older.member.clone()));
-        }
         let is_shared = |key: &&EncryptionKey| members_without(&responses, key.fingerprint()).is_empty();
         keyring.keys.iter().find(is_shared).cloned().ok_or_else(|| SecretError::KeyNotShared {
             fingerprint: first.fingerprint().into(),

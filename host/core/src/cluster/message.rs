@@ -179,17 +179,6 @@ impl DistroMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ClientId, ServiceKey};
-
-    /// The message type of releases without inquiries.
-    #[derive(Debug, PartialEq, Serialize, Deserialize)]
-    #[serde(rename_all = "kebab-case")]
-    enum OlderMessage {
-        Renew {
-            #[serde(rename = "heard")]
-            heartbeats: Vec<(PublicationKey, Millis)>,
-        },
-    }
 
     #[test]
     fn pages_keep_the_format_of_older_releases() {
@@ -197,25 +186,5 @@ mod tests {
         let page: DistroMessage = serde_json::from_str(older).unwrap();
         assert!(matches!(page, DistroMessage::Page(LoadPage { complete: true, behind: None, .. })));
         assert_eq!(serde_json::to_string(&page).unwrap().replace(r#","is_followed":false"#, ""), older);
-    }
-
-    #[test]
-    fn renewals_are_compatible_with_releases_without_inquiries() {
-        let key = PublicationKey::new(
-            &ClientId::address("127.0.0.1", 80, true),
-            &ServiceKey::new("", "", "orders"),
-        );
-        let heartbeats = vec![(key, Millis(7))];
-        let older = serde_json::to_string(&OlderMessage::Renew { heartbeats: heartbeats.clone() }).unwrap();
-        assert_eq!(
-            serde_json::from_str::<DistroMessage>(&older).unwrap(),
-            DistroMessage::renew(heartbeats.clone())
-        );
-        assert_eq!(serde_json::to_string(&DistroMessage::renew(heartbeats.clone())).unwrap(), older);
-
-        let inquiry = Some(LivenessInquiry { originator: NodeId(1), silent: heartbeats });
-        let newer = DistroMessage::Renew { heartbeats: Vec::new(), inquiry, relay_to: Some(NodeId(2)) };
-        let read: OlderMessage = serde_json::from_str(&serde_json::to_string(&newer).unwrap()).unwrap();
-        assert_eq!(read, OlderMessage::Renew { heartbeats: Vec::new() });
     }
 }

@@ -138,12 +138,6 @@ impl ConfigOp {
         [self.version()].into_iter().chain(matches!(self, Self::Promote { .. }).then(String::new))
     }
 
-    /// Returns whether it is a promotion, a decision on a proposal or the publication of a secret, which need
-    /// command level 9.
-    pub const fn needs_level_9(&self) -> bool {
-        matches!(self, Self::Promote { .. } | Self::Approve { .. } | Self::Abort { .. }) || self.is_sealed()
-    }
-
     /// Returns whether it publishes a content that the node has encrypted.
     pub const fn is_sealed(&self) -> bool {
         match self {

@@ -362,7 +362,7 @@ pub struct ConfigCounters {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "appends")]
     pub append_enabled: bool,
-    /// Whether a secret was ever stored. An older release would serve its cipher text.
+    /// Whether a secret was ever stored. Only 0.4.0 reads it, and its rows must be the same.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub has_secrets: bool,
     /// Time of the oldest record since the Unix epoch, if known.

@@ -1,9 +1,9 @@
 //! Conditions and comments of a change.
 
-use super::{Config, ConfigKey, GrayRule, Md5};
+use super::{Config, ConfigKey, Md5};
 use serde::{Deserialize, Serialize};
 
-/// The parts of a change that need command level 9.
+/// The conditions and the comment of an edit.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct EditTerms {
@@ -32,13 +32,6 @@ impl EditTerms {
     /// Returns whether the change is an ordinary one.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
-    }
-
-    /// Returns the condition on the version for `gray` in the form of Nacos, where `0` means that there is none.
-    pub fn as_cas_md5(&self, gray: Option<&GrayRule>) -> Option<String> {
-        let is_own =
-            |expected: &&ExpectedVersion| *expected.name == gray.map(GrayRule::name).unwrap_or_default();
-        Some(self.expected.iter().find(is_own)?.md5.map_or_else(|| "0".to_owned(), |md5| md5.to_string()))
     }
 
     /// Returns whether `config` meets all conditions.

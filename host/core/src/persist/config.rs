@@ -9,33 +9,9 @@ use crate::config::{
 use crate::time::Millis;
 
 impl ConfigEdit {
-    /// Wraps the edit in the command with the lowest level that supports it.
+    /// Wraps the edit in its command.
     pub fn command(self) -> Command {
-        let command = match &self.op {
-            op if op.is_sealed() || !self.terms.is_empty() => Command::ReviewedConfig,
-            ConfigOp::Promote { .. } | ConfigOp::Approve { .. } | ConfigOp::Abort { .. } => {
-                Command::ReviewedConfig
-            }
-            ConfigOp::CommitUpload { .. } | ConfigOp::Purge { .. } | ConfigOp::Annotate { .. } => {
-                Command::ChunkedConfig
-            }
-            ConfigOp::PublishPieces { .. } | ConfigOp::Publish { gray: Some(GrayRule::Labels(_)), .. } => {
-                Command::ConfigV2
-            }
-            ConfigOp::Publish { .. } | ConfigOp::Remove { .. } => Command::Config,
-        };
-        command(Box::new(self))
-    }
-}
-
-impl ConfigImport {
-    /// Wraps the import in the command with the lowest level that supports it.
-    pub fn command(self) -> Command {
-        let is_sealed = match &self {
-            Self::Edit { edit, .. } => edit.op.is_sealed(),
-            Self::History { record, .. } => record.version.seal.is_some(),
-        };
-        if is_sealed { Command::ImportSecret(Box::new(self)) } else { Command::ImportConfig(Box::new(self)) }
+        Command::Config(Box::new(self))
     }
 }
 
@@ -444,7 +420,8 @@ pub(super) fn namespace<R: Rows>(rows: &R, id: &str, op: &NamespaceOp) -> Result
 mod tests {
     use super::*;
     use crate::config::{ConfigType, HistoryRetention, Namespace, StagedPieces};
-    use crate::persist::{MAX_INLINE, MemoryRows, describe, split};
+    use crate::persist::{MemoryRows, describe};
+    use serde_json::json;
 
     const RETENTION: HistoryRetention = HistoryRetention { since: Millis(0), max_bytes: u64::MAX };
 
@@ -674,27 +651,42 @@ mod tests {
     }
 
     #[test]
-    fn staged_pieces_are_joined_on_publish() {
-        let (mut rows, text) = (MemoryRows::default(), "\u{1F600}x".repeat(MAX_INLINE / 2));
-        let (pieces, commands) = StagedPieces::stage("1-0".into(), 7, &split(&text));
-        assert!(commands.len() > 2 && commands.iter().all(|command| command.level() == 2));
-        let publish_pieces = ConfigOp::PublishPieces {
-            pieces,
-            md5: md5(&text),
-            metadata: Box::default(),
-            gray: None,
-            expected_md5: None,
+    fn commands_are_read_under_the_names_of_earlier_releases() {
+        let read = |command| serde_json::from_value::<Command>(command).unwrap();
+        let command = edit_command(1, publish("x"));
+        let edit = json!(command)["ReviewedConfig"].clone();
+        for name in ["Config", "LaterConfig", "ChunkedConfig", "ReviewedConfig"] {
+            assert_eq!(read(json!({name: edit})), command);
+        }
+        let import = json!({"Edit": {"edit": edit, "created": 1, "overwrite": false}});
+        assert_eq!(json!(read(json!({"ImportConfig": import}))), json!({"ImportSecret": import}));
+        let accept = json!(crate::rollout::PluginOp::Accept { serial: 1 });
+        assert_eq!(
+            json!(read(json!({"PluginReview": {"kind": "event-hook", "name": "a", "op": accept}}))),
+            json!({"Plugin": {"kind": "event-hook", "name": "a", "act": accept}})
+        );
+    }
+
+    #[test]
+    fn staged_pieces_of_earlier_releases_are_joined_on_publish() {
+        let piece = |nonce: u64, number, text| Command::Piece {
+            slot: "1-0".into(),
+            number,
+            text: format!("{nonce:016x}{text}"),
         };
-        let Command::Config(publish) = edit_command(1, publish_pieces) else { unreachable!() };
-        let publish = publish.command();
-        assert_eq!((publish.level(), rows.run(&publish)), (2, (Reply::IncompleteUpload, Vec::new())));
-        commands.iter().for_each(|command| assert_eq!(rows.run(command).0, Reply::Done));
+        let (pieces, metadata) = (StagedPieces { slot: "1-0".into(), nonce: 7, count: 2 }, Box::default());
+        let op =
+            ConfigOp::PublishPieces { pieces, md5: md5("one"), metadata, gray: None, expected_md5: None };
+        let (mut rows, publish) = (MemoryRows::default(), edit_command(1, op));
+        assert_eq!(rows.run(&publish), (Reply::IncompleteUpload, Vec::new()));
+        rows.run(&piece(7, 0, "one "));
+        rows.run(&piece(7, 1, "two"));
         // A piece of an earlier upload arrives late.
         let mut overwritten = rows.clone();
-        overwritten.run(&StagedPieces::stage("1-0".into(), 6, &["late"]).1[0]);
+        overwritten.run(&piece(6, 0, "late"));
         assert_eq!(overwritten.run(&publish).0, Reply::IncompleteUpload);
         assert_eq!(rows.run(&publish).0, Reply::Done);
-        assert_eq!(read_content(&rows, &key(), ""), Ok(Row::Text(text)));
+        assert_eq!(read_content(&rows, &key(), ""), Ok(Row::Text("one two".into())));
         let left = rows.0.keys().filter(|row| matches!(row, RowKey::ConfigContent(..)));
         assert_eq!(left.count(), 1, "the pieces are gone");
     }

@@ -5,7 +5,7 @@
 //! which is written anyway. When that list reaches [`MAX_APPENDED`] or the row may be deleted, the next
 //! record is keyed by the configuration and takes over the list.
 //!
-//! Releases below level 5 only read keyed records, so all are keyed until
+//! Earlier releases keyed every record. So that their log entries keep their effect, all are keyed until
 //! [`Command::EnableHistoryAppend`](super::Command::EnableHistoryAppend).
 
 use super::upload::remove_content;

@@ -40,7 +40,7 @@ use crate::ids::ServiceKey;
 use crate::instance::{Instance, Metadata, Overlay};
 use crate::migration::{ItemRecord, Migration, MigrationChange};
 use crate::plugin::PluginKind;
-use crate::rollout::{DesiredPlugin, FilterBinding, PluginOp};
+use crate::rollout::{DesiredPlugin, PluginOp};
 use crate::service::{ClusterSettings, Selector, ServiceMetadata};
 use crate::switches::Switches;
 use crate::time::Millis;
@@ -254,6 +254,9 @@ impl RowChange {
 }
 
 /// A deterministic durable write: applying it reads only the rows.
+///
+/// The aliases are names in the logs of earlier releases. A command is written under the name that 0.4.0 refuses
+/// to replicate to an older member, which would ignore some of its fields.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Command {
     /// Stores a persistent instance, replacing any at the same address.
@@ -319,8 +322,7 @@ pub enum Command {
         /// The cluster.
         cluster: String,
     },
-    /// Replaces the published facts of instances. Its level keeps facts unpublished while an older member,
-    /// which would never update them, may take over a check.
+    /// Replaces the published facts of instances.
     SetFacts {
         /// The service.
         service: ServiceKey,
@@ -366,30 +368,20 @@ pub enum Command {
         value: String,
     },
     /// Changes the desired state of a plugin.
+    #[serde(alias = "PluginReview")]
     Plugin {
         /// Plugin kind.
         kind: PluginKind,
         /// Plugin name.
         name: String,
         /// The operation.
-        #[serde(rename = "act")]
-        op: PluginOp,
-    },
-    /// Like [`Command::Plugin`], for the operations that require command level 7.
-    PluginReview {
-        /// Plugin kind.
-        kind: PluginKind,
-        /// Plugin name.
-        name: String,
-        /// The operation.
+        #[serde(rename = "act", alias = "op")]
         op: PluginOp,
     },
     /// Changes a configuration.
+    #[serde(rename = "ReviewedConfig", alias = "Config", alias = "LaterConfig", alias = "ChunkedConfig")]
     Config(Box<ConfigEdit>),
-    /// Changes a configuration with an operation that requires command level 2.
-    #[serde(rename = "LaterConfig")]
-    ConfigV2(Box<ConfigEdit>),
-    /// Stages a piece of large content for a later [`Command::ConfigV2`], overwriting the previous one.
+    /// Stages a piece of large content, overwriting the previous one. Only the logs of earlier releases have it.
     Piece {
         /// Staging slot.
         #[serde(rename = "place")]
@@ -434,13 +426,12 @@ pub enum Command {
     EnableHistoryAppend,
     /// A step of an upload of large content.
     Upload(UploadOp),
-    /// [`Command::Config`] with an operation that requires chunk support.
-    ChunkedConfig(Box<ConfigEdit>),
     /// Removes the oldest history records of some configurations.
     TrimHistory(Vec<HistoryTrim>),
     /// Removes entries of the heaviest users from an audit log.
     TrimAudit(AuditTrim),
     /// Copies a version or a history record of a configuration from another server.
+    #[serde(rename = "ImportSecret", alias = "ImportConfig")]
     ImportConfig(Box<ConfigImport>),
     /// Changes the state of a migration.
     Migration {
@@ -451,10 +442,6 @@ pub enum Command {
     },
     /// Removes bases that a migration has left behind.
     ForgetBases(Vec<ConfigKey>),
-    /// [`Command::Config`] with conditions or a comment, a promotion, an operation on a proposal, or a secret.
-    ReviewedConfig(Box<ConfigEdit>),
-    /// [`Command::ImportConfig`] of a secret.
-    ImportSecret(Box<ConfigImport>),
     /// Applies, proposes or decides on a list of edits.
     ConfigChange(Box<ChangeCommand>),
     /// Encrypts or hides what older rows reveal of secrets.
@@ -474,35 +461,12 @@ pub enum Command {
     },
 }
 
-impl Command {
-    /// Returns the command level that a release must support to apply this command. The original commands
-    /// have level 0.
-    pub const fn level(&self) -> u32 {
-        match self {
-            Self::ConfigChange(_) => 10,
-            Self::ReviewedConfig(_) | Self::ImportSecret(_) => 9,
-            Self::Plugin { op: PluginOp::Bind(FilterBinding { has_patterns: true, .. }), .. } => 10,
-            Self::Reseal(_) | Self::RecordItems(_) | Self::ImportInstance { .. } => 10,
-            Self::Migration { .. } | Self::ForgetBases(_) => 8,
-            Self::Plugin { kind: PluginKind::ConfigValidator, .. }
-            | Self::PluginReview { kind: PluginKind::ConfigValidator, .. } => 9,
-            Self::Plugin { kind: PluginKind::EventHook, .. } | Self::PluginReview { .. } => 7,
-            Self::Upload(_) | Self::ChunkedConfig(_) | Self::TrimHistory(_) | Self::TrimAudit(_) => 6,
-            Self::SetFacts { .. } | Self::RemoveCluster { .. } => 7,
-            Self::ImportConfig(_) => 7,
-            Self::EnableHistoryAppend => 5,
-            Self::AuditedHealth(_) | Self::SetLabels { .. } | Self::SetQuota { .. } => 4,
-            Self::Access(command) if matches!(**command, AccessCommand::AssignGroupRole { .. }) => 9,
-            Self::Access(_) | Self::Audited(_) => 3,
-            Self::ConfigV2(_) | Self::Piece { .. } => 2,
-            Self::Config(_) | Self::Namespace { .. } => 1,
-            _ => 0,
-        }
-    }
-}
-
-/// The highest level of a command that this release can apply.
+/// The command level of this release. A command that the previous release cannot apply waits until every voter has it.
 pub const MAX_COMMAND_LEVEL: u32 = 10;
+/// The command level of the previous release. Members with a lower one are refused.
+pub const MIN_COMMAND_LEVEL: u32 = 9;
+/// The release that has [`MIN_COMMAND_LEVEL`].
+pub const PREVIOUS_RELEASE: &str = "0.4.0";
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -623,17 +587,10 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
             naming::edit_metadata(rows, service, metadata_ids, edit)?
         }
         Command::SetSwitch { entry, value } => naming::set_switch(rows, entry, value)?,
-        Command::Plugin { kind, name, op } | Command::PluginReview { kind, name, op } => {
-            naming::update_plugin(rows, (*kind, name), op)?
-        }
+        Command::Plugin { kind, name, op } => naming::update_plugin(rows, (*kind, name), op)?,
         Command::SetLabels { network, labels } => return naming::set_labels(rows, network, labels.as_ref()),
-        Command::Config(edit)
-        | Command::ConfigV2(edit)
-        | Command::ChunkedConfig(edit)
-        | Command::ReviewedConfig(edit) => {
-            return config::edit(rows, edit, Origin::Local);
-        }
-        Command::ImportConfig(import) | Command::ImportSecret(import) => return config::import(rows, import),
+        Command::Config(edit) => return config::edit(rows, edit, Origin::Local),
+        Command::ImportConfig(import) => return config::import(rows, import),
         Command::ConfigChange(command) => return change::run(rows, command),
         Command::Migration { change, at } => return migration::run(rows, change, *at),
         Command::ForgetBases(keys) => return migration::forget(rows, keys),

@@ -73,17 +73,6 @@ outcomes! {
         /// The configuration that is being purged still has history.
         NotEmpty,
     }
-    /// The result of publishing a configuration.
-    PublishOutcome {
-        /// The compare-and-swap condition failed.
-        Conflict,
-        /// Another author's proposal is waiting.
-        Exists,
-        /// The configuration already has the maximum number of beta releases.
-        TooMany,
-        /// The uploaded content is incomplete.
-        IncompleteUpload,
-    }
     /// The result of one step of a chunked upload.
     UploadOutcome {
         /// The upload has ended or lacks a chunk.
@@ -141,19 +130,10 @@ mod tests {
     };
 
     #[test]
-    fn replies_of_other_commands_are_not_outcomes_of_a_publication() {
-        use PublishOutcome::*;
-        let expected = [
-            Some(Done),
-            Some(Exists),
-            None,
-            Some(Conflict),
-            Some(TooMany),
-            Some(IncompleteUpload),
-            None,
-            None,
-        ];
-        assert_eq!(REPLIES.map(PublishOutcome::from_reply), expected);
+    fn replies_of_other_commands_are_not_outcomes() {
+        use DeleteUserOutcome::*;
+        let expected = [Some(Done), None, None, None, None, None, Some(Missing), Some(Forbidden)];
+        assert_eq!(REPLIES.map(DeleteUserOutcome::from_reply), expected);
     }
 
     #[test]

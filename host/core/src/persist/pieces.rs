@@ -1,41 +1,21 @@
-//! Legacy transfer of large content, used while a voter's release lacks chunk support (see `upload`). Each
-//! piece is a separate write, and the publishing command joins them into one row.
+//! Large content in the logs of earlier releases; `upload` has replaced it. Each piece is a separate write, and the
+//! publishing command joins them into one row.
 
-use super::{Command, Row, RowKey, Rows};
+use super::{Row, RowKey, Rows};
 use crate::config::{ConfigKey, StagedPieces};
 
 /// Reserved group for staged pieces. Clients cannot use this name.
 const STAGING_GROUP: &str = "\u{1}";
 
 impl StagedPieces {
-    fn key(&self, number: u32) -> RowKey {
-        RowKey::ConfigContent(ConfigKey::new("", STAGING_GROUP, &self.slot), number.to_string())
-    }
-
-    /// Returns the prefix of every piece of this upload.
-    fn nonce_prefix(&self) -> String {
-        format!("{:016x}", self.nonce)
-    }
-
     /// Returns the row keys of the pieces.
     pub(crate) fn keys(&self) -> impl Iterator<Item = RowKey> {
-        (0..self.count).map(|number| self.key(number))
-    }
-
-    /// Returns a reference to the pieces and the commands that stage `chunks` in `slot`.
-    pub fn stage(slot: String, nonce: u64, chunks: &[&str]) -> (Self, Vec<Command>) {
-        let (mut pieces, mut commands) = (Self { slot, nonce, count: 0 }, Vec::new());
-        for piece in chunks {
-            let (slot, text) = (pieces.slot.clone(), pieces.nonce_prefix() + piece);
-            commands.push(Command::Piece { slot, number: pieces.count, text });
-            pieces.count += 1;
-        }
-        (pieces, commands)
+        (0..self.count).map(|number| row(&self.slot, number))
     }
 
     /// Returns the content, or `None` if a piece is missing or was overwritten.
     pub(crate) fn join<R: Rows>(&self, rows: &R) -> Result<Option<String>, R::Error> {
-        let (nonce_prefix, mut text) = (self.nonce_prefix(), String::new());
+        let (nonce_prefix, mut text) = (format!("{:016x}", self.nonce), String::new());
         for key in self.keys() {
             match rows.get(&key)? {
                 Some(Row::Text(piece)) if piece.starts_with(&nonce_prefix) => {
@@ -67,5 +47,5 @@ impl RowKey {
 
 /// Returns the row key of a piece.
 pub(super) fn row(slot: &str, number: u32) -> RowKey {
-    StagedPieces { slot: slot.to_owned(), nonce: 0, count: 0 }.key(number)
+    RowKey::ConfigContent(ConfigKey::new("", STAGING_GROUP, slot), number.to_string())
 }

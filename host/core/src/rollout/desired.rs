@@ -53,8 +53,7 @@ pub struct DesiredPlugin {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "bound")]
     pub bindings: Vec<FilterBinding>,
-    /// Differences of the most recently installed version. Empty until every member supports the operations
-    /// for which [`PluginOp::is_review`] holds, so older releases apply all other operations identically.
+    /// Differences of the most recently installed version.
     #[serde(skip_serializing_if = "Review::is_empty")]
     pub review: Review,
 }
@@ -281,7 +280,7 @@ pub enum PluginOp {
 }
 
 impl PluginOp {
-    /// Returns whether this is one of the operations that need command level 7.
+    /// Returns whether it pauses a rollout or accepts its differences.
     pub const fn is_review(&self) -> bool {
         matches!(self, Self::Pause { .. } | Self::Accept { .. })
     }

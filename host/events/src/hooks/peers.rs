@@ -3,14 +3,14 @@
 use crate::bus::Events;
 use crate::queue::{HookQueue, QueueUpdate, UpdateReply};
 use futures_util::future::join_all;
-use muster_cluster::{MemberLinks, PeerRequestError, RequestHandlers, RequestKind};
+use muster_cluster::{MemberLinks, RequestHandlers, RequestKind};
 use muster_core::cluster::NodeId;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
 /// Carries a [`QueueUpdate`]. The reply is `None` from a member without that hook.
-const HOOK_QUEUE: RequestKind = RequestKind { name: "hook-queue", supported_by_all: false };
+const HOOK_QUEUE: RequestKind = RequestKind { name: "hook-queue" };
 /// Maximum time by which an unresponsive member delays a delivery.
 const UPDATE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -88,7 +88,6 @@ impl Peers {
         let reply: Option<UpdateReply> =
             match links.request(member, HOOK_QUEUE, &update, UPDATE_TIMEOUT).await {
                 Ok(reply) => reply,
-                Err(PeerRequestError::Unsupported) => None,
                 Err(error) => {
                     tracing::debug!(hook = self.queue.name, %member, %error, "failed to send a hook's queue");
                     return None;

@@ -2,10 +2,8 @@
 
 use super::{BackupHeader, BackupWriter};
 use crate::error::ProposeError;
-use crate::schema::records::AppliedRecord;
-use crate::schema::tables::meta;
 use crate::storage::chunked_content::for_each_joined;
-use crate::storage::db::{ReadView, blocking, get_meta};
+use crate::storage::db::{ReadView, blocking, get_applied};
 use crate::store::Store;
 use futures_util::future::BoxFuture;
 use std::io::{self, Write};
@@ -60,9 +58,7 @@ impl Store {
             let node = self.node_id();
             let opened = blocking(&self.0.context.db, move |db| {
                 let view = db.view()?;
-                let applied: AppliedRecord =
-                    view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
-                let index = applied.last.map(|last| last.index);
+                let index = view.read(get_applied)?.last.map(|last| last.index);
                 Ok(BackupView { view, header: BackupHeader { version, created_at, node, group, index } })
             });
             opened.await.map_err(|error| BackupError::Storage { message: error.to_string() })

@@ -9,9 +9,6 @@
 //!   also lost the leader and would vote for its log. [`tie_break`](crate::consensus::tie_break) orders
 //!   concurrent pre-votes.
 //! - A leader that shuts down or is low on disk space has openraft hand over to an up-to-date member.
-//!
-//! Older releases support none of this. While the group has such a member, the others use its longer election
-//! timeout and count its pre-vote as granted.
 
 use crate::consensus::member_state::{MemberReport, NodeState, has_lost_quorum};
 use crate::consensus::network::{Network, RaftRequest, RaftResponse};
@@ -21,7 +18,6 @@ use crate::membership::identity::IdentityRegistry;
 use crate::schema::records::LogIdRecord;
 use crate::storage::log_store::LogStore;
 use crate::types::{LogId, Metrics, MetricsWatch, NodeId, TypeConfig};
-use muster_core::persist::MAX_COMMAND_LEVEL;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::{TransferLeaderRequest, VoteRequest};
@@ -37,7 +33,6 @@ pub(crate) const ELECTION_TIMEOUT: Duration = Duration::from_millis(600);
 /// A member votes for no other this long after it has heard the leader. Shorter than the election timeout, so that a
 /// candidate that won the pre-vote is not rejected.
 const FOLLOWER_LEASE: Duration = Duration::from_millis(450);
-const LEGACY_ELECTION_TIMEOUT: Duration = Duration::from_millis(2_000);
 /// Maximum random addition to the timeout, to avoid split votes.
 const ELECTION_JITTER: Duration = Duration::from_millis(150);
 /// A member that is low on disk space campaigns only as a last resort.
@@ -92,7 +87,7 @@ impl ElectionDriver {
             }
             let silence = self.node_state.since_leader_contact();
             if silence < HEARTBEAT_INTERVAL {
-                // Members may have been upgraded since the timeout was chosen.
+                // The free disk space may have changed since the timeout was chosen.
                 timeout = self.random_timeout();
             }
             let is_sole_voter = voters.iter().all(|voters| voters.iter().eq([&self.identity.node()]));
@@ -127,18 +122,9 @@ impl ElectionDriver {
     }
 
     fn random_timeout(&self) -> Duration {
-        let (_, voters, _) = self.raft_state();
-        let all_support = voters.iter().flatten().all(|id| self.supports_pre_vote(*id));
-        let base = match (all_support, self.node_state.is_low_on_space()) {
-            (false, _) => LEGACY_ELECTION_TIMEOUT + ELECTION_TIMEOUT,
-            (true, true) => LOW_SPACE_ELECTION_TIMEOUT,
-            (true, false) => ELECTION_TIMEOUT,
-        };
+        let base =
+            if self.node_state.is_low_on_space() { LOW_SPACE_ELECTION_TIMEOUT } else { ELECTION_TIMEOUT };
         base + rand::random_range(Duration::from_millis(10)..ELECTION_JITTER)
-    }
-
-    fn supports_pre_vote(&self, id: NodeId) -> bool {
-        id == self.identity.node() || self.identity.has_claim_from(id)
     }
 
     /// Returns whether this leader should keep its leadership.
@@ -152,8 +138,7 @@ impl ElectionDriver {
             let metrics = self.metrics.borrow();
             metrics.membership_config.membership().nodes().map(|(id, _)| *id).collect()
         };
-        for id in members.into_iter().filter(|id| *id != self.identity.node() && self.supports_pre_vote(*id))
-        {
+        for id in members.into_iter().filter(|id| *id != self.identity.node()) {
             if heartbeats.len() >= MAX_INFLIGHT_HEARTBEATS {
                 return;
             }
@@ -182,18 +167,14 @@ impl ElectionDriver {
 
     async fn run_pre_vote(&self, voters: &[BTreeSet<NodeId>]) -> bool {
         let last = self.raft.data_metrics().borrow_watched().last_log.map(LogIdRecord::from);
-        let candidate = Some(self.identity.node());
+        let request = || RaftRequest::PreVote { last, by: self.identity.node() };
         let mut requests = JoinSet::new();
         let others: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
         for id in others.into_iter().filter(|id| *id != self.identity.node()) {
-            let (network, supports_pre_vote) = (self.network.clone(), self.supports_pre_vote(id));
+            let (network, request) = (self.network.clone(), request());
             requests.spawn(async move {
-                let granted = !supports_pre_vote
-                    || matches!(
-                        network.request(id, RaftRequest::PreVote { last, by: candidate }, RPC_TIMEOUT).await,
-                        Ok(RaftResponse::PreVote(true))
-                    );
-                granted.then_some(id)
+                let response = network.request(id, request, RPC_TIMEOUT).await;
+                matches!(response, Ok(RaftResponse::PreVote(true))).then_some(id)
             });
         }
         let mut granted_by = BTreeSet::from([self.identity.node()]);
@@ -206,7 +187,7 @@ impl ElectionDriver {
         false
     }
 
-    pub(crate) fn handle_pre_vote(&self, last: Option<LogIdRecord>, candidate: Option<NodeId>) -> bool {
+    pub(crate) fn handle_pre_vote(&self, last: Option<LogIdRecord>, candidate: NodeId) -> bool {
         let is_leader = {
             let metrics = self.metrics.borrow();
             metrics.state == ServerState::Leader && !has_lost_quorum(&metrics)
@@ -235,8 +216,7 @@ impl ElectionDriver {
         MemberReport {
             low_on_space: self.node_state.is_low_on_space(),
             applied,
-            level: MAX_COMMAND_LEVEL,
-            spare: Some(self.node_state.spare_bytes()),
+            spare: self.node_state.spare_bytes(),
             is_current: None,
         }
     }

@@ -34,13 +34,9 @@ pub(crate) struct MemberReport {
     pub(crate) low_on_space: bool,
     /// Last applied index.
     pub(crate) applied: Option<u64>,
-    /// Highest supported command level; 0 for releases that predate levels.
-    #[serde(default)]
-    pub(crate) level: u32,
-    /// Free bytes above the reserve; older releases omit it.
-    #[serde(default)]
-    pub(crate) spare: Option<u64>,
-    /// Set in the response to a progress report, except by older releases.
+    /// Free bytes above the reserve.
+    pub(crate) spare: u64,
+    /// Whether it is fit. Set only in the response to a progress report.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) is_current: Option<bool>,
 }
@@ -151,20 +147,8 @@ impl NodeState {
         self.level.fetch_max(level, Ordering::AcqRel);
     }
 
-    /// Returns the first voter not known to support `level`, and whether it has reported a level at all.
-    pub(crate) fn find_incompatible_voter(
-        &self,
-        level: u32,
-        voters: impl Iterator<Item = NodeId>,
-    ) -> Option<(NodeId, bool)> {
-        if level <= self.level.load(Ordering::Acquire) {
-            return None;
-        }
-        let reports = self.reports();
-        let mut levels = voters.map(|voter| (voter, reports.get(&voter).map(|(report, _)| report.level)));
-        let (voter, reported) =
-            levels.find(|(_, reported)| reported.is_none_or(|reported| reported < level))?;
-        Some((voter, reported.is_some()))
+    pub(crate) fn applied_level(&self) -> u32 {
+        self.level.load(Ordering::Acquire)
     }
 
     fn reports(&self) -> MutexGuard<'_, BTreeMap<NodeId, (MemberReport, Instant)>> {

@@ -19,20 +19,10 @@ use std::time::Duration;
 
 /// Carries calls to other nodes.
 pub trait Transport: Send + Sync + 'static {
-    /// Sends `request` to [`Store::serve`](crate::Store::serve) on node `target` and returns its response.
-    fn call(&self, target: u64, request: Box<RawValue>, timeout: Duration) -> CallFuture;
-
-    /// Returns whether node `target` supports [`Transport::call_attached`]. Older releases do not.
-    fn supports_attachments(&self, target: u64) -> bool;
-
-    /// Like [`Transport::call`], with raw bytes for [`Store::serve_attached`](crate::Store::serve_attached).
-    fn call_attached(
-        &self,
-        target: u64,
-        request: Box<RawValue>,
-        attachment: Vec<u8>,
-        timeout: Duration,
-    ) -> CallFuture;
+    /// Sends `request` and the raw bytes of `attachment` to [`Store::serve`](crate::Store::serve) on node `target`,
+    /// and returns its response.
+    fn call(&self, target: u64, request: Box<RawValue>, attachment: Vec<u8>, timeout: Duration)
+    -> CallFuture;
 }
 
 /// The pending response of a call.
@@ -68,7 +58,7 @@ pub(crate) struct RaftEnvelope {
 pub(crate) enum RaftRequest {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<TypeConfig>),
-    /// The data travels as an attachment if the receiver supports it; JSON triples its size.
+    /// The data travels as an attachment, since JSON triples its size.
     Snapshot(SnapshotChunk),
     /// A write forwarded to the leader.
     Write(EncodedCommand),
@@ -78,7 +68,7 @@ pub(crate) enum RaftRequest {
     #[serde(rename = "sign")]
     Heartbeat {
         term: u64,
-        /// The sender's progress; older releases ignore it.
+        /// The sender's progress.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         progress: Option<ProgressReport>,
     },
@@ -86,9 +76,8 @@ pub(crate) enum RaftRequest {
     #[serde(rename = "canvass")]
     PreVote {
         last: Option<LogIdRecord>,
-        /// The candidate; older releases omit it.
-        #[serde(default)]
-        by: Option<NodeId>,
+        /// The candidate.
+        by: NodeId,
     },
     /// Leadership transfer: asks the receiver to campaign now.
     #[serde(rename = "stand")]
@@ -156,7 +145,7 @@ pub(crate) enum RemoteError {
     #[error("it lacks the earlier chunks of the snapshot")]
     #[serde(rename = "APIError")]
     Chunk(ChunkError),
-    /// Older releases send the cause in openraft's own layout.
+    /// 0.4.0 sends the cause in openraft's own layout.
     #[error("its store has stopped or failed: {0}")]
     Fatal(serde_json::Value),
 }
@@ -250,17 +239,12 @@ impl Network {
         let protocol_error =
             |error: serde_json::Error| PeerCallError::Protocol { target, reason: error.to_string() };
         let attachment = match &mut ask {
-            RaftRequest::Snapshot(chunk) if transport.supports_attachments(target) => {
-                Some(std::mem::take(&mut chunk.data))
-            }
-            _ => None,
+            RaftRequest::Snapshot(chunk) => std::mem::take(&mut chunk.data),
+            _ => Vec::new(),
         };
         let request = serde_json::value::to_raw_value(&RaftEnvelope { group, body: ask, snapshot_bytes })
             .map_err(protocol_error)?;
-        let response = match attachment {
-            Some(attachment) => transport.call_attached(target, request, attachment, timeout).await,
-            None => transport.call(target, request, timeout).await,
-        };
+        let response = transport.call(target, request, attachment, timeout).await;
         let response = response.map_err(|reason| PeerCallError::Call { target, reason })?;
         match serde_json::from_str(response.get()).map_err(protocol_error)? {
             RaftResponse::WrongGroup => Err(PeerCallError::WrongGroup { target }),
@@ -285,7 +269,7 @@ impl Network {
         else {
             return false;
         };
-        transport.call(target, request, timeout).await.is_ok()
+        transport.call(target, request, Vec::new(), timeout).await.is_ok()
     }
 }
 
@@ -304,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_keep_the_layout_of_older_releases() {
+    fn messages_keep_the_layout_of_the_previous_release() {
         for payload in [r#""Blank""#, r#"{"Normal":{"commands":[{"New":1}]}}"#, r#"{"Membership":MEMBERS}"#] {
             assert_round_trip::<RaftRequest>(&format!(
                 r#"{{"append":{{"vote":VOTE,"prev_log_id":null,"entries":[{{"log_id":ID,"payload":{payload}}}],"leader_commit":ID}}}}"#

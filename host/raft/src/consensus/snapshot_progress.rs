@@ -13,7 +13,7 @@ pub(crate) struct Chunk {
     pub(crate) offset: u64,
     pub(crate) len: usize,
     pub(crate) is_last: bool,
-    /// Bytes of the whole snapshot; older releases do not send it.
+    /// Bytes of the whole snapshot, if the sender has announced them.
     pub(crate) total: Option<u64>,
 }
 

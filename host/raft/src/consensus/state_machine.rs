@@ -8,7 +8,7 @@ use crate::schema::tables::{ROWS, meta, row_key};
 use crate::state::apply::apply;
 use crate::state::change_feed::{ChangeFeed, ChangePublisher, CommittedChanges};
 use crate::state::quarantine;
-use crate::storage::db::{Db, DbError, ReadView, TxnError, blocking, get_meta, put_meta};
+use crate::storage::db::{Db, DbError, ReadView, TxnError, blocking, get_applied, put_meta};
 use crate::storage::db_error::io_error;
 use crate::storage::log_store::purge;
 use crate::storage::rows::{self, FileRows, decode_change, decode_key, payload};
@@ -55,9 +55,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     type SnapshotBuilder = SnapshotBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
-        let read =
-            blocking(&self.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED))).await;
-        let record = read.map_err(io::Error::other)?.unwrap_or_default();
+        let record = blocking(&self.db, |db| db.read(get_applied)).await.map_err(io::Error::other)?;
         Ok((record.last.map(Into::into), record.membership.into()))
     }
 
@@ -210,7 +208,7 @@ fn replace(
 /// Records that the rows contain what a snapshot covers, and purges the log up to there.
 fn record_installed(txn: &WriteTransaction, covers: &AppliedRecord) -> Result<(), TxnError> {
     let index = covers.last.map_or(0, |last| last.index);
-    let before: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
+    let before = get_applied(txn)?;
     identity::retire(txn, before.membership.membership(), covers.membership.membership(), index)?;
     // The leader's rows supersede commands quarantined here.
     quarantine::remove_up_to(txn, index)?;

@@ -40,17 +40,16 @@ impl Candidacy {
         campaigns
     }
 
-    /// Decides on the pre-vote of `other`, whose log is longer if `ahead`. Older releases send no id and take
-    /// priority.
+    /// Decides on the pre-vote of `other`, whose log is longer if `ahead`.
     pub(crate) fn grant_pre_vote(
         &mut self,
         now: Instant,
         own_id: NodeId,
-        other: Option<NodeId>,
+        other: NodeId,
         ahead: bool,
     ) -> bool {
         let campaigns = is_within(self.campaigned_at, now, ELECTION_DURATION);
-        let has_priority = self.in_pre_vote && !ahead && other.is_some_and(|other| other < own_id);
+        let has_priority = self.in_pre_vote && !ahead && other < own_id;
         let grants = !campaigns && !has_priority;
         if grants {
             self.record_grant(now);
@@ -85,12 +84,12 @@ mod tests {
         let now = Instant::now();
         let (mut node_1, mut node_2) = (Candidacy::default(), Candidacy::default());
         assert!(node_1.begin_pre_vote(now) && node_2.begin_pre_vote(now));
-        assert!(node_1.grant_pre_vote(now + SOON, 1, Some(2), false));
-        assert!(!node_2.grant_pre_vote(now + SOON, 2, Some(1), false));
+        assert!(node_1.grant_pre_vote(now + SOON, 1, 2, false));
+        assert!(!node_2.grant_pre_vote(now + SOON, 2, 1, false));
         assert!(!node_1.try_campaign(now + SOON * 2));
         assert!(node_2.try_campaign(now + SOON * 2));
         // Node 2 is campaigning, so it grants no pre-vote, and node 1 still yields.
-        assert!(!node_2.grant_pre_vote(now + SOON * 3, 2, Some(3), true));
+        assert!(!node_2.grant_pre_vote(now + SOON * 3, 2, 3, true));
         assert!(!node_1.begin_pre_vote(now + SOON * 3));
     }
 
@@ -99,20 +98,17 @@ mod tests {
         let now = Instant::now();
         let (mut node_1, mut node_2) = (Candidacy::default(), Candidacy::default());
         assert!(node_1.begin_pre_vote(now));
-        assert!(node_2.grant_pre_vote(now + SOON, 2, Some(1), false));
+        assert!(node_2.grant_pre_vote(now + SOON, 2, 1, false));
         assert!(!node_2.begin_pre_vote(now + SOON));
         assert!(node_1.try_campaign(now + SOON));
     }
 
     #[test]
-    fn longer_log_and_older_release_take_priority() {
-        let now = Instant::now();
-        for (other, ahead) in [(Some(1), true), (None, false)] {
-            let mut node_2 = Candidacy::default();
-            assert!(node_2.begin_pre_vote(now));
-            assert!(node_2.grant_pre_vote(now + SOON, 2, other, ahead));
-            assert!(!node_2.try_campaign(now + SOON));
-        }
+    fn longer_log_takes_priority() {
+        let (now, mut node_2) = (Instant::now(), Candidacy::default());
+        assert!(node_2.begin_pre_vote(now));
+        assert!(node_2.grant_pre_vote(now + SOON, 2, 1, true));
+        assert!(!node_2.try_campaign(now + SOON));
     }
 
     #[test]
@@ -122,7 +118,7 @@ mod tests {
         let mut first_pre_vote = None;
         for step in 0..100 {
             let at = now + SOON * 10 * step;
-            assert!(node_2.grant_pre_vote(at, 2, Some(1), false));
+            assert!(node_2.grant_pre_vote(at, 2, 1, false));
             if node_2.begin_pre_vote(at) {
                 node_2.end_pre_vote();
                 first_pre_vote = first_pre_vote.or(Some(at));

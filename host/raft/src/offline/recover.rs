@@ -7,7 +7,7 @@ use crate::membership::group::RaftGroupId;
 use crate::schema::records::{AppliedRecord, Member, MembershipRecord, StoredMembershipRecord};
 use crate::schema::tables::{LOG, meta};
 use crate::state::recovery::{applied_index, apply_until};
-use crate::storage::db::{Db, DbError, get_meta, put_meta};
+use crate::storage::db::{Db, DbError, get_applied, put_meta};
 use crate::storage::log_store::log_state;
 use crate::storage::snapshot;
 use redb::{Durability, WriteTransaction};
@@ -123,8 +123,7 @@ pub fn recover(path: &Path) -> Result<RecoverySummary, RecoverError> {
 /// Purges the log and makes `membership` the membership of `group`. Returns the last applied index. The node
 /// builds a snapshot at its next start.
 fn reset_group(db: &Db, group: RaftGroupId, membership: MembershipRecord) -> Result<Option<u64>, DbError> {
-    let applied: Option<AppliedRecord> = db.read(|txn| get_meta(txn, meta::APPLIED))?;
-    let Some(last) = applied.and_then(|applied| applied.last) else { return Ok(None) };
+    let Some(last) = db.read(get_applied)?.last else { return Ok(None) };
     let covers =
         AppliedRecord { last: Some(last), membership: StoredMembershipRecord::from_record(last, membership) };
     // One transaction: a crash leaves the old group or the new one.

@@ -200,9 +200,9 @@ pub(crate) fn namespace_history_range(namespace: Option<&str>) -> Range<Vec<u8>>
     prefix_range(namespace.into_iter().fold(vec![HISTORY], with_part))
 }
 
-/// Returns the keys that release 0.1.0 does not know.
-pub(crate) fn since_level_1() -> RangeFrom<Vec<u8>> {
-    vec![CONFIG]..
+/// Returns the first key after the rows of the naming state.
+pub(crate) const fn naming_end() -> &'static [u8] {
+    &[CONFIG]
 }
 
 /// Returns the key range of all instances.
@@ -210,33 +210,8 @@ pub(crate) fn instances() -> Range<Vec<u8>> {
     vec![INSTANCE]..vec![INSTANCE + 1]
 }
 
-/// Returns the keys written by commands of level 3.
-pub(crate) fn since_level_3() -> RangeFrom<Vec<u8>> {
-    vec![ACCESS]..
-}
-
-/// Returns the keys written by commands of level 4, except labels, which sort first.
-pub(crate) fn since_level_4() -> RangeFrom<Vec<u8>> {
-    vec![TRANSITION]..
-}
-
-/// Returns the keys written by commands of level 6.
-pub(crate) fn since_level_6() -> RangeFrom<Vec<u8>> {
-    vec![UPLOAD]..
-}
-
-/// Returns the keys written by commands of level 8.
-pub(crate) fn since_level_8() -> RangeFrom<Vec<u8>> {
-    vec![MIGRATION]..
-}
-
-/// Returns the keys written by commands of level 9.
-pub(crate) fn since_level_9() -> RangeFrom<Vec<u8>> {
-    vec![PROPOSAL]..
-}
-
-/// Returns the keys written by commands of level 10.
-pub(crate) fn since_level_10() -> RangeFrom<Vec<u8>> {
+/// Returns the keys that the previous release does not know.
+pub(crate) fn newest_keys() -> RangeFrom<Vec<u8>> {
     vec![PROPOSED_CHANGE]..
 }
 

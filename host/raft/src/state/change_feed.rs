@@ -1,6 +1,6 @@
 //! Delivers rows and their changes to the rest of the node.
 
-use crate::schema::tables::{ROWS, instances, observed_ranges, since_level_1};
+use crate::schema::tables::{ROWS, instances, naming_end, observed_ranges};
 use crate::storage::db::{Db, TxnError};
 use crate::storage::rows::read_change;
 use muster_core::persist::{RowChange, RowFamily, RowKey};
@@ -87,7 +87,7 @@ impl ChangeFeed {
         // Reverse order makes insertion into a B-tree cheap, since nodes are searched from their start.
         let instances = rows.range::<&[u8]>(start..end)?.rev();
         let after = match &self.observer {
-            Some(_) => rows.range::<&[u8]>(end..since_level_1().start.as_slice())?,
+            Some(_) => rows.range::<&[u8]>(end..naming_end())?,
             None => rows.range::<&[u8]>(end..)?,
         };
         send_in_batches(before.chain(instances).chain(after), send_batch)

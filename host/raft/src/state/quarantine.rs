@@ -50,14 +50,6 @@ pub struct QuarantinedCommand {
     pub command: String,
 }
 
-/// Storage error while reading or clearing the quarantine.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct QuarantineError {
-    /// File and cause.
-    pub message: String,
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct QuarantineCounts {
     #[serde(rename = "kept")]

@@ -5,7 +5,7 @@ use crate::schema::tables::{LOG, META, meta};
 use crate::state::apply::apply;
 use crate::state::change_feed::{ChangeFeed, CommittedChanges};
 use crate::state::initial_rows::InitialRows;
-use crate::storage::db::{Db, DbError, TxnError, get_meta, put_meta};
+use crate::storage::db::{Db, DbError, TxnError, get_applied, get_meta, put_meta};
 use crate::storage::log_store::{entries, log_state};
 use crate::storage::snapshot;
 use openraft::EntryPayload;
@@ -28,7 +28,7 @@ pub(crate) fn recover(db: &Arc<Db>, node: u64, feed: &ChangeFeed) -> Result<Init
 /// `open` returns. This way the initial rows contain every acknowledged write, and the channel only later
 /// ones.
 pub(crate) fn catch_up(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
-    let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
+    let applied = db.read(get_applied)?;
     let next = applied.last.map_or(0, |last| last.index + 1);
     if let Some(end) = committed(db, node, &applied, next)? {
         apply_until(db, end)?;
@@ -42,7 +42,7 @@ pub(crate) fn catch_up(db: &Arc<Db>, node: u64) -> Result<(), DbError> {
 /// majority had committed the snapshot's last entry without it. Entries after the gap are different, as it may have acknowledged
 /// them: then the file is corrupt.
 pub(crate) fn close_gap(db: &Db, node: u64) -> Result<(), DbError> {
-    let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
+    let applied = db.read(get_applied)?;
     let Some(purged) = db.read(|txn| get_meta::<LogIdRecord>(txn, meta::PURGED))? else { return Ok(()) };
     let applied_index = applied.last.map(|last| last.index);
     if Some(purged.index) <= applied_index {
@@ -88,8 +88,7 @@ pub(crate) fn apply_until(db: &Arc<Db>, end: u64) -> Result<Vec<CommittedChanges
 
 /// Returns the last applied index.
 pub(crate) fn applied_index(db: &Db) -> Result<Option<u64>, DbError> {
-    let applied: AppliedRecord = db.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
-    Ok(applied.last.map(|last| last.index))
+    Ok(db.read(get_applied)?.last.map(|last| last.index))
 }
 
 /// Returns the last entry known to be committed. For the only voter, that is the last entry of its log.

@@ -1,6 +1,7 @@
 //! JSON encoding of stored values, and access to the `meta` table.
 
-use crate::schema::tables::META;
+use crate::schema::records::AppliedRecord;
+use crate::schema::tables::{META, meta};
 use crate::storage::db_error::TxnError;
 use redb::{ReadTransaction, ReadableTable, WriteTransaction};
 use serde::Serialize;
@@ -28,6 +29,11 @@ impl Txn for ReadTransaction {
 pub(crate) fn get_meta<T: DeserializeOwned>(txn: &impl Txn, key: &str) -> Result<Option<T>, TxnError> {
     let bytes = txn.meta(key)?;
     bytes.map(|bytes| decode(&bytes, || format!("meta/{key}"))).transpose()
+}
+
+/// Returns what the rows in `txn` contain.
+pub(crate) fn get_applied(txn: &impl Txn) -> Result<AppliedRecord, TxnError> {
+    Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default())
 }
 
 /// Writes the record under `key` of [`META`].

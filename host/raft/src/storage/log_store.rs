@@ -12,10 +12,10 @@
 //! installed, which may still fail. Such a purge only hides the entries from the running Raft; the
 //! transaction that installs the rows removes them.
 
-use crate::schema::records::{AppliedRecord, EntryRecord, LogIdRecord, VoteRecord};
+use crate::schema::records::{EntryRecord, LogIdRecord, VoteRecord};
 use crate::schema::tables::{LOG, meta};
 use crate::storage::checksum;
-use crate::storage::db::{Db, DbError, TxnError, blocking, decode, encode, get_meta, put_meta};
+use crate::storage::db::{Db, DbError, TxnError, blocking, decode, encode, get_applied, get_meta, put_meta};
 use crate::storage::log_cache::LogCache;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use openraft::storage::{IOFlushed, RaftLogStorage};
@@ -268,7 +268,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn purge(&mut self, upto: LogId) -> io::Result<()> {
         let remove = move |txn: &WriteTransaction| {
-            let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
+            let applied = get_applied(txn)?;
             let is_applied = applied.last.is_some_and(|last| last.index >= upto.index);
             if is_applied { purge(txn, upto.into()) } else { Ok(()) }
         };

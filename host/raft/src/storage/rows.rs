@@ -1,21 +1,23 @@
 //! Row access for `muster_core::persist::apply`: layered reads, staged changes and writes to the file.
 
+use crate::error::panic_message;
 use crate::schema::records::AppliedRecord;
 use crate::schema::tables::{
-    ROWS, history_index_range, history_range, instance_range, overlay_range, parse_row_key, row_key,
-    since_level_1, since_level_3, since_level_4, since_level_6, since_level_8, since_level_9, since_level_10,
+    ROWS, history_index_range, history_range, instance_range, newest_keys, overlay_range, parse_row_key,
+    row_key,
 };
 use crate::storage::checksum;
 use crate::storage::db_error::TxnError;
 use crate::storage::json_values::{decode, encode};
 use crate::storage::write_back::{AppliedRows, DirtyRows, RowLayer};
-use muster_core::config::{ConfigCounters, ConfigKey};
+use muster_core::config::ConfigKey;
 use muster_core::ids::ServiceKey;
-use muster_core::persist::{Command, Reply, Row, RowChange, RowKey, Rows, apply};
+use muster_core::persist::{
+    Command, MAX_COMMAND_LEVEL, MIN_COMMAND_LEVEL, Reply, Row, RowChange, RowKey, Rows, apply,
+};
 use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, Table};
-use std::any::Any;
 use std::cell::Cell;
-use std::ops::{Range, RangeFrom};
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The latest rows: the write-back cache layered over the file.
@@ -189,11 +191,6 @@ fn catch_command_panic<T>(reading: &Cell<bool>, apply_command: impl FnOnce() -> 
     })
 }
 
-fn panic_message(panic: &(dyn Any + Send)) -> &str {
-    let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
-}
-
 impl Rows for StagedRows<'_> {
     type Error = TxnError;
 
@@ -234,28 +231,8 @@ impl Rows for StagedRows<'_> {
 /// Returns the highest command level that the rows show evidence of.
 pub(crate) fn level(txn: &ReadTransaction) -> Result<u32, TxnError> {
     let rows = txn.open_table(ROWS)?;
-    let has_rows = |from: RangeFrom<Vec<u8>>| {
-        Ok::<_, TxnError>(rows.range::<&[u8]>(from.start.as_slice()..)?.next().transpose()?.is_some())
-    };
-    let counters = config_counters(&rows)?;
-    Ok(match () {
-        () if has_rows(since_level_10())? => 10,
-        () if has_rows(since_level_9())? || counters.has_secrets => 9,
-        () if has_rows(since_level_8())? => 8,
-        () if has_rows(since_level_6())? => 6,
-        () if counters.append_enabled => 5,
-        () if has_rows(since_level_4())? || rows.get(row_key(&RowKey::Labels).as_slice())?.is_some() => 4,
-        () if has_rows(since_level_3())? => 3,
-        () => u32::from(has_rows(since_level_1())?),
-    })
-}
-
-fn config_counters(
-    rows: &impl ReadableTable<&'static [u8], &'static [u8]>,
-) -> Result<ConfigCounters, TxnError> {
-    let key = row_key(&RowKey::ConfigCounters);
-    let row = rows.get(key.as_slice())?.map(|value| decode_row(&key, value.value())).transpose()?;
-    Ok(if let Some(Row::ConfigCounters(counters)) = row { counters } else { ConfigCounters::default() })
+    let newest = rows.range::<&[u8]>(newest_keys().start.as_slice()..)?.next().transpose()?;
+    Ok(if newest.is_some() { MAX_COMMAND_LEVEL } else { MIN_COMMAND_LEVEL })
 }
 
 /// Visits every row in key order, stopping at the first error.

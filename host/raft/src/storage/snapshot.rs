@@ -12,7 +12,7 @@
 
 use crate::schema::records::{AppliedRecord, SnapshotRecord};
 use crate::schema::tables::{META, ROWS, SNAPSHOT, meta};
-use crate::storage::db::{Db, DbError, ReadView, Txn, TxnError, get_meta, put_meta};
+use crate::storage::db::{Db, DbError, ReadView, Txn, TxnError, get_applied, get_meta, put_meta};
 use crate::storage::db_error::io_error;
 use crate::storage::rows::payload;
 use crate::storage::snapshot_files::{SnapshotDigest, SnapshotFiles};
@@ -98,7 +98,7 @@ fn incomplete(reason: &str) -> TxnError {
 /// Copies the rows of `view` and makes that the current snapshot, unless a newer one was installed in the
 /// meantime.
 pub(crate) fn build(db: &Arc<Db>, view: &ReadView) -> Result<(SnapshotRecord, File), DbError> {
-    let covers: AppliedRecord = view.read(|txn| Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()))?;
+    let covers = view.read(get_applied)?;
     let previous_generation = db.read(last_generation)?;
     let (generation, SnapshotDigest { bytes, checksum }, file) =
         view.read(|txn| db.snapshot_files().create(previous_generation, |out| write(txn, out)))?;

@@ -4,13 +4,13 @@
 //! order writes a hot page once, and leaves fewer pages for the log's fsync.
 //!
 //! Only performance depends on it. The log is durable and the file records what its rows contain
-//! ([`meta::APPLIED`]), so `recover` replays the rest after a crash. Entries are purged only once a snapshot,
+//! (`meta::APPLIED`), so `recover` replays the rest after a crash. Entries are purged only once a snapshot,
 //! built from the file, covers them.
 
 use crate::schema::records::AppliedRecord;
-use crate::schema::tables::{meta, sequential_tag};
+use crate::schema::tables::sequential_tag;
 use crate::storage::db_error::TxnError;
-use crate::storage::json_values::{Txn, get_meta};
+use crate::storage::json_values::{Txn, get_applied};
 use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -118,10 +118,7 @@ impl WriteBackCache {
 impl DirtyRows {
     /// Returns the applied state, including dirty rows.
     pub(crate) fn applied(&self, txn: &impl Txn) -> Result<AppliedRecord, TxnError> {
-        match &self.applied {
-            Some(applied) => Ok(applied.clone()),
-            None => Ok(get_meta(txn, meta::APPLIED)?.unwrap_or_default()),
-        }
+        self.applied.clone().map_or_else(|| get_applied(txn), Ok)
     }
 }
 

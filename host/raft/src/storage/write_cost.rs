@@ -57,11 +57,7 @@ pub(crate) enum WritePurpose {
 impl WritePurpose {
     pub(crate) fn classify(command: &Command) -> Self {
         match inner_command(command) {
-            Some(Command::Config(edit) | Command::ReviewedConfig(edit))
-                if edit.op == (ConfigOp::Remove { gray: None }) =>
-            {
-                Self::Archive
-            }
+            Some(Command::Config(edit)) if edit.op == (ConfigOp::Remove { gray: None }) => Self::Archive,
             Some(command) if removes(command) => Self::Remove,
             _ => Self::Add,
         }
@@ -70,7 +66,7 @@ impl WritePurpose {
 
 fn removes(command: &Command) -> bool {
     match command {
-        Command::Config(edit) | Command::ChunkedConfig(edit) | Command::ReviewedConfig(edit) => {
+        Command::Config(edit) => {
             matches!(edit.op, ConfigOp::Remove { .. } | ConfigOp::Purge { .. } | ConfigOp::Abort { .. })
         }
         Command::ConfigChange(change) => {

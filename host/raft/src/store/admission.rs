@@ -9,12 +9,9 @@ use crate::storage::write_cost::{self, WritePurpose};
 use crate::store::Store;
 use crate::types::EncodedCommand;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 /// Spare bytes above which costs are not computed: more than all concurrent writes can need together.
 const AMPLE_SPACE_BYTES: u64 = 1 << 30;
-/// The command level from which all voters can purge a configuration on a full disk.
-const PURGE_LEVEL: u32 = 7;
 
 impl Store {
     /// Checks that this node can write `command`, if it leads. The result must be held until the command is applied.
@@ -49,9 +46,7 @@ impl Store {
                 reservation.map(Some)
             }
             // The caller purges the configuration instead.
-            WritePurpose::Archive
-                if is_full && self.ensure_voters_support(PURGE_LEVEL, Duration::ZERO).await.is_ok() =>
-            {
+            WritePurpose::Archive if is_full => {
                 Err(can_grow.err().unwrap_or_else(|| disk_full("its history would keep the content".into())))
             }
             WritePurpose::Archive | WritePurpose::Remove => {
@@ -85,8 +80,7 @@ impl Store {
         let engine = self.0.engine.load();
         let metrics = engine.metrics.borrow();
         let quorum_spare = |voters: &BTreeSet<u64>| {
-            let spare =
-                |id: &u64| node_state.recent_report(*id).and_then(|report| report.spare).unwrap_or(u64::MAX);
+            let spare = |id: &u64| node_state.recent_report(*id).map_or(u64::MAX, |report| report.spare);
             let mut spares: Vec<u64> = voters.iter().map(spare).collect();
             spares.sort_unstable();
             spares.get(spares.len().saturating_sub(1) / 2).copied().unwrap_or(u64::MAX)

@@ -66,61 +66,51 @@ impl AuditContext {
     }
 }
 
+/// Returns whether `command` gets no audit entry, or has one already.
+fn is_bookkeeping(command: &Command) -> bool {
+    match command {
+        Command::Migration { change, .. } => change.is_routine(),
+        Command::Access(command) => command.is_bookkeeping(),
+        Command::Upload(_)
+        | Command::TrimAudit(_)
+        | Command::Reseal(_)
+        | Command::Audited(_)
+        | Command::AuditedHealth(_)
+        | Command::ForgetBases(_)
+        | Command::RecordItems(_) => true,
+        _ => false,
+    }
+}
+
 impl Store {
-    /// Encodes `command` with its audit entry, if any, and without it for voters that predate the audit log.
-    pub(crate) async fn encode_command(
-        &self,
-        command: &Command,
-    ) -> Result<(Option<EncodedCommand>, EncodedCommand), ProposeError> {
-        let encode = |command: &Command| {
-            let encoded = EncodedCommand::new(command);
-            encoded.map_err(|error| ProposeError::Unstorable { reason: error.to_string() })
+    /// Encodes `command`, with its audit entry if it gets one.
+    pub(crate) async fn encode_command(&self, command: Command) -> Result<EncodedCommand, ProposeError> {
+        let command = match AuditContext::current().filter(|_| !is_bookkeeping(&command)) {
+            Some(context) => self.with_audit_entry(context, command).await?,
+            None => command,
         };
-        let plain = encode(command)?;
-        let audited = self.with_audit_entry(command).await;
-        Ok((audited.as_ref().map(encode).transpose()?, plain))
+        EncodedCommand::new(&command).map_err(|error| ProposeError::Unstorable { reason: error.to_string() })
     }
 
-    /// Wraps `command` in an audit entry. Returns `None` without a context, or if the command is only
-    /// bookkeeping.
-    async fn with_audit_entry(&self, command: &Command) -> Option<Command> {
-        let context = AuditContext::current()?;
-        if matches!(
-            command,
-            Command::Piece { .. }
-                | Command::Upload(_)
-                | Command::EnableHistoryAppend
-                | Command::TrimAudit(_)
-                | Command::Reseal(_)
-                | Command::Audited(_)
-                | Command::AuditedHealth(_)
-                | Command::ForgetBases(_)
-                | Command::RecordItems(_)
-        ) || matches!(command, Command::Migration { change, .. } if change.is_routine())
-            || matches!(command, Command::Access(command) if command.is_bookkeeping())
-        {
-            return None;
-        }
+    async fn with_audit_entry(
+        &self,
+        context: AuditContext,
+        command: Command,
+    ) -> Result<Command, ProposeError> {
         if !context.transitions.is_empty() {
             let entry = AuditEntry { changes: context.transitions.to_vec(), ..context.entry() };
-            return Some(Command::AuditedHealth(Box::new(AuditedCommand {
-                entry,
-                command: Some(command.clone()),
-            })));
+            return Ok(Command::AuditedHealth(Box::new(AuditedCommand { entry, command: Some(command) })));
         }
-        let owned_command = command.clone();
-        let described = blocking(&self.0.context.db, move |db| {
-            let described = db.rows(|rows| describe(rows, &owned_command))?;
-            Ok((described, owned_command))
-        });
-        // After a read error the write fails too, and reports it.
-        let ((changes, omitted), command) = described.await.ok()?;
+        let described =
+            blocking(&self.0.context.db, move |db| Ok((db.rows(|rows| describe(rows, &command))?, command)));
+        let ((changes, omitted), command) =
+            described.await.map_err(|error| ProposeError::Storage { reason: error.to_string() })?;
         context.wrote.store(true, Ordering::Relaxed);
         let entry = AuditEntry { changes, omitted, ..context.entry() };
-        Some(Command::Audited(Box::new(AuditedCommand { entry, command: Some(command) })))
+        Ok(Command::Audited(Box::new(AuditedCommand { entry, command: Some(command) })))
     }
 
-    /// Audits an event that changes no row. While an older release votes, it only appears in the node's log.
+    /// Audits an event that changes no row.
     ///
     /// # Errors
     /// Returns [`ProposeError`] if the write fails.
@@ -132,10 +122,7 @@ impl Store {
         Box::pin(async move {
             context.wrote.store(true, Ordering::Relaxed);
             let entry = AuditEntry { note: note.into(), ..context.entry() };
-            match self.propose(Command::Audited(Box::new(AuditedCommand { entry, command: None }))).await {
-                Ok(_) | Err(ProposeError::Unstorable { .. }) => Ok(()),
-                Err(error) => Err(error),
-            }
+            self.execute(Command::Audited(Box::new(AuditedCommand { entry, command: None }))).await
         })
     }
 
@@ -150,27 +137,24 @@ impl Store {
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<(u64, AuditEntry)>, GetError>> {
         let range = audit_range_before(log, before);
-        Box::pin(async move {
-            let read = blocking(&self.0.context.db, move |db| {
-                db.read(|txn| {
-                    let rows = txn.open_table(ROWS)?;
-                    let range = range.start.as_slice()..range.end.as_slice();
-                    let mut found = Vec::new();
-                    for entry in rows.range::<&[u8]>(range)?.rev().take(limit) {
-                        let (key, value) = entry?;
-                        let RowChange { key, row } = read_change(key.value(), value.value())?;
-                        if let (
-                            RowKey::Audit(number) | RowKey::HealthTransition(number),
-                            Some(Row::Audit(entry)),
-                        ) = (key, row)
-                        {
-                            found.push((number, *entry));
-                        }
+        self.with_db(move |db| {
+            db.read(|txn| {
+                let rows = txn.open_table(ROWS)?;
+                let range = range.start.as_slice()..range.end.as_slice();
+                let mut found = Vec::new();
+                for entry in rows.range::<&[u8]>(range)?.rev().take(limit) {
+                    let (key, value) = entry?;
+                    let RowChange { key, row } = read_change(key.value(), value.value())?;
+                    if let (
+                        RowKey::Audit(number) | RowKey::HealthTransition(number),
+                        Some(Row::Audit(entry)),
+                    ) = (key, row)
+                    {
+                        found.push((number, *entry));
                     }
-                    Ok(found)
-                })
-            });
-            read.await.map_err(|error| GetError { message: error.to_string() })
+                }
+                Ok(found)
+            })
         })
     }
 

@@ -1,10 +1,8 @@
 //! Trims the audit logs on the leader, so that one user's changes do not evict those of the others.
-//!
-//! While a voter runs a release that cannot apply a trim, the oldest entries are evicted instead.
 
 use crate::store::{Store, StoreInner};
 use muster_core::audit::AuditLogKind;
-use muster_core::persist::{AuditTrim, AuditUsage, Command, Row, range_key};
+use muster_core::persist::{AuditUsage, Command, Row, range_key};
 use std::error::Error;
 use std::sync::Weak;
 use std::time::Duration;
@@ -43,8 +41,6 @@ impl Store {
         if range.next - range.first <= budget {
             return Ok(());
         }
-        let level = Command::TrimAudit(AuditTrim { log: log_kind, numbers: Vec::new(), first: 0 }).level();
-        self.ensure_voters_support(level, Duration::ZERO).await?;
         let (mut usage, mut before) = (AuditUsage::new(log_kind), range.next);
         loop {
             let page = self.audit_entries_before(log_kind, before, PAGE_ENTRIES).await?;

@@ -2,7 +2,7 @@
 
 use super::read::{GetError, not_a_history_record};
 use crate::schema::tables::{ROWS, history_range, namespace_history_range};
-use crate::storage::db::{TxnError, blocking};
+use crate::storage::db::TxnError;
 use crate::storage::rows::read_change;
 use crate::store::Store;
 use futures_util::future::BoxFuture;
@@ -37,12 +37,7 @@ impl Store {
         filter: DeletionFilter,
         limit: usize,
     ) -> BoxFuture<'_, Result<Deletions, GetError>> {
-        Box::pin(async move {
-            let read = blocking(&self.0.context.db, move |db| {
-                db.read(|txn| deletions(txn, namespace.as_deref(), &filter, limit))
-            });
-            read.await.map_err(|error| GetError { message: error.to_string() })
-        })
+        self.with_db(move |db| db.read(|txn| deletions(txn, namespace.as_deref(), &filter, limit)))
     }
 }
 

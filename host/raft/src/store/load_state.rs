@@ -5,9 +5,7 @@
 
 use crate::error::StoreFailure;
 use crate::membership::identity::IdentityRejection;
-use crate::schema::records::AppliedRecord;
-use crate::schema::tables::meta;
-use crate::storage::db::{blocking, get_meta};
+use crate::storage::db::{blocking, get_applied};
 use crate::store::Store;
 
 /// Why the rows of this member must not be served.
@@ -54,9 +52,8 @@ impl Store {
     /// that entry only after the member has received everything before it. Call before the member
     /// participates.
     pub(crate) async fn detect_loaded(&self) -> Result<(), crate::storage::db::DbError> {
-        let read =
-            blocking(&self.0.context.db, |db| db.read(|txn| get_meta::<AppliedRecord>(txn, meta::APPLIED)));
-        let members = read.await?.unwrap_or_default().membership.membership().members();
+        let applied = blocking(&self.0.context.db, |db| db.read(get_applied)).await?;
+        let members = applied.membership.membership().members();
         if members.iter().any(|member| member.id == self.node_id() && member.voter) {
             self.0.context.node_state.set_loaded();
         }

@@ -178,11 +178,8 @@ impl Store {
         }
     }
 
-    /// Returns whether a member responded to a heartbeat after `since`. Older releases count as reachable.
+    /// Returns whether a member responded to a heartbeat after `since`.
     fn is_reachable(&self, id: u64, since: Instant) -> bool {
-        let context = &self.0.context;
-        id == self.node_id()
-            || context.node_state.has_reported_since(id, since)
-            || !context.identity.has_claim_from(id)
+        id == self.node_id() || self.0.context.node_state.has_reported_since(id, since)
     }
 }

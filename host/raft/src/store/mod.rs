@@ -9,6 +9,7 @@ mod corruption;
 pub(crate) mod deletions;
 mod execute;
 mod history_scan;
+mod levels;
 mod load_state;
 pub(crate) mod members;
 mod membership_lock;
@@ -23,7 +24,7 @@ pub use corruption::Corruption;
 pub use load_state::NotLoaded;
 pub use participation::JoinState;
 pub use progress::LagCause;
-pub use status::{MeasureError, RaftRole, RaftStatus, ReplicationStatus};
+pub use status::{RaftRole, RaftStatus, ReplicationStatus};
 
 use crate::consensus::engine::{EngineContext, RaftEngine};
 use crate::consensus::member_state::{self, NodeState};
@@ -54,8 +55,6 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// Maximum time that a new leader waits for the first heartbeat responses.
-const MEMBER_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Delay before a snapshot is requested again.
 const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum wait for a leader: longer than an election, but not longer than callers wait.
@@ -199,19 +198,12 @@ impl Store {
     pub fn propose(&self, command: Command) -> BoxFuture<'_, Result<Reply, ProposeError>> {
         Box::pin(async move {
             self.ensure_intact()?;
-            let (audited, plain) = self.encode_command(&command).await?;
+            let command = self.encode_command(command).await?;
             if let Some(rejection) = self.0.context.node_state.rejection() {
                 return Err(ProposeError::Refused { reason: rejection.to_string() });
             }
             let started_at = Instant::now();
-            let written = match audited {
-                // While an older release votes, write the change without its audit entry.
-                Some(audited) => match self.write_with_retry(&audited, started_at).await {
-                    Err(ProposeError::Unstorable { .. }) => self.write_with_retry(&plain, started_at).await,
-                    written => written,
-                },
-                None => self.write_with_retry(&plain, started_at).await,
-            }?;
+            let written = self.write_with_retry(&command, started_at).await?;
             let remaining = self.0.context.options.propose_timeout.saturating_sub(started_at.elapsed());
             if !self.wait_for_applied(written.index, remaining.max(peer_requests::CATCH_UP_TIMEOUT)).await {
                 return Err(ProposeError::NotApplied { index: written.index });
@@ -352,8 +344,7 @@ impl Store {
 
     /// Writes as the leader. Fails fast without a quorum, since a new leader might undo the write.
     pub(crate) async fn write_local(&self, command: EncodedCommand) -> Result<CommittedWrite, ProposeError> {
-        let timeout = if command.is_urgent() { Duration::ZERO } else { MEMBER_REPORT_TIMEOUT };
-        self.ensure_voters_support(command.level(), timeout).await?;
+        self.ensure_voters_support(command.level())?;
         let _reservation = self.admit_write(&command).await?;
         let engine = self.0.engine.load_full();
         if member_state::has_lost_quorum(&engine.metrics.borrow()) {
@@ -386,40 +377,6 @@ impl Store {
             return Err(ProposeError::DiskFull { reason: "the disks of most members are full".into() });
         }
         Ok(())
-    }
-
-    /// Checks that every voter supports commands of `level`; one that does not would diverge. Waits for
-    /// voters that have not reported yet.
-    ///
-    /// # Errors
-    /// [`ProposeError::Unstorable`] names a member that does not, or may not.
-    pub async fn ensure_voters_support(&self, level: u32, timeout: Duration) -> Result<(), ProposeError> {
-        let find_incompatible = || {
-            let engine = self.0.engine.load();
-            let metrics = engine.metrics.borrow();
-            let context = &self.0.context;
-            let voters = metrics.membership_config.membership().voter_ids();
-            let unproven =
-                voters.filter(|id| *id != metrics.id && context.identity.claimed_level(*id) < Some(level));
-            context.node_state.find_incompatible_voter(level, unproven)
-        };
-        let timeout = Instant::now() + timeout;
-        loop {
-            let reason = match find_incompatible() {
-                None => return Ok(()),
-                Some((member, true)) => {
-                    format!("member {member} runs an older release that cannot read it: upgrade it")
-                }
-                Some((member, false)) if Instant::now() >= timeout => {
-                    format!("member {member} is unreachable and may run an older release that cannot read it")
-                }
-                Some(_) => {
-                    tokio::time::sleep(RETRY_DELAY).await;
-                    continue;
-                }
-            };
-            return Err(ProposeError::Unstorable { reason });
-        }
     }
 
     fn quorum_is_low_on_space(&self) -> bool {

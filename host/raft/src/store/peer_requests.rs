@@ -34,15 +34,7 @@ impl Store {
     ///
     /// # Errors
     /// After a [`ServeError`] the caller gets no response.
-    pub fn serve<'a>(&'a self, request: &'a RawValue) -> BoxFuture<'a, Result<Box<RawValue>, ServeError>> {
-        self.serve_attached(request, Vec::new())
-    }
-
-    /// Like [`Store::serve`], for a request that may have an attachment.
-    ///
-    /// # Errors
-    /// After a [`ServeError`] the caller gets no response.
-    pub fn serve_attached<'a>(
+    pub fn serve<'a>(
         &'a self,
         request: &'a RawValue,
         attachment: Vec<u8>,
@@ -117,7 +109,6 @@ impl Store {
             RaftRequest::Snapshot(request) => {
                 self.wait_until_introduced().await;
                 node_state.record_leader_contact();
-                // Older releases do not announce the size.
                 let total =
                     snapshot_bytes.unwrap_or(request.offset.saturating_add(request.data.len() as u64));
                 let path = &self.0.context.options.path;
@@ -183,7 +174,7 @@ impl Store {
         let fits = request.entries.is_empty() || node_state.accept_data_if(node_state.has_space_for(size));
         if !fits {
             request.entries.clear();
-            // A leader of an older release sends them again at once.
+            // A leader of release 0.4.0 sends them again at once.
             tokio::time::sleep(DISK_FULL_DELAY).await;
         }
         RaftResponse::Append(match engine.raft.append_entries(request).await {

@@ -77,17 +77,12 @@ impl Store {
     pub fn exchange_progress(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             let (status, context) = (self.status(), &self.0.context);
-            // An older release that has not seen a term yet would take the request for a leader's heartbeat.
-            if status.last_applied.is_none() {
-                return;
-            }
-            let (progress, leader) = (Some(self.progress_report()), status.leader.map(|leader| leader.id));
+            let progress = Some(self.progress_report());
             let exchange = |id| async move {
                 let request = RaftRequest::Heartbeat { term: 0, progress };
                 let response = context.network.request(id, request, EXCHANGE_INTERVAL).await;
                 if let Ok(RaftResponse::Heartbeat(report)) = response {
-                    // Older releases do not say whether they are fit, but a leader is.
-                    let is_fit = report.is_current.unwrap_or(leader == Some(id));
+                    let is_fit = report.is_current == Some(true);
                     let report = ProgressReport { applied: report.applied.unwrap_or(0), is_fit, served: 0 };
                     context.node_state.peer_progress().record_report(report);
                 }

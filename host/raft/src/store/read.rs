@@ -13,7 +13,7 @@ use redb::ReadTransaction;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// Storage error while reading rows.
+/// The storage has failed or is closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct GetError {
@@ -34,16 +34,23 @@ pub struct HistoryPage {
 pub type RowCheck = Box<dyn FnOnce(Vec<Option<Row>>) -> Result<(), String> + Send>;
 
 impl Store {
+    /// Runs `work` on a blocking thread.
+    pub(super) fn with_db<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Arc<Db>) -> Result<T, DbError> + Send + 'static,
+    ) -> BoxFuture<'_, Result<T, GetError>> {
+        Box::pin(async move {
+            blocking(&self.0.context.db, work).await.map_err(|error| GetError { message: error.to_string() })
+        })
+    }
+
     /// Returns the local row `key`. Writes are visible once [`Store::propose`] has returned.
     ///
     /// # Errors
     /// Returns [`GetError`] if reading fails.
     pub fn get(&self, key: &RowKey) -> BoxFuture<'_, Result<Option<Row>, GetError>> {
         let key = key.clone();
-        Box::pin(async move {
-            let read = blocking(&self.0.context.db, move |db| row(db, &key));
-            read.await.map_err(|error| GetError { message: error.to_string() })
-        })
+        self.with_db(move |db| row(db, &key))
     }
 
     /// Reads the rows `keys` at one moment and lets `check` compare them. If it returns a reason, the data is
@@ -52,12 +59,9 @@ impl Store {
     /// # Errors
     /// Returns [`GetError`] if the rows cannot be read or `check` fails.
     pub fn verify(&self, keys: Vec<RowKey>, check: RowCheck) -> BoxFuture<'_, Result<(), GetError>> {
-        Box::pin(async move {
-            let checked = blocking(&self.0.context.db, move |db| {
-                let rows = db.rows(|rows| keys.iter().map(|key| joined_row(rows, key)).collect())?;
-                check(rows).map_err(|reason| db.annotate(TxnError::Corrupt(reason)))
-            });
-            checked.await.map_err(|error| GetError { message: error.to_string() })
+        self.with_db(move |db| {
+            let rows = db.rows(|rows| keys.iter().map(|key| joined_row(rows, key)).collect())?;
+            check(rows).map_err(|reason| db.annotate(TxnError::Corrupt(reason)))
         })
     }
 
@@ -70,15 +74,12 @@ impl Store {
         keys: Vec<RowKey>,
         predicate: Arc<dyn Fn(&Row) -> bool + Send + Sync>,
     ) -> BoxFuture<'_, Result<Vec<usize>, GetError>> {
-        Box::pin(async move {
-            let read = blocking(&self.0.context.db, move |db| {
-                let mut found = Vec::new();
-                for (at, key) in keys.iter().enumerate() {
-                    found.extend(row(db, key)?.is_some_and(|row| predicate(&row)).then_some(at));
-                }
-                Ok(found)
-            });
-            read.await.map_err(|error| GetError { message: error.to_string() })
+        self.with_db(move |db| {
+            let mut found = Vec::new();
+            for (at, key) in keys.iter().enumerate() {
+                found.extend(row(db, key)?.is_some_and(|row| predicate(&row)).then_some(at));
+            }
+            Ok(found)
         })
     }
 
@@ -93,10 +94,7 @@ impl Store {
         take: usize,
     ) -> BoxFuture<'_, Result<HistoryPage, GetError>> {
         let (config, positions) = (config.clone(), skip..skip.saturating_add(take));
-        Box::pin(async move {
-            let read = blocking(&self.0.context.db, move |db| db.read(|txn| page(txn, &config, positions)));
-            read.await.map_err(|error| GetError { message: error.to_string() })
-        })
+        self.with_db(move |db| db.read(|txn| page(txn, &config, positions)))
     }
 
     /// Returns the number, configuration and content size of at most `count` history records, oldest first,
@@ -105,10 +103,7 @@ impl Store {
     /// # Errors
     /// Returns [`GetError`] if reading fails.
     pub fn history_sizes(&self, from: u64, count: usize) -> BoxFuture<'_, Result<HistorySizes, GetError>> {
-        Box::pin(async move {
-            let read = blocking(&self.0.context.db, move |db| db.read(|txn| history_sizes(txn, from, count)));
-            read.await.map_err(|error| GetError { message: error.to_string() })
-        })
+        self.with_db(move |db| db.read(|txn| history_sizes(txn, from, count)))
     }
 }
 

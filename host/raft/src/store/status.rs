@@ -3,9 +3,9 @@
 use crate::consensus::member_state::{has_lost_quorum, since_quorum_ack};
 use crate::schema::records::Member;
 use crate::schema::tables::LOG;
-use crate::state::quarantine::{self, QuarantineError, QuarantinedCommand};
-use crate::storage::db::blocking;
+use crate::state::quarantine::{self, QuarantinedCommand};
 use crate::store::Store;
+use crate::store::read::GetError;
 use crate::types::{LogId, Metrics, NodeId, State};
 use futures_util::future::BoxFuture;
 use openraft::ServerState;
@@ -47,14 +47,6 @@ pub struct ReplicationStatus {
     pub lag: BTreeMap<u64, u64>,
 }
 
-/// Error measuring the log: the storage has failed or is closed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{message}")]
-pub struct MeasureError {
-    /// File and cause.
-    pub message: String,
-}
-
 /// Time without a message from the leader after which a follower stops reporting it.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for reading the commit index. Raft does not respond while it waits for the disk.
@@ -76,14 +68,11 @@ impl Store {
     /// Returns the size of the log. Scans all of it, so call it sparingly.
     ///
     /// # Errors
-    /// Returns [`MeasureError`] if the storage fails.
-    pub fn log_bytes(&self) -> BoxFuture<'_, Result<u64, MeasureError>> {
-        Box::pin(async move {
-            let bytes = blocking(&self.0.context.db, |db| {
-                let log = db.view()?;
-                log.read(|txn| Ok(txn.open_table(LOG)?.stats()?.stored_bytes()))
-            });
-            bytes.await.map_err(|error| MeasureError { message: error.to_string() })
+    /// Returns [`GetError`] if the storage fails.
+    pub fn log_bytes(&self) -> BoxFuture<'_, Result<u64, GetError>> {
+        self.with_db(|db| {
+            let log = db.view()?;
+            log.read(|txn| Ok(txn.open_table(LOG)?.stats()?.stored_bytes()))
         })
     }
 }
@@ -141,9 +130,7 @@ impl Store {
             self.0.engine.load_full().raft.with_raft_state(others).await.unwrap_or(false)
         })
     }
-}
 
-impl Store {
     /// Returns the number of quarantined commands. If it is not zero, an operator must act; see
     /// `muster raft doctor`.
     pub fn quarantined(&self) -> u64 {
@@ -153,34 +140,30 @@ impl Store {
     /// Returns up to 1,000 quarantined commands in log order.
     ///
     /// # Errors
-    /// Returns [`QuarantineError`] if the storage fails.
-    pub fn quarantine(&self) -> BoxFuture<'_, Result<Vec<QuarantinedCommand>, QuarantineError>> {
+    /// Returns [`GetError`] if the storage fails.
+    pub fn quarantine(&self) -> BoxFuture<'_, Result<Vec<QuarantinedCommand>, GetError>> {
         Box::pin(async move {
             // The status must not wait for a disk that hangs.
             if self.quarantined() == 0 {
                 return Ok(Vec::new());
             }
-            let read = blocking(&self.0.context.db, |db| db.read(quarantine::all)).await;
-            read.map_err(|error| QuarantineError { message: error.to_string() })
+            self.with_db(|db| db.read(quarantine::all)).await
         })
     }
 
     /// Clears the local quarantine and returns how many commands it held. Rows are unchanged.
     ///
     /// # Errors
-    /// Returns [`QuarantineError`] if the storage fails.
-    pub fn clear_quarantine(&self) -> BoxFuture<'_, Result<u64, QuarantineError>> {
-        Box::pin(async move {
-            let cleared = blocking(&self.0.context.db, |db| {
-                let before = db.write(Durability::Immediate, |txn| {
-                    let before = quarantine::count(txn)?;
-                    quarantine::remove_up_to(txn, u64::MAX)?;
-                    Ok(before)
-                })?;
-                db.count_quarantined()?;
+    /// Returns [`GetError`] if the storage fails.
+    pub fn clear_quarantine(&self) -> BoxFuture<'_, Result<u64, GetError>> {
+        self.with_db(|db| {
+            let before = db.write(Durability::Immediate, |txn| {
+                let before = quarantine::count(txn)?;
+                quarantine::remove_up_to(txn, u64::MAX)?;
                 Ok(before)
-            });
-            cleared.await.map_err(|error| QuarantineError { message: error.to_string() })
+            })?;
+            db.count_quarantined()?;
+            Ok(before)
         })
     }
 }

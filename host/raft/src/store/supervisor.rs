@@ -123,12 +123,8 @@ async fn try_open(inner: &Arc<StoreInner>) -> Result<(), OpenError> {
 }
 
 fn is_full(error: &OpenError) -> bool {
-    let full =
-        |kind| matches!(kind, ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge);
-    match error {
-        OpenError::Io { source, .. } => full(source.kind()),
-        _ => false,
-    }
+    use ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    matches!(error, OpenError::Io { source, .. } if matches!(source.kind(), StorageFull | QuotaExceeded | FileTooLarge))
 }
 
 /// Checks disk space, log size and join state until shutdown.

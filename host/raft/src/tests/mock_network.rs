@@ -48,16 +48,7 @@ struct Link {
 pub(super) struct TestTransport(pub(super) TestNetwork, pub(super) Slot);
 
 impl Transport for TestTransport {
-    fn call(&self, target: u64, request: Box<RawValue>, call_timeout: Duration) -> CallFuture {
-        self.call_attached(target, request, Vec::new(), call_timeout)
-    }
-
-    /// Members with odd ids behave like an older release.
-    fn supports_attachments(&self, target: u64) -> bool {
-        target.is_multiple_of(2)
-    }
-
-    fn call_attached(
+    fn call(
         &self,
         target: u64,
         request: Box<RawValue>,
@@ -75,8 +66,7 @@ impl Transport for TestTransport {
                     delay * u32::try_from((request.get().len() + attachment.len()) >> 10).unwrap(),
                 )
                 .await;
-                let response =
-                    to.serve_attached(&request, attachment).await.map_err(|_| CallError::NoResponse)?;
+                let response = to.serve(&request, attachment).await.map_err(|_| CallError::NoResponse)?;
                 // A link that went down in the meantime loses the response.
                 net.route(from, target).ok_or(CallError::NoResponse)?;
                 Ok(response)

@@ -2,7 +2,7 @@
 
 use crate::support::{Node, options};
 use muster_core::Millis;
-use muster_core::config::{ConfigEdit, ConfigKey, ConfigOp, HistoryRetention, Md5, StagedPieces};
+use muster_core::config::{ConfigEdit, ConfigKey, ConfigOp, HistoryRetention, Md5};
 use muster_core::persist::{Command, Reply, Row, RowKey, UploadOp, split};
 use muster_raft::backup::BackupWriter;
 use muster_raft::{RaftOptions, Store};
@@ -55,9 +55,8 @@ async fn failed_uploads_are_not_backed_up_and_are_removed() {
     .command();
     assert_eq!(node.store.propose(commit).await.unwrap(), Reply::Done);
     upload(&node.store, 2, &failed).await;
-    for command in StagedPieces::stage("7-0".into(), 3, &split(&failed)).1 {
-        node.store.propose(command).await.unwrap();
-    }
+    let piece = Command::Piece { slot: "7-0".into(), number: 0, text: failed };
+    node.store.propose(piece).await.unwrap();
 
     let (view, mut backup) = (node.store.backup_view(1).await.unwrap(), Vec::new());
     let mut writer = BackupWriter::new(&mut backup, view.header()).unwrap();

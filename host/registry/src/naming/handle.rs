@@ -434,8 +434,8 @@ impl NamingHandle {
     }
 
     /// Returns whether every voter is known to run a release with this command level.
-    pub(crate) async fn all_members_support(&self, level: u32) -> bool {
-        self.store.ensure_voters_support(level, Duration::from_secs(3)).await.is_ok()
+    pub(crate) fn all_members_support(&self, level: u32) -> bool {
+        self.store.ensure_voters_support(level).is_ok()
     }
 
     /// Removes the settings of a service cluster.

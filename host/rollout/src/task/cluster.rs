@@ -24,8 +24,6 @@ use std::collections::BTreeSet;
 
 /// The actor recorded in the audit log for automatic rollout steps.
 const SYSTEM_ACTOR: &str = "plugin rollout";
-/// Delay before a pause that an older member could not apply is proposed again.
-const PAUSE_RETRY_DELAY: Millis = Millis::from_secs(5);
 
 /// An action to propose through Raft.
 pub(crate) struct RolloutProposal {
@@ -63,30 +61,17 @@ impl RolloutProposal {
         FinishedProposal { proposal: self, result }
     }
 
-    /// Commits the action. While a member runs a release without reviews, commits the closest one it knows.
+    /// Commits the action.
     async fn write(&self, store: &Store) -> Result<(), ProposeError> {
         let execute = async |op: PluginOp| {
             let (kind, name) = self.identity.clone();
-            let command = if op.is_review() {
-                Command::PluginReview { kind, name, op }
-            } else {
-                Command::Plugin { kind, name, op }
-            };
-            store.execute::<()>(command).await
+            store.execute::<()>(Command::Plugin { kind, name, op }).await
         };
         if let PluginOp::Promote { serial, to: Promotion::Active } = self.action {
             // Unlike the promotion, this is still stored during probation.
-            match execute(PluginOp::Accept { serial }).await {
-                Ok(()) | Err(ProposeError::Unstorable { .. }) => {}
-                Err(error) => return Err(error),
-            }
+            execute(PluginOp::Accept { serial }).await?;
         }
-        match (execute(self.action.clone()).await, &self.action) {
-            (Err(ProposeError::Unstorable { .. }), &PluginOp::Accept { serial }) => {
-                execute(PluginOp::Promote { serial, to: Promotion::Active }).await
-            }
-            (result, _) => result,
-        }
+        execute(self.action.clone()).await
     }
 }
 
@@ -140,9 +125,6 @@ impl RolloutTask {
         let (reply, entry) = reply.unzip();
         self.record_request(&identity, entry.flatten().filter(|_| result.is_ok()));
         self.proposing.remove(&identity);
-        if let (Err(ProposeError::Unstorable { .. }), PluginOp::Pause { .. }) = (&result, &action) {
-            self.handle_unsupported_pause(&identity, &action);
-        }
         self.reconcile_all().await;
         self.publish();
         match (reply, result) {
@@ -160,29 +142,14 @@ impl RolloutTask {
         }
     }
 
-    /// Handles a pause that an older member cannot apply. This member then holds the candidate back by not
-    /// reporting it ready. If it is too late for that, the version is rolled back, as that member would do.
-    fn handle_unsupported_pause(&mut self, identity: &PluginIdentity, pause: &PluginOp) {
-        let (&PluginOp::Pause { serial, node, .. }, Some(row)) = (pause, self.context.desired.get(identity))
-        else {
-            return;
-        };
-        let plugin = self.plugins.entry(identity.clone()).or_default();
-        plugin.pause_retry_at = self.context.clock.now() + PAUSE_RETRY_DELAY;
-        if row.candidate.as_ref().is_none_or(|candidate| candidate.ready.contains_key(&node)) {
-            let reason = format!("{}; upgrade all members to accept that", RollbackReason::Mismatch);
-            plugin.refused = Some((serial, PluginOp::RollBack { serial, by: Some(node), reason }));
-        }
-    }
-
     // Local results.
 
     /// Proposes the local results that are not committed yet.
     pub(crate) fn propose_updates(&mut self) {
-        let (voter_set, now) = (self.voter_set(), self.context.clock.now());
+        let voter_set = self.voter_set();
         for (identity, row) in self.context.desired.all().iter() {
             let Some(plugin) = self.plugins.get_mut(identity) else { continue };
-            if let Some(action) = next_proposal(plugin, row, &voter_set, now)
+            if let Some(action) = next_proposal(plugin, row, &voter_set)
                 && self.proposing.insert(identity.clone())
             {
                 self.proposals.push(RolloutProposal { identity: identity.clone(), action, reply: None });
@@ -395,12 +362,7 @@ impl RolloutTask {
 }
 
 /// Returns the next action to propose for this plugin, if any.
-fn next_proposal(
-    plugin: &mut PluginRollouts,
-    row: &DesiredPlugin,
-    voter_set: &VoterSet,
-    now: Millis,
-) -> Option<PluginOp> {
+fn next_proposal(plugin: &mut PluginRollouts, row: &DesiredPlugin, voter_set: &VoterSet) -> Option<PluginOp> {
     if let Some((serial, withdrawal)) = &plugin.refused {
         return can_withdraw(row, *serial).then(|| withdrawal.clone());
     }
@@ -410,7 +372,7 @@ fn next_proposal(
     let serial = desired_candidate.serial;
     if candidate.rollout.stage() == RolloutStage::Paused {
         let has_news = merge_differences(&mut row.review.differences.clone(), &candidate.differences);
-        return (has_news && now >= plugin.pause_retry_at).then(|| PluginOp::Pause {
+        return has_news.then(|| PluginOp::Pause {
             serial,
             node: voter_set.node,
             differences: candidate.differences.clone(),

@@ -1,15 +1,15 @@
 //! `/v3/admin/muster/import`: the batches that `muster import` sends.
 
-use muster_access::{AccessControl, AccessItem};
+use muster_access::AccessControl;
 use muster_api::import::{BatchResults, ClusterIdentity, GetClusterId, ImportBatch, MAX_PLANNED_SCOPES};
-use muster_config::migration::ConfigItem;
+use muster_api::import_items::{AccessItem, ConfigItem};
 use muster_config::{ConfigService, PublishError};
 use muster_core::import::ImportResult;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::{HttpCall, Unchanged, V3, respond};
 use muster_protocols::{async_handler, route};
-use muster_raft::{AuditContext, ProposeError, Store};
+use muster_raft::{AuditContext, Store};
 
 const MAX_CONFIG_ITEMS: usize = 1_000;
 /// Each may cost a bcrypt verification and a commit of its own.
@@ -93,13 +93,7 @@ async fn write_configs(
         }
         _ => api.configs.write_import(items, overwrite).await,
     };
-    let rejected = written.map_err(|error| match error {
-        PublishError::Propose(ProposeError::Unstorable { reason }) => {
-            ApiError::illegal(format!("upgrade all members before importing configurations: {reason}"))
-        }
-        error => error.into(),
-    })?;
-    for (position, result) in rejected {
+    for (position, result) in written? {
         results[position] = result;
     }
     Ok(())

@@ -8,21 +8,19 @@ use muster_api::members::{
     ClusterLoad, GetClusterLoad, IncompleteRebalance, ListConnections, MemberConnections,
     RebalanceConnections, ReloadConnection, ReloadConnections,
 };
-use muster_base::clock::Clock;
-use muster_base::machine::LoadSampler;
-use muster_base::status::NodeStatus;
 use muster_cluster::{
-    Aggregated, MemberClient, MissingMember, PeerResponse, RequestHandlers, RequestKind, missing_members,
+    Aggregated, MissingMember, PeerResponse, RequestHandlers, RequestKind, missing_members,
 };
 use muster_core::cluster::NodeId;
 use muster_core::cluster::rebalance::{self, Transfer};
 use muster_protocols::async_handler;
-use muster_protocols::grpc::{ConnectionCounts, GrpcServer, RedirectTarget};
+use muster_protocols::grpc::{ConnectionCounts, RedirectTarget};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{ApiVersion, GET, HttpResult, HttpRoutes, RouteHandler};
 use muster_protocols::http::{HttpCall, V3};
+use muster_registry::http::NamingApi;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::future::ready;
@@ -32,18 +30,14 @@ use std::sync::Arc;
 const OVERLOAD_FACTOR: f64 = 1.1;
 
 /// Requests a member's [`MemberLoad`].
-const LOAD: RequestKind = RequestKind { name: "load", supported_by_all: false };
+const LOAD: RequestKind = RequestKind { name: "load" };
 /// Makes a member execute a list of [`Redirect`]s. It returns the number of clients that it asked to move.
-const REDIRECT: RequestKind = RequestKind { name: "redirect-connections", supported_by_all: false };
+const REDIRECT: RequestKind = RequestKind { name: "redirect-connections" };
 
 /// Shared state of the loader routes.
 pub(crate) struct LoaderApi {
-    pub(crate) grpc: Arc<GrpcServer>,
+    pub(crate) registry: Arc<NamingApi>,
     pub(crate) grpc_enabled: bool,
-    pub(crate) peers: MemberClient,
-    pub(crate) status: Arc<NodeStatus>,
-    pub(crate) machine: Arc<LoadSampler>,
-    pub(crate) clock: Clock,
 }
 
 /// The connections and machine load of one member.
@@ -76,19 +70,23 @@ impl LoaderApi {
     }
 
     fn local_load(&self) -> MemberLoad {
-        let ConnectionCounts { clients, total } = self.grpc.connection_counts();
+        let ConnectionCounts { clients, total } = self.registry.grpc.connection_counts();
         let [sdk_connections, connections] =
             [clients, total].map(|count| count.try_into().unwrap_or(u32::MAX));
-        let machine = self.machine.load(self.clock.now());
-        let ready = self.grpc_enabled && self.status.readiness_error().is_none();
+        let machine = self.registry.machine.load(self.registry.clock.now());
+        let ready = self.grpc_enabled && self.registry.status.readiness_error().is_none();
         MemberLoad { sdk_connections, connections, load: machine.load, cpu: machine.cpu, ready }
     }
 
     /// Returns the loads of all members, sorted by address.
     async fn loads(&self) -> Aggregated<Vec<PeerResponse<MemberLoad>>> {
-        let mut loads = self.peers.request_all(LOAD, &()).await;
-        let id = self.peers.own_id();
-        loads.value.push(PeerResponse { id, member: self.peers.address_of(id), value: self.local_load() });
+        let mut loads = self.registry.peers.request_all(LOAD, &()).await;
+        let id = self.registry.peers.own_id();
+        loads.value.push(PeerResponse {
+            id,
+            member: self.registry.peers.address_of(id),
+            value: self.local_load(),
+        });
         loads.value.sort_by(|a, b| a.member.cmp(&b.member));
         loads
     }
@@ -97,16 +95,16 @@ impl LoaderApi {
         let targets = redirects
             .iter()
             .flat_map(|redirect| std::iter::repeat_n(redirect.address.as_str(), redirect.count));
-        let moved = self.grpc.redirect(targets);
+        let moved = self.registry.grpc.redirect(targets);
         tracing::info!(moved, ?redirects, "asked clients to reconnect to other members");
         moved
     }
 
     async fn redirect(&self, member: NodeId, redirects: Vec<Redirect>) -> Result<usize, MissingMember> {
-        if member == self.peers.own_id() {
+        if member == self.registry.peers.own_id() {
             return Ok(self.redirect_local(&redirects));
         }
-        self.peers.request_one(member, REDIRECT, &redirects).await
+        self.registry.peers.request_one(member, REDIRECT, &redirects).await
     }
 
     /// Balances the connections of the ready members, and returns those that did not respond.
@@ -154,7 +152,7 @@ fn done_response(call: &HttpCall<'_, LoaderApi>, text: &'static str) -> HttpResu
 }
 
 fn current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
-    let connections = call.app.grpc.client_connections();
+    let connections = call.app.registry.grpc.client_connections();
     if call.version == ApiVersion::V2 { reply::json(&connections) } else { reply::data(&connections) }
 }
 
@@ -170,14 +168,14 @@ fn reload_current(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let keep: usize = call.params.required("count")?.trim().parse().map_err(|_| {
         ApiError::bad_request(codes::PARAMETER_VALIDATE_ERROR, "'count' must be a non-negative integer")
     })?;
-    let moved = call.app.grpc.reload(keep, redirect(call)?.as_ref());
+    let moved = call.app.registry.grpc.reload(keep, redirect(call)?.as_ref());
     tracing::info!(keep, moved, "asked connections to reconnect elsewhere");
     done_response(call, "success")
 }
 
 fn reload_client(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let id = call.params.required("connectionId")?;
-    if !call.app.grpc.reload_client(id, redirect(call)?.as_ref()) {
+    if !call.app.registry.grpc.reload_client(id, redirect(call)?.as_ref()) {
         let text = format!("this member has no connection {id}; send the request to the member that has it");
         return Err(ApiError::not_found(codes::RESOURCE_NOT_FOUND, text));
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Requests the date of a member's system clock.
-const SYSTEM_DATE: RequestKind = RequestKind { name: "system-date", supported_by_all: false };
+const SYSTEM_DATE: RequestKind = RequestKind { name: "system-date" };
 /// Interval between readings of the other members' clocks.
 const READ_INTERVAL: Duration = Duration::from_secs(1);
 /// A reading is off by up to half of its round trip, which must stay well within [`date::TOLERANCE`].
@@ -56,15 +56,11 @@ pub(super) fn register_handler(handlers: &mut RequestHandlers, clock: Clock) {
 /// Reads the clocks of the other members, and spawns the task that keeps doing so.
 pub(super) async fn start_reading(tasks: &Tasks, clock: Clock, links: MemberLinks) {
     read_members(&clock, &links).await;
-    tasks.spawn("member-clocks", |stop| async move {
-        let read = async {
-            loop {
-                tokio::time::sleep(READ_INTERVAL).await;
-                read_members(&clock, &links).await;
-            }
-        };
-        stop.run_until_cancelled(read).await;
-        Ok(())
+    tasks.spawn_until_stopped("member-clocks", async move {
+        loop {
+            tokio::time::sleep(READ_INTERVAL).await;
+            read_members(&clock, &links).await;
+        }
     });
 }
 

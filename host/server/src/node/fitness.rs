@@ -121,7 +121,8 @@ impl FitnessMonitor {
                 Some(format!("{cause}; it has applied the log up to entry {} of {committed}", seen.applied))
             }
             Defect::Refused if seen.data != DataState::Refused => Some(
-                "the other members reject it, because they have another cluster.secret or another Raft group"
+                "the other members reject it, because they have another cluster.secret or another Raft group, or \
+                 run too old a release (see `muster status`)"
                     .into(),
             ),
             Defect::MissingKey => {

@@ -6,7 +6,7 @@ use muster_base::tasks::Tasks;
 use muster_cluster::{MemberClient, RequestHandlers, RequestKind};
 use std::time::Duration;
 
-const RENEWALS: RequestKind = RequestKind { name: "renewals", supported_by_all: false };
+const RENEWALS: RequestKind = RequestKind { name: "renewals" };
 /// Interval between batches of new logins. SDKs renew a token at least a second before it expires.
 const SEND_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -19,17 +19,13 @@ pub(super) fn register_handler(handlers: &mut RequestHandlers, access: AccessCon
 
 /// Sends each login once. A member that misses it asks the client to reconnect when it has something to push.
 pub(super) fn start_sending(tasks: &Tasks, access: AccessControl, peers: MemberClient) {
-    tasks.spawn("login-renewals", |stop| async move {
-        let send = async {
-            loop {
-                tokio::time::sleep(SEND_INTERVAL).await;
-                let renewals = access.renewals().take_unsent();
-                if !renewals.is_empty() {
-                    peers.request_all::<bool>(RENEWALS, &renewals).await;
-                }
+    tasks.spawn_until_stopped("login-renewals", async move {
+        loop {
+            tokio::time::sleep(SEND_INTERVAL).await;
+            let renewals = access.renewals().take_unsent();
+            if !renewals.is_empty() {
+                peers.request_all::<bool>(RENEWALS, &renewals).await;
             }
-        };
-        stop.run_until_cancelled(send).await;
-        Ok(())
+        }
     });
 }

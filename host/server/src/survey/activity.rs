@@ -9,9 +9,9 @@ use muster_base::tasks::Tasks;
 use muster_cluster::{RequestHandlers, RequestKind};
 use muster_config::ConfigIndex;
 use muster_core::Millis;
+use muster_lookup::LookupHandle;
 use muster_raft::Store;
 use muster_registry::http::NamingApi;
-use muster_registry::lookup::LookupHandle;
 use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// Requests a member's [`Activity`].
-pub(super) const ACTIVITY: RequestKind = RequestKind { name: "activity", supported_by_all: false };
+pub(super) const ACTIVITY: RequestKind = RequestKind { name: "activity" };
 
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 const NAMING_TIMEOUT: Duration = Duration::from_secs(2);
@@ -72,12 +72,10 @@ impl ActivityMonitor {
         let monitor =
             Arc::new(Self { registry, store, lookup, ports, started_at, stale, timeline: Mutex::default() });
         let ticking = monitor.clone();
-        tasks.spawn("activity", |stop| async move {
+        tasks.spawn_until_stopped("activity", async move {
             loop {
-                tokio::select! {
-                    () = sleep(TICK_INTERVAL) => ticking.tick(),
-                    () = stop.cancelled() => return Ok(()),
-                }
+                sleep(TICK_INTERVAL).await;
+                ticking.tick();
             }
         });
         monitor
@@ -85,11 +83,7 @@ impl ActivityMonitor {
 
     /// Registers the handler for [`ACTIVITY`].
     pub(crate) fn member_requests(self: &Arc<Self>, handlers: &mut RequestHandlers) {
-        let monitor = self.clone();
-        handlers.register(ACTIVITY, move |view| {
-            let monitor = monitor.clone();
-            async move { monitor.report(view).await }
-        });
+        handlers.register_with(ACTIVITY, self, |monitor, view| async move { monitor.report(view).await });
     }
 
     fn tick(&self) {

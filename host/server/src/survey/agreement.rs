@@ -5,9 +5,9 @@
 use arc_swap::ArcSwap;
 use futures_util::future::join_all;
 use muster_base::clock::Clock;
-use muster_base::member::{Member, MemberState};
 use muster_base::tasks::Tasks;
-use muster_cluster::{MemberLinks, MemberRoster, PeerRequestError, RequestHandlers, RequestKind};
+use muster_cluster::member::{Member, MemberState};
+use muster_cluster::{MemberLinks, MemberRoster, RequestHandlers, RequestKind};
 use muster_core::cluster::NodeId;
 use muster_core::cluster::agreement::{
     AgreementChange, AgreementTracker, Answer, Comparison, Difference, ListedMember, MemberNotes, Sample,
@@ -25,7 +25,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 /// Requests a member's [`MemberNotes`].
-const NOTES: RequestKind = RequestKind { name: "notes", supported_by_all: false };
+const NOTES: RequestKind = RequestKind { name: "notes" };
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(2);
 const NAMING_TIMEOUT: Duration = Duration::from_secs(1);
@@ -59,11 +59,7 @@ impl AgreementMonitor {
 
     /// Registers the handler for [`NOTES`].
     pub(crate) fn member_requests(self: &Arc<Self>, handlers: &mut RequestHandlers) {
-        let monitor = self.clone();
-        handlers.register(NOTES, move |()| {
-            let monitor = monitor.clone();
-            async move { Some(monitor.own_notes().await) }
-        });
+        handlers.register_with(NOTES, self, |monitor, ()| async move { Some(monitor.own_notes().await) });
     }
 
     /// Starts the periodic comparison. Does nothing on a standalone node.
@@ -72,11 +68,11 @@ impl AgreementMonitor {
             return;
         }
         let monitor = self.clone();
-        tasks.spawn("agreement", |stop| async move {
-            while stop.run_until_cancelled(monitor.compare()).await.is_some() {
-                stop.run_until_cancelled(sleep(ROUND_INTERVAL)).await;
+        tasks.spawn_until_stopped("agreement", async move {
+            loop {
+                monitor.compare().await;
+                sleep(ROUND_INTERVAL).await;
             }
-            Ok(())
         });
     }
 
@@ -112,7 +108,6 @@ impl AgreementMonitor {
         };
         match response {
             Ok(notes) => Answer::Notes { id, notes, sent, received: self.sources.clock.system_date() },
-            Err(PeerRequestError::Unsupported) => Answer::Unsupported,
             Err(_) => Answer::Silent,
         }
     }

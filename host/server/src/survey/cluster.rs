@@ -6,7 +6,7 @@ use crate::status::{STATUS, StatusCollector};
 use futures_util::future::join_all;
 use muster_api::members::{MemberReport, RaftMember, StatusReport};
 use muster_base::clock::Clock;
-use muster_base::member::{Member, MemberState};
+use muster_cluster::member::{Member, MemberState};
 use muster_cluster::{
     ConnectFailure, MemberClient, MemberLinks, MemberRoster, MissingMember, PeerRequestError, PeerResponse,
     raft_address,
@@ -51,9 +51,7 @@ pub(crate) struct SurveyedMember {
     /// Why it is not connected, if that is known.
     pub(crate) failure: Option<ConnectFailure>,
     pub(crate) activity: Option<Activity>,
-    /// Whether its release does not report a status.
-    pub(crate) is_older: bool,
-    /// Whether it responded, if only to say that it does not support the request.
+    /// Whether it responded.
     pub(crate) is_up: bool,
 }
 
@@ -111,7 +109,7 @@ impl Surveyor {
             id: member.id,
             state: member.state,
             version: member.extend_info.get("version").and_then(Value::as_str).map(str::to_owned),
-            older: missing.as_ref().is_some_and(MissingMember::is_older_release),
+            older: failure == Some(ConnectFailure::OlderRelease),
             error: failure
                 .map(|failure| failure.to_string())
                 .or_else(|| Some(missing.as_ref()?.reason.clone())),
@@ -130,6 +128,9 @@ const fn connection_advice(failure: ConnectFailure) -> &'static str {
         ConnectFailure::ForeignGroup(_) => {
             "if it is of another cluster, take it out of the member list. Otherwise decide which of the two groups to keep; \
              save the other's data with `muster raft export`, and start its members with empty data directories"
+        }
+        ConnectFailure::OlderRelease => {
+            "a stopped node opens the data of any earlier release; see \"Upgrades\" in the manual"
         }
         ConnectFailure::Outdated => {
             "start it with its newest data directory; if that is lost and the others have a leader, with an empty one"
@@ -156,9 +157,9 @@ impl SurveyedMember {
             Ok(status) => (status, report.error.clone()),
             Err(error) => (None, Some(format!("its response cannot be read: {error}"))),
         };
-        let is_up = !report.status.is_null() || activity.is_some() || report.older;
+        let is_up = !report.status.is_null() || activity.is_some();
         let advice = report.advice.clone();
-        Self { listed, status, error, advice, failure: None, activity, is_older: report.older, is_up }
+        Self { listed, status, error, advice, failure: None, activity, is_up }
     }
 
     /// Returns the state. The member list learns of a change only with the next periodic report.
@@ -190,6 +191,7 @@ impl SurveyedMember {
 
 impl ClusterSurvey {
     /// Creates a survey from the statuses alone.
+    #[cfg(test)]
     pub(crate) fn from_reports(reports: &[MemberReport]) -> Self {
         let member = |report: &MemberReport| {
             let (host, port) = report.member.rsplit_once(':').unwrap_or_default();

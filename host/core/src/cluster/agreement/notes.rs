@@ -62,8 +62,6 @@ pub enum Answer {
         /// The same at the response.
         received: Millis,
     },
-    /// Its release has no notes.
-    Unsupported,
     /// It did not respond.
     Silent,
 }

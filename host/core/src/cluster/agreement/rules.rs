@@ -27,9 +27,6 @@ pub(super) fn compare(samples: &[Sample], responders: &[Responder<'_>]) -> Vec<O
 fn missing_notes(Sample { member, answer }: &Sample) -> Option<Observation> {
     match answer {
         Answer::Silent => Some(Observation::certain(Topic::Unknown, member, "it did not respond")),
-        Answer::Unsupported => {
-            Some(Observation::certain(Topic::OlderRelease, member, "it runs an older release"))
-        }
         Answer::Notes { notes, .. } => notes.ephemeral.is_none().then(|| {
             Observation::tentative(Topic::Unknown, member, "it is loading its instances, or is overloaded")
         }),

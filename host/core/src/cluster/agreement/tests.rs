@@ -112,14 +112,9 @@ fn every_member_names_the_same_one_of_two() {
 
 #[test]
 fn a_member_without_notes_is_never_taken_to_agree() {
-    for (answer, expected) in [
-        (Answer::Silent, "unknown m3: it did not respond"),
-        (Answer::Unsupported, "older-release m3: it runs an older release"),
-    ] {
-        let mut samples = round(|_| ());
-        samples[2].answer = answer;
-        assert_eq!(report(&mut AgreementTracker::default(), 0, &samples), [expected]);
-    }
+    let mut samples = round(|_| ());
+    samples[2].answer = Answer::Silent;
+    assert_eq!(report(&mut AgreementTracker::default(), 0, &samples), ["unknown m3: it did not respond"]);
 }
 
 #[test]

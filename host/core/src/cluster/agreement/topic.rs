@@ -28,13 +28,11 @@ pub enum Topic {
     Settings,
     /// The member's notes are missing or incomplete.
     Unknown,
-    /// The member's release has no notes.
-    OlderRelease,
 }
 
 impl Topic {
     /// All topics.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 10] = [
         Self::MemberList,
         Self::Contact,
         Self::Voters,
@@ -45,7 +43,6 @@ impl Topic {
         Self::Plugins,
         Self::Settings,
         Self::Unknown,
-        Self::OlderRelease,
     ];
 
     /// Returns the name used in metrics and events.
@@ -61,13 +58,12 @@ impl Topic {
             Self::Plugins => "plugins",
             Self::Settings => "settings",
             Self::Unknown => "unknown",
-            Self::OlderRelease => "older-release",
         }
     }
 
     /// Returns whether a difference was seen, rather than nothing could be compared.
     pub const fn is_observed(self) -> bool {
-        !matches!(self, Self::Unknown | Self::OlderRelease)
+        !matches!(self, Self::Unknown)
     }
 }
 

@@ -30,7 +30,7 @@ pub struct IdentityClaim {
     pub group: Option<RaftGroupId>,
     /// Index of its last log entry.
     pub last_log: Option<u64>,
-    /// Highest supported command level; older releases omit it.
+    /// Highest supported command level; releases before 0.4.0 omit it.
     #[serde(default)]
     pub level: Option<u32>,
 }

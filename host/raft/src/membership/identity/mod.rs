@@ -23,7 +23,7 @@ pub(crate) use retirement::{ReplicationProgress, retire};
 
 use super::group::RaftGroupId;
 use crate::schema::tables::meta;
-use crate::storage::db::{Db, DbError, blocking, get_meta, put_meta};
+use crate::storage::db::{Db, DbError, TxnError, blocking, get_meta, put_meta};
 use crate::types::NodeId;
 use muster_core::persist::MAX_COMMAND_LEVEL;
 use parking_lot::{Mutex, MutexGuard};
@@ -212,11 +212,6 @@ impl IdentityRegistry {
         })
     }
 
-    /// Returns whether `node` ever presented a claim. Older releases do not.
-    pub(crate) fn has_claim_from(&self, node: NodeId) -> bool {
-        self.peers().contains_key(&node)
-    }
-
     /// Returns the command level in the latest claim of `node`. A new leader cannot ask a member that is down.
     pub(crate) fn claimed_level(&self, node: NodeId) -> Option<u32> {
         self.peers().get(&node)?.record.level
@@ -262,7 +257,7 @@ impl IdentityRegistry {
                 }
                 ClaimVerdict::Copy => return Err(IdentityError::Refused(IdentityRejection::DuplicateId)),
                 ClaimVerdict::Known => {
-                    // An older release of this node may have recorded the claim without its level.
+                    // This node may have recorded the claim before it was upgraded, without its level.
                     self.update_peer(claim.node, |peer| peer.level = claim.level)
                         .await
                         .map_err(storage_error)?;
@@ -336,12 +331,8 @@ impl IdentityRegistry {
     }
 
     async fn write(&self, node: NodeId, record: PeerRecord) -> Result<(), DbError> {
-        let write = move |txn: &WriteTransaction| {
-            let mut records: BTreeMap<NodeId, PeerRecord> = get_meta(txn, meta::PEERS)?.unwrap_or_default();
-            records.insert(node, record);
-            put_meta(txn, meta::PEERS, &records)
-        };
-        blocking(&self.db, move |db| db.write(Durability::Immediate, write)).await
+        let records = BTreeMap::from([(node, record)]);
+        blocking(&self.db, move |db| db.write(Durability::Immediate, |txn| put_peers(txn, records))).await
     }
 
     /// Stores the peers' applied indexes. They become durable with the next entry.
@@ -362,12 +353,7 @@ impl IdentityRegistry {
         if changed.is_empty() {
             return Ok(());
         }
-        let write = move |txn: &WriteTransaction| {
-            let mut records: BTreeMap<NodeId, PeerRecord> = get_meta(txn, meta::PEERS)?.unwrap_or_default();
-            records.extend(changed);
-            put_meta(txn, meta::PEERS, &records)
-        };
-        blocking(&self.db, move |db| db.write_file(Durability::None, write)).await
+        blocking(&self.db, move |db| db.write_file(Durability::None, |txn| put_peers(txn, changed))).await
     }
 
     fn incarnations(&self) -> MutexGuard<'_, IncarnationRecord> {
@@ -377,6 +363,12 @@ impl IdentityRegistry {
     fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, PeerState>> {
         self.peers.lock()
     }
+}
+
+fn put_peers(txn: &WriteTransaction, changed: BTreeMap<NodeId, PeerRecord>) -> Result<(), TxnError> {
+    let mut records: BTreeMap<NodeId, PeerRecord> = get_meta(txn, meta::PEERS)?.unwrap_or_default();
+    records.extend(changed);
+    put_meta(txn, meta::PEERS, &records)
 }
 
 /// Unannounced incarnations are dropped, so that repeated failed starts do not evict the one that peers know.

@@ -1,8 +1,8 @@
 //! Records the members that were removed or replaced, so that they cannot return.
 
-use crate::schema::records::{AppliedRecord, MembershipRecord};
+use crate::schema::records::MembershipRecord;
 use crate::schema::tables::meta;
-use crate::storage::db::{TxnError, get_meta, put_meta};
+use crate::storage::db::{TxnError, get_applied, get_meta, put_meta};
 use crate::types::NodeId;
 use redb::{ReadTransaction, WriteTransaction};
 use serde::{Deserialize, Serialize};
@@ -31,7 +31,7 @@ struct RetiredRecord {
 pub(super) fn retired(txn: &ReadTransaction, node: NodeId) -> Result<Option<Option<NodeId>>, TxnError> {
     let records: BTreeMap<NodeId, RetiredRecord> = get_meta(txn, meta::RETIRED)?.unwrap_or_default();
     let Some(retired) = records.get(&node) else { return Ok(None) };
-    let applied: AppliedRecord = get_meta(txn, meta::APPLIED)?.unwrap_or_default();
+    let applied = get_applied(txn)?;
     let members = applied.membership.membership().members();
     Ok(Some(members.into_iter().find(|member| member.address == retired.address).map(|member| member.id)))
 }

@@ -12,7 +12,7 @@ use crate::schema::tables::meta;
 use crate::storage::corruption_marker::CorruptionFlag;
 pub(crate) use crate::storage::db_error::{DbError, TxnError};
 use crate::storage::file::CommitCounter;
-pub(crate) use crate::storage::json_values::{Txn, decode, encode, get_meta, put_meta};
+pub(crate) use crate::storage::json_values::{Txn, decode, encode, get_applied, get_meta, put_meta};
 use crate::storage::snapshot_files::SnapshotFiles;
 use crate::storage::write_back::WriteBackCache;
 use parking_lot::{Mutex, MutexGuard, RwLock};

@@ -80,9 +80,7 @@ pub(crate) async fn parse(
     let stored = stored.filter(|stored| stored.kind == checker.kind).map(|stored| &stored.settings);
     checker_policy::authorize(call, &plugin, &checker.settings, stored).await?;
     // An older member would store the check, and leave its share of the instances unchecked.
-    if checker.kind == SCRIPT_CHECK
-        && stored.is_none()
-        && !app.naming.all_members_support(SCRIPT_CHECK_LEVEL).await
+    if checker.kind == SCRIPT_CHECK && stored.is_none() && !app.naming.all_members_support(SCRIPT_CHECK_LEVEL)
     {
         let text = "health checker SCRIPT: a member runs a release before 0.5.0, or has not been reached yet; \
                     upgrade all members first";

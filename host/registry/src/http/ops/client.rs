@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Requests the details of a connection from the member that holds it.
-pub(crate) const CONNECTION: RequestKind = RequestKind { name: "connection", supported_by_all: false };
+pub(crate) const CONNECTION: RequestKind = RequestKind { name: "connection" };
 
 /// Returns the ids of the clients that the caller may see, sorted.
 ///

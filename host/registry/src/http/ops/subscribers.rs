@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Requests the subscribers that a member serves.
-pub(crate) const SUBSCRIBERS: RequestKind = RequestKind { name: "subscribers", supported_by_all: false };
+pub(crate) const SUBSCRIBERS: RequestKind = RequestKind { name: "subscribers" };
 
 const TRUNCATED: &str =
     "it has too many subscribers for one response; query it directly with aggregation=false";

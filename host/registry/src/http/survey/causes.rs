@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Requests the causes that a member knows for a service.
-pub(crate) const CAUSES: RequestKind = RequestKind { name: "health-causes", supported_by_all: false };
+pub(crate) const CAUSES: RequestKind = RequestKind { name: "health-causes" };
 
 /// Maximum number of causes from one member. Bounds the time for which the naming state is locked.
 const MAX_CAUSES: usize = 10_000;

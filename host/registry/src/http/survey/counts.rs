@@ -8,8 +8,7 @@ use std::sync::Arc;
 use tokio::sync::Mutex;
 
 /// Requests a member's subscriber counts.
-pub(crate) const SUBSCRIBER_COUNTS: RequestKind =
-    RequestKind { name: "subscriber-counts", supported_by_all: false };
+pub(crate) const SUBSCRIBER_COUNTS: RequestKind = RequestKind { name: "subscriber-counts" };
 
 /// Consoles refetch their lists every second, and the other members' counts are the largest part of that.
 const TTL: Millis = Millis::from_secs(5);
@@ -63,7 +62,7 @@ async fn remote(app: &NamingApi) -> Arc<Aggregated<Counts>> {
             *total = total.saturating_add(count);
         }
     }
-    let ttl = if missing.iter().all(MissingMember::is_older_release) { TTL } else { INCOMPLETE_TTL };
+    let ttl = if missing.is_empty() { TTL } else { INCOMPLETE_TTL };
     let counts = Arc::new(Aggregated { value, missing });
     *cached = Some((app.clock.now() + ttl, counts.clone()));
     counts

@@ -19,7 +19,7 @@ use std::error::Error;
 use std::sync::Arc;
 
 /// Seeds a member.
-pub(crate) const SEED: RequestKind = RequestKind { name: "seed", supported_by_all: false };
+pub(crate) const SEED: RequestKind = RequestKind { name: "seed" };
 
 const MAX_BODY_BYTES: usize = 8 << 20;
 /// Maximum number of services, and of instances, in a request. They are applied in one step.

@@ -1,11 +1,8 @@
 //! The verdict on the whole cluster, as `muster status` shows it.
 
-use super::cluster::ClusterSurvey;
 use super::problem::{self, Finding, Impact, Problem};
-use super::rules;
 use muster_api::members::{ClusterHealth, CodedFinding, MemberReport};
 use muster_api::migration::MigrationSummary;
-use muster_api::overview::ProblemCode;
 use muster_core::migration::MAX_LAG;
 use serde_json::json;
 
@@ -23,22 +20,6 @@ pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) ->
     let agreed = well && warnings.is_empty();
     warnings.extend(notices.into_iter().take(MAX_NOTICES));
     ClusterHealth { well, agreed, findings, warnings, warning_count, members, migration: None }
-}
-
-/// Applies this release's rules to the reports from a node whose older release sends no verdict.
-pub fn judge_reports(members: Vec<MemberReport>) -> ClusterHealth {
-    let survey = ClusterSurvey::from_reports(&members);
-    let mut problems = rules::of_members(&survey);
-    problems.extend(rules::of_quorum(&survey));
-    problems.extend(rules::of_plugins(&survey, |_| true));
-    problems.extend(rules::of_rollouts(&survey, |_| true, |_| None));
-    if let [MemberReport { member, .. }, _, ..] = members.as_slice() {
-        let what = format!(
-            "{member} runs an older release, which neither compares the members nor reports services"
-        );
-        problems.push(Problem::of_member(ProblemCode::MemberNotCompared, member, what, "finish the upgrade"));
-    }
-    verdict(problems, members)
 }
 
 /// Adds the warning that the services could not be examined.

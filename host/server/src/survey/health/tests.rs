@@ -1,4 +1,6 @@
 use super::*;
+use crate::survey::cluster::ClusterSurvey;
+use crate::survey::rules;
 use muster_api::members::StatusResponse;
 use muster_core::cluster::NodeId;
 use muster_core::cluster::agreement::{Comparison, Difference, Topic};
@@ -10,7 +12,7 @@ fn report(id: u64) -> Value {
     let voter = |id: u64| json!({"id": id, "address": format!("127.0.0.{id}:7848"), "voter": true});
     let (role, lag) = if id == 1 { ("leader", json!({"2": 0, "3": 7})) } else { ("follower", json!({})) };
     json!({
-        "member": format!("127.0.0.{id}:8848"), "id": id, "state": "UP", "version": "muster-0.3.0",
+        "member": format!("127.0.0.{id}:8848"), "id": id, "state": "UP", "version": "muster-0.4.0",
         "older": false, "error": null,
         "status": {
             "ready": ok, "dataCurrent": ok, "writesPossible": ok,
@@ -30,13 +32,17 @@ fn reports(change: impl FnOnce(&mut Value)) -> Value {
 }
 
 fn health(change: impl FnOnce(&mut Value)) -> ClusterHealth {
-    judge_reports(serde_json::from_value(reports(change)).unwrap())
+    compared(Comparison::default(), change)
 }
 
 fn compared(comparison: Comparison, change: impl FnOnce(&mut Value)) -> ClusterHealth {
     let members: Vec<MemberReport> = serde_json::from_value(reports(change)).unwrap();
     let survey = ClusterSurvey { comparison: Arc::new(comparison), ..ClusterSurvey::from_reports(&members) };
-    verdict(rules::of_members(&survey), members)
+    let mut problems = rules::of_members(&survey);
+    problems.extend(rules::of_quorum(&survey));
+    problems.extend(rules::of_plugins(&survey, |_| true));
+    problems.extend(rules::of_rollouts(&survey, |_| true, |_| None));
+    verdict(problems, members)
 }
 
 fn differing(topic: Topic) -> Comparison {
@@ -63,9 +69,7 @@ fn assert_findings(health: &ClusterHealth, expected: &[&str]) -> String {
 }
 
 #[test]
-fn members_agree_only_if_they_were_compared() {
-    let older = health(|_| ());
-    assert!(older.well && !older.agreed && older.warnings[0].code == "member-not-compared", "{older:?}");
+fn members_without_differences_agree() {
     let current = compared(Comparison::default(), |_| ());
     assert!(current.agreed && current.warnings.is_empty(), "{current:?}");
     let received = |data| serde_json::from_value::<StatusResponse>(data).unwrap();
@@ -77,8 +81,7 @@ fn members_agree_only_if_they_were_compared() {
 fn only_what_is_normal_in_a_rolling_change_is_a_warning() {
     for topic in Topic::ALL {
         let health = compared(differing(topic), |_| ());
-        let is_normal =
-            matches!(topic, Topic::Settings | Topic::Plugins | Topic::LastKnown | Topic::OlderRelease);
+        let is_normal = matches!(topic, Topic::Settings | Topic::Plugins | Topic::LastKnown);
         assert_eq!(
             (health.well, health.agreed, health.warning_count),
             (is_normal, false, is_normal.into()),
@@ -88,15 +91,10 @@ fn only_what_is_normal_in_a_rolling_change_is_a_warning() {
 }
 
 #[test]
-fn a_member_that_is_down_is_one_problem_but_an_older_release_is_none() {
+fn a_member_that_is_down_is_one_problem() {
     let down = compared(differing(Topic::Unknown), |all| mark_down(&mut all[2]));
     let text = assert_findings(&down, &["member-down: 127.0.0.3:8848 is DOWN: unreachable"]);
     assert!(text.contains("raft remove"), "{text}");
-    let older = health(|all| {
-        mark_down(&mut all[2]);
-        all[2]["older"] = true.into();
-    });
-    assert_findings(&older, &[]);
 }
 
 #[test]

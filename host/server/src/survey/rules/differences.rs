@@ -10,7 +10,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
     let status = member.status.as_ref();
     // Another problem of this member has the cause.
     let is_explained = |topic| match topic {
-        Topic::Unknown => status.map_or(!member.is_older, |status| !status.ready.ok),
+        Topic::Unknown => status.is_none_or(|status| !status.ready.ok),
         Topic::DurableData => status.is_some_and(|status| {
             status.raft.corruption.is_some() || status.lag.is_some_and(|lag| lag != Lag::None)
         }),
@@ -62,7 +62,6 @@ fn problem(Difference { topic, member, detail }: &Difference) -> Problem {
             "unless a rolling change is in progress, give every member the same values, and reload or restart those that you change",
         ),
         Topic::Unknown => (Code::MemberUnknown, "check its load, its network and its log"),
-        Topic::OlderRelease => (Code::MemberNotCompared, "finish the upgrade"),
     };
     let verb = if topic.is_observed() { "differs from" } else { "cannot be compared with" };
     Problem::of_member(code, member, format!("{member} {verb} the others: {detail}"), advice)

@@ -23,7 +23,7 @@ const MIN_CERTIFICATE_SECONDS: u64 = 14 * 24 * 3600;
 pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<Problem> {
     let name = member.listed.address.as_str();
     let Some(status) = &member.status else {
-        return (!member.is_older).then(|| silence(survey, member)).into_iter().collect();
+        return vec![silence(survey, member)];
     };
     if let Some(RaftCorruption { what, remedy }) = &status.raft.corruption {
         // All its other problems follow from the corruption.
@@ -76,8 +76,9 @@ fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
     } else if survey.quorum().available && is_outside_group {
         "it is not in the Raft group: start it with an empty data directory, or remove it from the member list".into()
     } else if survey.quorum().available {
+        let id = member.listed.id.map_or_else(|| "MEMBER".to_owned(), |id| id.0.to_string());
         format!(
-            "{START}; if it is permanently lost, remove it from the member list and run `muster raft remove`"
+            "{START}; if it is permanently lost, remove it from the member list and run `muster raft remove {id}`"
         )
     } else {
         format!("{START}; no member can be removed until there is a quorum again")

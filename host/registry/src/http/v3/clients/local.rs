@@ -15,12 +15,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 /// Requests the clients that a member is responsible for.
-pub(crate) const CLIENTS: RequestKind = RequestKind { name: "clients", supported_by_all: false };
+pub(crate) const CLIENTS: RequestKind = RequestKind { name: "clients" };
 /// Requests what a member knows about one client.
-pub(crate) const CLIENT: RequestKind = RequestKind { name: "client", supported_by_all: false };
+pub(crate) const CLIENT: RequestKind = RequestKind { name: "client" };
 /// Asks a member to close the connections whose credentials were revoked.
-pub(crate) const DISCONNECT: RequestKind =
-    RequestKind { name: "disconnect-revoked", supported_by_all: false };
+pub(crate) const DISCONNECT: RequestKind = RequestKind { name: "disconnect-revoked" };
 
 /// Selects among the connections whose credentials were revoked.
 #[derive(Clone, Debug, Serialize, Deserialize)]

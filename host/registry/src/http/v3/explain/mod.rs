@@ -33,10 +33,9 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 /// Requests the explanation of an instance from the member that is responsible for it.
-pub(crate) const INSTANCE: RequestKind = RequestKind { name: "explain-instance", supported_by_all: false };
+pub(crate) const INSTANCE: RequestKind = RequestKind { name: "explain-instance" };
 /// Requests the explanation of a list from the member that serves the subscriber.
-pub(crate) const SUBSCRIBER: RequestKind =
-    RequestKind { name: "explain-subscriber", supported_by_all: false };
+pub(crate) const SUBSCRIBER: RequestKind = RequestKind { name: "explain-subscriber" };
 
 /// A member's explanation, or the reason why it has none.
 type MemberResponse<T> = Result<T, String>;
@@ -202,13 +201,7 @@ pub(crate) async fn respond_subscriber(
 
 /// Explains a list with this node's instances and filters.
 async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<ListSelection, ApiError> {
-    let missing = || {
-        ApiError::not_found(
-            codes::SERVICE_NOT_EXIST,
-            format!("service {} not found!", list.service.grouped()),
-        )
-    };
-    let published = app.lists.current(&list.service)?.ok_or_else(missing)?;
+    let snapshot = crate::http::ops::service::found(app, &list.service)?;
     let query = app.lists.query(&list.clusters, list.healthy_only);
     let connection = match &list.client {
         Some(ClientId::Connection(id)) => app.grpc.connection(id),
@@ -217,8 +210,8 @@ async fn explain_list(app: &NamingApi, list: &ExplainListQuery) -> Result<ListSe
     let labels =
         connection.as_deref().and_then(|connection| SubscriberInfo::from_connection(connection).labels);
     let info = SubscriberInfo { ip: &list.ip, app: &list.app, agent: &list.agent, labels };
-    let explained = app.lists.explain(&published.snapshot, &query, &info).await;
-    Ok(views::list_view(&published.snapshot, &query, &explained))
+    let explained = app.lists.explain(&snapshot, &query, &info).await;
+    Ok(views::list_view(&snapshot, &query, &explained))
 }
 
 async fn fetch_from<T: DeserializeOwned>(
