@@ -4,6 +4,7 @@
 
 #[cfg(target_family = "wasm")]
 use crate::bindings::about::muster::plugin::host;
+use std::cell::RefCell;
 
 /// Logs a detail for plugin developers.
 pub fn debug(message: &str) {
@@ -33,4 +34,11 @@ fn write(level: Level, message: &str) {
 }
 
 #[cfg(not(target_family = "wasm"))]
-use crate::fake::log_line as write;
+fn write(level: Level, message: &str) {
+    LINES.with_borrow_mut(|lines| lines.push((level, message.to_owned())));
+}
+
+thread_local! {
+    /// What a native build has logged, for `fake::logged`.
+    pub(crate) static LINES: RefCell<Vec<(Level, String)>> = const { RefCell::new(Vec::new()) };
+}

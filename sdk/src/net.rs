@@ -2,9 +2,9 @@
 
 use crate::bindings::about::muster::plugin::{host, types::Problem};
 use crate::bindings::prober::exports::muster::plugin::prober::Verdict;
-use crate::bindings::prober::muster::plugin::{dial, fetch};
+use crate::bindings::prober::muster::plugin::{dial, fetch, udp};
 use crate::tls::{Certificate, Tls};
-use crate::udp::{Datagrams, HostDatagrams};
+use crate::udp::Datagrams;
 use std::io::{self, Read, Write};
 use std::time::Duration;
 
@@ -198,7 +198,7 @@ impl Net for HostNet {
     }
 
     fn udp(&self) -> Result<Box<dyn Datagrams + '_>, DialError> {
-        Ok(Box::new(HostDatagrams::open()?))
+        Ok(Box::new(HostDatagrams(udp::open()?)))
     }
 
     fn remaining(&self) -> Duration {
@@ -405,6 +405,19 @@ impl From<io::Error> for DialError {
 /// Returns the time remaining until the call's deadline.
 pub(crate) fn remaining() -> Duration {
     Duration::from_millis(u64::from(host::remaining_ms()))
+}
+
+/// A UDP socket owned by the host.
+struct HostDatagrams(udp::Socket);
+
+impl Datagrams for HostDatagrams {
+    fn send(&mut self, datagram: &[u8]) -> Result<(), DialError> {
+        self.0.send(datagram)
+    }
+
+    fn receive(&mut self, timeout: Option<Duration>) -> Result<Vec<u8>, DialError> {
+        self.0.receive(timeout.map(millis))
+    }
 }
 
 /// Converts to whole milliseconds, at least 1: a zero timeout is never intended.

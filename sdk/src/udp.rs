@@ -1,7 +1,6 @@
 //! UDP datagrams for health checks.
 
-use crate::bindings::prober::muster::plugin::udp;
-use crate::net::{DialError, millis};
+use crate::bindings::prober::muster::plugin::dial::DialError;
 use std::time::Duration;
 
 /// A UDP socket connected to the target, closed on drop.
@@ -18,23 +17,4 @@ pub trait Datagrams {
     /// Returns [`DialError::Refused`] if the target has reported that its port is closed, or
     /// [`DialError::TimedOut`], after which the socket remains usable.
     fn receive(&mut self, timeout: Option<Duration>) -> Result<Vec<u8>, DialError>;
-}
-
-/// A socket owned by the host.
-pub(crate) struct HostDatagrams(udp::Socket);
-
-impl HostDatagrams {
-    pub(crate) fn open() -> Result<Self, DialError> {
-        udp::open().map(Self)
-    }
-}
-
-impl Datagrams for HostDatagrams {
-    fn send(&mut self, datagram: &[u8]) -> Result<(), DialError> {
-        self.0.send(datagram)
-    }
-
-    fn receive(&mut self, timeout: Option<Duration>) -> Result<Vec<u8>, DialError> {
-        self.0.receive(timeout.map(millis))
-    }
 }

@@ -22,17 +22,12 @@ pub use real::{StdConnection, StdNet};
 pub use sources::FakeSources;
 pub use view::{FakeSubscriber, FakeView, Row};
 
-use crate::log::Level;
+use crate::log::{LINES, Level};
 use crate::tls::Certificate;
-use std::cell::RefCell;
-
-thread_local! {
-    static LOG: RefCell<Vec<(Level, String)>> = const { RefCell::new(Vec::new()) };
-}
 
 /// Returns and clears the lines that the plugin has logged on this thread.
 pub fn logged() -> Vec<(Level, String)> {
-    LOG.take()
+    LINES.take()
 }
 
 /// Returns a certificate for `localhost` that expires in `days_left` days. Its `der` is not a real encoding.
@@ -50,9 +45,4 @@ pub fn certificate(days_left: i32) -> Certificate {
         sha256: "0".repeat(64),
         der: Vec::new(),
     }
-}
-
-#[cfg(not(target_family = "wasm"))]
-pub(crate) fn log_line(level: Level, message: &str) {
-    LOG.with_borrow_mut(|lines| lines.push((level, message.to_owned())));
 }
