@@ -5,6 +5,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use dashmap::DashMap;
 use muster_core::Millis;
+use muster_core::access::REVOCATION_PREFIX;
 use muster_core::access::{
     ADMINISTRATOR, AccessKey, AccessRow, Account, ApiKey, AuthPolicy, Credential, KnownLogin, Login,
     Permission, PermissionSet, RedactedString, Role, User, account_by_id, is_group,
@@ -17,9 +18,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use tokio::sync::Notify;
-
-/// Prefix of the keys that stand for logouts and known logins. No API key has it, because their names contain no colon.
-pub const REVOCATION_PREFIX: &str = "logout:";
 
 /// Returns the name of the revocation that ends the logins of a provider's `account` up to `date`. It has a colon where
 /// that of a session has a user.

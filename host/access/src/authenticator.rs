@@ -136,7 +136,8 @@ impl Authenticator for AccessControl {
     fn try_authenticate(&self, credentials: &Credentials<'_>) -> Option<Result<Principal, AccessDenied>> {
         let inner = &*self.0;
         if let Some((signature, signed)) = credentials.signature {
-            let is_valid = files::verify(&inner.cli_key, signature, &signed, inner.clock.system_date());
+            let is_valid =
+                muster_api::signature::verify(&inner.cli_key, signature, &signed, inner.clock.system_date());
             let account = || Account {
                 name: CLI_ACCOUNT.into(),
                 is_admin: true,

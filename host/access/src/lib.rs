@@ -28,8 +28,6 @@ mod unwritten_logins;
 mod users;
 
 pub use accounts::AccountIndex;
-pub use accounts::REVOCATION_PREFIX;
-pub use migration::AccessItem;
 pub use nacos_tokens::{NacosTokenError, NacosTokens};
 pub use passwords::{MAX_PASSWORD_BYTES, PasswordError, check as check_password};
 pub use renewals::{Renewal, Renewals};

@@ -4,11 +4,11 @@ use crate::nacos_tokens::PASSWORD_CHANGED;
 use crate::passwords::LOCKED_PREFIX;
 use crate::users::validate_name;
 use crate::{AccessControl, AccessError};
+use muster_api::import_items::AccessItem;
 use muster_core::access::{AccessCommand, Permission, RedactedString, User};
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
 use ring::digest::{SHA256, digest};
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
@@ -16,24 +16,6 @@ use std::ops::RangeInclusive;
 const DEFAULT_PASSWORD: &str = "nacos";
 /// Anyone can make the node verify a hash, and each step doubles that work. Nacos uses 10.
 const BCRYPT_COSTS: RangeInclusive<u32> = 4..=12;
-
-/// An item to import.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub enum AccessItem {
-    /// A user, with a bcrypt hash. Without one, the user needs a new password.
-    User(String, Option<RedactedString>),
-    /// A user and one of its roles.
-    Role(String, String),
-    /// A role, a resource and an action.
-    Permission(String, String, String),
-    /// Deletes a user.
-    DeleteUser(String),
-    /// Removes a role from a user.
-    DeleteRole(String, String),
-    /// Revokes a permission.
-    DeletePermission(String, String, String),
-}
 
 /// Returns the epoch of an imported hash. Any other password change draws a random one, which tells them apart.
 fn imported_epoch(hash: &str) -> u64 {

@@ -4,11 +4,11 @@
 //! Revocations are stored as API keys that have no permissions and no secret, because members of every release can
 //! replicate those. All logins of a provider's account are ended in the same way, because it has no password to change.
 
-use super::accounts::REVOCATION_PREFIX;
 use super::subject::Subject;
 use super::tokens::{self, Claims};
 use super::{AccessControl, AccessError};
 use muster_core::Millis;
+use muster_core::access::REVOCATION_PREFIX;
 use muster_core::access::{AccessCommand, ApiKey};
 use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
 use std::collections::BTreeSet;

@@ -474,7 +474,7 @@ impl AccessControl {
     /// # Errors
     /// See [`AccessError`].
     pub async fn delete_key(&self, name: &str) -> Result<(), AccessError> {
-        if name.starts_with(super::accounts::REVOCATION_PREFIX) {
+        if name.starts_with(muster_core::access::REVOCATION_PREFIX) {
             return Err(AccessError::InvalidName);
         }
         match self.propose(AccessCommand::DeleteKey { name: name.to_owned() }).await? {

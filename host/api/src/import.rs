@@ -27,7 +27,7 @@ routes! {
 // The request bodies reject unknown keys, so that a misspelled `dryRun` cannot cause a write.
 types! {
     /// Compare a batch of items from another server with the stored data, and write them.
-    // The items are `ConfigItem` of `muster-config` and `AccessItem` of `muster-access`, which depend on this crate.
+    // The items are those of `import_items`, which have no schema.
     #[serde(deny_unknown_fields)]
     pub struct ImportBatch<C = Value, A = Value> {
         /// Only compare.

@@ -8,12 +8,15 @@
 mod macros;
 
 pub mod access;
+pub mod codes;
 pub mod common;
 pub mod configs;
 pub mod events;
 pub mod explain;
 pub mod form;
+pub mod headers;
 pub mod import;
+pub mod import_items;
 pub mod lookup;
 pub mod members;
 pub mod migration;
@@ -25,6 +28,7 @@ pub mod plugins;
 #[cfg(test)]
 mod reference;
 mod route;
+pub mod signature;
 pub mod views;
 
 pub use route::{Input, Method, Output, Route};

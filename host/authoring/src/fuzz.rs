@@ -14,10 +14,10 @@ use super::call::LoadedPlugin;
 use super::run::read;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use muster_command::output::OutputArgs;
-use muster_command::{exit, print_line, runtime};
+use muster_command::{exit, runtime};
 use muster_wasm::{CallTrace, TargetFault, TraceEnd, TraceInput, TraceStep};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -118,11 +118,7 @@ pub(super) fn run(fuzz: &FuzzArgs) -> Result<u8, Failure> {
         std::fs::write(file, text)
             .map_err(|error| Failure::failed(format!("{}: {error}", file.display())))?;
     }
-    print_line(&if fuzz.output.is_structured() {
-        as_json(&outcomes, &violations, fuzz)
-    } else {
-        as_text(&outcomes, &violations, fuzz)
-    });
+    fuzz.output.show(&as_json(&outcomes, &violations, fuzz), &as_text(&outcomes, &violations, fuzz))?;
     Ok(if violations.is_empty() { exit::OK } else { exit::FAILED })
 }
 
@@ -299,13 +295,11 @@ fn group_violations(violations: &[Violation]) -> Vec<(&Violation, usize)> {
     groups
 }
 
-fn as_json(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) -> String {
+fn as_json(outcomes: &OutcomeCounts, violations: &[Violation], fuzz: &FuzzArgs) -> Value {
     let advice = advice(fuzz, violations);
     let shown: Vec<Value> =
         violations.iter().map(|violation| json!({"what": violation.case, "why": violation.reason})).collect();
-    fuzz.output.format(
-        &json!({"ok": violations.is_empty(), "seed": fuzz.seed, "ends": outcomes, "broken": shown, "advice": advice}),
-    )
+    json!({"ok": violations.is_empty(), "seed": fuzz.seed, "ends": outcomes, "broken": shown, "advice": advice})
 }
 
 #[cfg(test)]

@@ -4,7 +4,6 @@
 //! Liveness depends on none of this: restarting a node that is waiting for other members only makes things
 //! worse.
 
-use crate::plugin_failures::PluginFailures;
 use arc_swap::ArcSwapOption;
 use muster_core::cluster::fitness::{Defect, Fitness};
 use muster_core::switches::Switches;
@@ -92,8 +91,6 @@ pub struct NodeStatus {
     pub writes_possible: StatusCondition,
     /// The latest reload of the settings and certificates, if any, succeeded.
     pub reload: StatusCondition,
-    /// Plugins that keep failing.
-    pub plugin_failures: PluginFailures,
 }
 
 impl NodeStatus {

@@ -95,6 +95,14 @@ impl Tasks {
         self.spawn_on(name, &Handle::current(), task);
     }
 
+    /// Spawns a task that has nothing to finish: it is dropped when this stage stops.
+    pub fn spawn_until_stopped(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
+        self.spawn(name, |stop| async move {
+            stop.run_until_cancelled(task).await;
+            Ok(())
+        });
+    }
+
     /// Like [`spawn`](Self::spawn), on another runtime.
     pub fn spawn_on<F, Fut>(&self, name: &'static str, runtime: &Handle, task: F)
     where

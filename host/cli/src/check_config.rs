@@ -3,8 +3,8 @@
 use super::{Failure, exit, print_line, runtime};
 use crate::output::OutputArgs;
 use muster_events::hooks::HookRunner;
+use muster_lookup::{LookupGrants, PluginSource};
 use muster_registry::filters::PushFilters;
-use muster_registry::lookup::{LookupGrants, PluginSource};
 use muster_rollout::PluginSelection;
 use muster_rollout::plugins;
 use muster_server::node::member_key;
@@ -35,11 +35,10 @@ pub(super) fn run(file: Option<&Path>, output: OutputArgs) -> Result<u8, Failure
         validate(settings, &mut findings)?;
     }
     let Findings { hints, warnings, errors } = findings;
-    if output.is_structured() {
-        let errors: Vec<_> = errors.iter().flat_map(|error| error.lines()).collect();
-        let report =
-            json!({"valid": errors.is_empty(), "errors": errors, "warnings": warnings, "hints": hints});
-        print_line(&output.format(&report));
+    let lines: Vec<_> = errors.iter().flat_map(|error| error.lines()).collect();
+    if output
+        .print(&json!({"valid": errors.is_empty(), "errors": lines, "warnings": warnings, "hints": hints}))?
+    {
         return Ok(if errors.is_empty() { exit::OK } else { exit::USAGE });
     }
     let file = settings.as_ref().and_then(|settings| settings.file.as_deref());

@@ -4,7 +4,7 @@ use super::{Failure, exit, print_line};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use muster_base::atomic_file::{DEFAULT_MODE, PRIVATE};
-use muster_base::member::PORT_OFFSET;
+use muster_core::cluster::PORT_OFFSET;
 use muster_settings::GRPC_OFFSET;
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -98,7 +98,7 @@ pub(super) fn run(init: &InitArgs) -> Result<u8, Failure> {
             return Err(Failure::file("write", &file.path)(error));
         }
     }
-    files.iter().for_each(|file| print_line(&format!("wrote {}", file.path.display())));
+    files.iter().for_each(|file| print_line(&format!("Wrote {}", file.path.display())));
     print_line(&format!("\n{next_steps}"));
     Ok(exit::OK)
 }
@@ -238,9 +238,7 @@ bind = "{bind}"
 
 /// Quotes a path for the shell, if necessary.
 fn quoted(path: &Path) -> String {
-    let text = path.strip_prefix(".").unwrap_or(path).display().to_string();
-    let is_plain = text.chars().all(|c| c.is_alphanumeric() || "/._-".contains(c));
-    if is_plain { text } else { format!("'{}'", text.replace('\'', r"'\''")) }
+    muster_base::shell::quote(&path.strip_prefix(".").unwrap_or(path).to_string_lossy()).into_owned()
 }
 
 #[cfg(test)]

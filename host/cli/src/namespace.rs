@@ -1,17 +1,13 @@
 //! `muster namespace`: manages namespaces.
 
-pub(crate) use muster_api::namespaces::Namespace as ListedNamespace;
-pub(crate) use muster_command::namespaces::{is_missing, resolve, select, warn_if_missing};
-
 use crate::node_api::NodeClient;
-use crate::node_error::NodeError;
-use crate::output::{OutputArgs, rows};
-use crate::{Failure, exit, runtime};
+use crate::output::OutputArgs;
+use crate::{Failure, exit, print_line, runtime};
 use muster_api::namespaces::{
-    CheckNamespace, CreateNamespace, DeleteNamespace, ListNamespaces, UpdateNamespace,
+    CheckNamespace, CreateNamespace, DeleteNamespace, ListNamespaces, Namespace, UpdateNamespace,
 };
+use muster_command::namespaces::{describe_missing, select};
 use muster_core::ids::PUBLIC;
-use muster_protocols::http::codes::ILLEGAL_STATE;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
@@ -92,11 +88,12 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
 
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
     let namespaces = server.call(&ListNamespaces {}).await?;
-    let to_row = |one: ListedNamespace| vec![one.id, one.name, one.config_count.to_string(), one.description];
-    if !output.print(&namespaces.json)? {
-        rows(["ID", "NAME", "CONFIGURATIONS", "DESCRIPTION"], namespaces.data.into_iter().map(to_row));
-    }
-    Ok(())
+    let to_row = |one: Namespace| vec![one.id, one.name, one.config_count.to_string(), one.description];
+    output.table(
+        &namespaces.json,
+        &["ID", "NAME", "CONFIGURATIONS", "DESCRIPTION"],
+        namespaces.data.into_iter().map(to_row),
+    )
 }
 
 async fn create(
@@ -111,17 +108,16 @@ async fn create(
         namespace_desc: description.map(str::to_owned),
     };
     server.call(&request).await?;
-    server.print(&format!("created namespace {id}"));
+    print_line(&format!("Created namespace {id}."));
     Ok(())
 }
 
 impl NamespaceArgs {
     /// Finds the namespace. Like Nacos, a node acknowledges changes to one that was never created, and ignores them.
-    async fn find(&self) -> Result<ListedNamespace, Failure> {
+    async fn find(&self) -> Result<Namespace, Failure> {
         let namespaces = self.server.call(&ListNamespaces {}).await?.data;
-        let found = select(&namespaces, &self.namespace)?.ok_or_else(|| {
-            Failure::failed(format!("there is no namespace {}; see `muster namespace list`", self.namespace))
-        })?;
+        let found = select(&namespaces, &self.namespace)?
+            .ok_or_else(|| Failure::failed(describe_missing(&namespaces, &self.namespace)))?;
         let id = &found.id;
         if id == PUBLIC {
             return Err(Failure::failed("the default namespace cannot be changed or deleted"));
@@ -129,7 +125,7 @@ impl NamespaceArgs {
         if self.server.call(&CheckNamespace { namespace_id: id.clone() }).await?.data == 0 {
             return Err(Failure::failed(format!(
                 "namespace {id} was never created, and is listed for as long as it has configurations or services; \
-                 `muster namespace create` gives it a name"
+                 `muster namespace create {id}` gives it a name"
             )));
         }
         Ok(found.clone())
@@ -148,19 +144,13 @@ async fn update(
         namespace_desc: Some(description.map_or(current.description, str::to_owned)),
     };
     target.server.call(&request).await?;
-    target.server.print(&format!("updated namespace {}", request.namespace_id));
+    print_line(&format!("Updated namespace {}.", request.namespace_id));
     Ok(())
 }
 
 async fn delete(target: &NamespaceArgs, force: bool) -> Result<(), Failure> {
     let request = DeleteNamespace { namespace_id: target.find().await?.id, force };
-    target.server.call(&request).await.map_err(|failure| match *failure.error {
-        // The node's advice names the parameter of the API.
-        NodeError::Rejected { code, .. } if code == Some(ILLEGAL_STATE.number.into()) => {
-            Failure::failed(failure.to_string().replace("send force=true", "pass --force"))
-        }
-        _ => failure.into(),
-    })?;
-    target.server.print(&format!("deleted namespace {}", request.namespace_id));
+    target.server.call(&request).await?;
+    print_line(&format!("Deleted namespace {}.", request.namespace_id));
     Ok(())
 }

@@ -5,7 +5,7 @@ use super::log::LogControl;
 use super::signals::Signals;
 use super::systemd::Notifier;
 use super::{Failure, exit, print_line};
-use muster_base::log_dedup;
+use muster_server::log_dedup;
 use muster_server::node::Node;
 use muster_settings::Settings;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

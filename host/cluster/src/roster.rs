@@ -1,9 +1,9 @@
 //! The member list as displayed to operators.
 
 use crate::list::LAST_REFRESH_TIME;
+use crate::member::{Member, MemberState};
 use arc_swap::ArcSwap;
 use muster_base::clock::Clock;
-use muster_base::member::{Member, MemberState};
 use muster_base::status::{NodeStatus, ServerStatus};
 use serde_json::Value;
 use std::sync::Arc;

@@ -2,12 +2,11 @@
 
 use crate::Failure;
 use http::{Method, Uri};
-use muster_access::files;
+use muster_api::signature::{CLI_KEY_FILE, CLI_KEY_PREFIX, SignedRequest, sign};
 use muster_base::atomic_file::{self, Fsync, PRIVATE};
 use muster_base::clock::Clock;
 use muster_base::secret::{Secret, env_var};
 use muster_base::text::decode_bom;
-use muster_protocols::access::SignedRequest;
 use ring::hmac;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -34,7 +33,7 @@ impl CliIdentity {
 
     /// Reads the node's key file.
     pub fn from_key_file(path: &Path) -> Result<Self, Failure> {
-        files::read_cli_key(path).map(Self::KeyFile).map_err(|error| {
+        read_cli_key(path).map(Self::KeyFile).map_err(|error| {
             Failure::failed(format!(
                 "{}: {error}; run this command as the user that runs the node, or use `muster login`",
                 path.display()
@@ -53,10 +52,30 @@ impl CliIdentity {
             Self::Token(token) => Some(format!("Bearer {}", token.reveal())),
             Self::KeyFile(key) => {
                 let signed = SignedRequest { method: method.as_str(), target, body };
-                Some(files::sign(key, &signed, Clock::system().date()))
+                Some(sign(key, &signed, Clock::system().date()))
             }
         }
     }
+}
+
+/// Reads the CLI signing key from `path`.
+///
+/// The server supplies the path, so the file name and key prefix are checked: an impostor must not learn
+/// anything about other files.
+///
+/// # Errors
+/// Fails if the file is unreadable or is not a CLI key.
+fn read_cli_key(path: &Path) -> io::Result<hmac::Key> {
+    let invalid = || io::Error::other("not a Muster CLI key file");
+    if path.file_name().is_none_or(|name| name != CLI_KEY_FILE) {
+        return Err(invalid());
+    }
+    let text = std::fs::read_to_string(path)?;
+    let text = text.trim();
+    if !text.starts_with(CLI_KEY_PREFIX) {
+        return Err(invalid());
+    }
+    Ok(hmac::Key::new(hmac::HMAC_SHA256, text.as_bytes()))
 }
 
 /// Returns whether `server` is a loopback address.
@@ -155,6 +174,17 @@ fn first_line(mut input: impl BufRead) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn other_files_are_rejected_as_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        let other = dir.path().join("id_rsa");
+        std::fs::write(&other, format!("{CLI_KEY_PREFIX}x")).unwrap();
+        assert!(read_cli_key(&other).is_err());
+        let same_name = dir.path().join(CLI_KEY_FILE);
+        std::fs::write(&same_name, "something else").unwrap();
+        assert!(read_cli_key(&same_name).is_err());
+    }
 
     #[test]
     fn byte_order_mark_is_stripped_from_password() {

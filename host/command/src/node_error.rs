@@ -1,14 +1,15 @@
 //! Why a request to a node failed.
 
 use http::StatusCode;
+use muster_api::codes::RESOURCE_NOT_FOUND;
 use muster_client::CertificateError;
-use muster_protocols::http::codes::RESOURCE_NOT_FOUND;
 
 /// A failed request, as the user is told about it.
 #[derive(Debug, thiserror::Error)]
-#[error("{url}: {error}{hint}")]
+#[error("{}{error}{hint}", url.as_ref().map(|url| format!("{url}: ")).unwrap_or_default())]
 pub struct RequestFailure {
-    pub url: String,
+    /// The node, unless it plays no part in the cause.
+    pub url: Option<String>,
     pub error: Box<NodeError>,
     pub hint: &'static str,
 }
@@ -55,7 +56,7 @@ impl NodeError {
     }
 
     /// Returns whether the node has refused the request with `expected`.
-    pub fn has_code(&self, expected: muster_protocols::http::codes::ResultCode) -> bool {
+    pub fn has_code(&self, expected: muster_api::codes::ResultCode) -> bool {
         matches!(self, Self::Rejected { code, .. } if *code == Some(expected.number.into()))
     }
 

@@ -11,6 +11,8 @@ pub mod observer;
 mod plugins;
 mod queue;
 mod rows;
+mod services;
 
 pub use bus::Events;
 pub use queue::HookStats;
+pub use services::ObservedServices;

@@ -5,15 +5,15 @@
 
 use crate::bus::Events;
 use crate::plugins::PluginTracker;
+use crate::services::ObservedServices;
 use muster_base::clock::Clock;
-use muster_base::member::{HOOKS_INFO, Member, MemberState};
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use muster_cluster::MemberList;
+use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::cluster::date;
 use muster_core::events::{HealthState, ServiceTracker, ServiceUpdate};
 use muster_core::{Instance, Millis};
-use muster_registry::naming::NamingHandle;
 use muster_rollout::RolloutHandle;
 use muster_rollout::desired_state::DesiredPlugins;
 use std::collections::BTreeMap;
@@ -27,7 +27,7 @@ const INTERVAL: Duration = Duration::from_millis(100);
 /// The state that events are derived from.
 pub struct Sources {
     /// Services and instances.
-    pub naming: NamingHandle,
+    pub services: Arc<dyn ObservedServices>,
     /// The member list.
     pub members: MemberList,
     /// The replicated state of plugins.
@@ -40,13 +40,6 @@ pub struct Sources {
     pub clock: Clock,
 }
 
-impl std::fmt::Debug for Sources {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Sources").finish_non_exhaustive()
-    }
-}
-
-#[derive(Debug)]
 struct Observer {
     events: Events,
     sources: Sources,
@@ -59,7 +52,6 @@ struct Observer {
 }
 
 /// The observer after its task has stopped.
-#[derive(Debug)]
 pub struct StoppedObserver(oneshot::Receiver<Observer>);
 
 impl StoppedObserver {
@@ -78,10 +70,9 @@ impl StoppedObserver {
 /// its clients' connections.
 pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedObserver {
     let is_current = sources.has_current_data().await;
-    let published = sources.naming.published();
     // Start collecting first, so that no change is missed.
-    published.updates().take();
-    let ((now, date_offset), services) = (sources.clock.date_and_offset(), published.all());
+    sources.services.take_updates();
+    let ((now, date_offset), services) = (sources.clock.date_and_offset(), sources.services.all());
     let mut plugins = PluginTracker::default();
     plugins.observe(now, &sources.desired, &sources.rollouts);
     let mut observer = Observer {
@@ -104,7 +95,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
     tasks.spawn("events", |stop| async move {
         // In the task, so that a large registry does not delay the start.
         for service in services {
-            observer.services.start(now, service.snapshot.clone(), &mut observer.events.history_mut());
+            observer.services.start(now, service, &mut observer.events.history_mut());
             tokio::task::consume_budget().await;
         }
         observer.run(&stop).await;
@@ -118,7 +109,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
 impl Sources {
     /// Returns whether the published services include all durable data.
     async fn has_current_data(&self) -> bool {
-        self.status.data_current.failure().is_none() && self.naming.step(|_, _| ()).await.is_ok()
+        self.status.data_current.failure().is_none() && self.services.sync().await
     }
 }
 
@@ -183,7 +174,7 @@ impl Observer {
     }
 
     async fn observe_services(&mut self, is_observed: fn(&ServiceUpdate) -> bool) {
-        let updates = self.sources.naming.published().updates().take();
+        let updates = self.sources.services.take_updates();
         let now = self.date();
         for (service, update) in updates.into_iter().filter(|(_, update)| is_observed(update)) {
             let reason = |instance: &Instance| self.events.reasons().take(&service, instance);

@@ -1,8 +1,7 @@
 //! Derives events from committed rows: configurations, namespaces and access control.
 
 use crate::bus::Events;
-use muster_access::REVOCATION_PREFIX;
-use muster_core::access::AccessKey;
+use muster_core::access::{AccessKey, REVOCATION_PREFIX};
 use muster_core::config::{Config, ConfigKey, ProposedChange};
 use muster_core::events::{Event, EventKind, ProposalLocation, Subject, config_events, release_event};
 use muster_core::persist::{Row, RowChange, RowKey};

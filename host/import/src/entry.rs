@@ -1,11 +1,10 @@
 //! Converts a source's records into the items of the node's import route.
 
-use crate::source::{Config, Gray, History, Operation, Password, Record, Version};
-use muster_access::AccessItem;
-use muster_config::migration::{ConfigItem, SourceVersion};
+use crate::source::{Config, Gray, History, Password, Record, Version};
+use muster_api::import_items::{AccessItem, ConfigItem, SourceVersion};
 use muster_core::Millis;
 use muster_core::access::RedactedString;
-use muster_core::config::{ConfigKey, ConfigType, GrayRule, HistoryOp, Md5, PublishMetadata};
+use muster_core::config::{ConfigKey, ConfigType, GrayRule, Md5, PublishMetadata};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -133,7 +132,7 @@ impl Entry {
                 )
             }
             Record::Config(config) => return Some(Self::from_config(config)),
-            Record::Gray(Gray { version, rule, .. }) => {
+            Record::Gray(Gray { version, rule }) => {
                 let id = EntryId::Version(version.key.clone(), rule.name());
                 (id, Item::Config(ConfigItem::Version(source_version(version, Some(rule)))))
             }
@@ -186,11 +185,6 @@ impl Entry {
         let mut version = source_version(version, rule);
         let kind = details["type"].as_str().and_then(ConfigType::from_name);
         version.metadata.kind = kind.or(version.metadata.kind);
-        let operation = match operation {
-            Operation::Insert => HistoryOp::Insert,
-            Operation::Update => HistoryOp::Update,
-            Operation::Delete => HistoryOp::Delete,
-        };
         Self { id, item: Item::Config(ConfigItem::History(operation, version)) }
     }
 

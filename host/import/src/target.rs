@@ -6,9 +6,9 @@ use muster_api::import::{BatchResults, GetClusterId, ImportBatch};
 use muster_api::naming::GetSwitches;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
-use muster_config::migration::PlannedCounts;
 use muster_core::import::ImportResult;
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 const MAX_CONFIG_ITEMS: usize = 500;
@@ -44,14 +44,14 @@ pub(super) type Sent = (Entry, ImportResult);
 pub(super) struct Batcher<'a> {
     server: &'a NodeClient,
     mode: Mode,
-    planned: PlannedCounts,
+    planned: BTreeMap<String, u64>,
     entries: Vec<Entry>,
     bytes: u64,
 }
 
 impl<'a> Batcher<'a> {
     pub(super) const fn new(server: &'a NodeClient, mode: Mode) -> Self {
-        Self { server, mode, planned: PlannedCounts::new(), entries: Vec::new(), bytes: 0 }
+        Self { server, mode, planned: BTreeMap::new(), entries: Vec::new(), bytes: 0 }
     }
 
     /// Adds an entry. Returns the earlier ones if they had to be sent.

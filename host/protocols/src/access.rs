@@ -1,6 +1,7 @@
 //! Credentials, denials and the [`Authenticator`] interface shared by HTTP and gRPC.
 
 use futures_util::future::{BoxFuture, ready};
+use muster_api::signature::SignedRequest;
 use muster_base::request_trace;
 use muster_core::access::{
     AccessRequirement, Action, AnonymousAccess, Lockout, Login, LoginEnded, Principal, ResourceKind,
@@ -30,25 +31,8 @@ impl Credentials<'_> {
     }
 }
 
-/// The `Authorization` scheme of requests signed with the node's CLI key.
-pub const SIGNATURE_SCHEME: &str = "Muster ";
-
-/// Marks a response from which something was left out that a caller with credentials would get.
-pub const REDACTED_HEADER: &str = "muster-redacted";
-
 /// Prefix of the token that a failed login receives while clients need not log in. Such a token grants nothing.
 pub const ANONYMOUS_TOKEN_PREFIX: &str = "anonymous-";
-
-/// The parts of a request that a signature covers.
-#[derive(Clone, Copy)]
-pub struct SignedRequest<'a> {
-    /// The HTTP method.
-    pub method: &'a str,
-    /// Path and query.
-    pub target: &'a str,
-    /// The request body.
-    pub body: &'a [u8],
-}
 
 /// Why a request is denied. Source of the messages: Nacos `AuthConfigs`, `NacosSignatureAlgorithm`, 2.5.1 and
 /// 3.1.

@@ -1,9 +1,9 @@
 //! Records the probes that fail because of their plugin, and so leave an instance unchecked.
 
 use muster_base::clock::Clock;
-use muster_base::plugin_failures::{FailureKind, FailureSubject, PluginFailures};
 use muster_core::naming::{ProbeJob, ProbeReport, TargetId};
 use muster_core::plugin::{Outcome, Verdict};
+use muster_rollout::plugin_failures::{FailureKind, FailureSubject, PluginFailures};
 
 type ProbeResult = (TargetId, ProbeReport);
 

@@ -1,23 +1,19 @@
-//! The service registry: instances, health checks, pushes, member lookup, filters and plugin rollout, with
-//! their HTTP and gRPC handlers. A thin layer of tasks around the domain logic in `muster-core`.
+//! The service registry: instances, health checks, pushes and filters, with their HTTP and gRPC handlers. A thin
+//! layer of tasks around the domain logic in `muster-core`.
 
 mod catalog;
 pub mod check_failures;
-pub mod dns;
 pub mod encoded;
 pub mod filters;
-pub mod grants;
 pub mod grpc;
 pub mod http;
 mod json;
 pub mod last_known;
 pub mod lists;
-pub mod lookup;
 pub mod named_checks;
 pub mod naming;
 pub mod opinions;
 pub mod probe;
-pub mod rollout_target;
 pub mod shutdown;
 pub mod udp;
 pub mod wire;

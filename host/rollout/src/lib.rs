@@ -23,6 +23,8 @@
 //! - `candidate`, `trial`: the state of a candidate, and its live calls in shadow and probation.
 //! - `task`, `handle`: the task that owns the rollout state, and its handle.
 //! - `history`, `status`, `report`: the status shown to operators, and its form in the API.
+//! - `grants`, `plugin_failures`: the hosts and secrets granted to health checks, and the plugins that keep failing.
+//! - `http`: the routes.
 
 mod backup;
 mod call_input;
@@ -35,9 +37,12 @@ pub mod desired_state;
 mod directory_watcher;
 mod error;
 mod file_transfer;
+pub mod grants;
 mod handle;
 mod history;
+pub mod http;
 mod package;
+pub mod plugin_failures;
 pub mod plugins;
 mod preparation;
 mod registry;

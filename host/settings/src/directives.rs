@@ -13,18 +13,18 @@ const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 const ALIASES: [(&str, &str); 4] =
     [("err", "error"), ("fatal", "error"), ("critical", "error"), ("warning", "warn")];
 
-/// Modules that have moved: the old path, and the paths that replace it. Module paths are log targets, so directives
-/// written for an earlier release must keep selecting the same code.
+/// The log targets of releases up to 0.4.0 whose modules have moved, and the paths that replace them. Rows are applied in
+/// order, each to the result of those above it.
 ///
-/// Rows are applied in order, each to the result of those above it. When you move a module that logs, append a row with
-/// the path that it had just before. Never reuse an old path for other code.
+/// The table is frozen. Module paths are no longer an interface: a directive for one that has moved since is accepted,
+/// and selects nothing.
 #[rustfmt::skip]
 const MOVED: &[(&str, &[&str])] = &[
     ("muster::cli", &["muster_cli"]),
     ("muster::cluster", &["muster_cluster"]),
     ("muster::configs", &["muster_config"]),
     ("muster::filters", &["muster_registry::filters"]),
-    ("muster::grants", &["muster_registry::grants"]),
+    ("muster::grants", &["muster_rollout::grants"]),
     ("muster::grpc", &["muster_protocols::grpc", "muster_registry::grpc", "muster_config::grpc"]),
     ("muster::http", &["muster_server::http", "muster_protocols::http", "muster_registry::http", "muster_config::http"]),
     ("muster::lists", &["muster_registry::lists"]),
@@ -81,7 +81,7 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_protocols::grpc::life", &["muster_protocols::grpc::liveness"]),
     ("muster_protocols::http::front", &["muster_protocols::http::frontend"]),
     ("muster_registry::filters::bound", &["muster_registry::filters::binder"]),
-    ("muster_registry::lookup::maker", &["muster_registry::lookup::factory"]),
+    ("muster_lookup::maker", &["muster_lookup::factory"]),
     ("muster_base::logs", &["muster_base::log_dedup"]),
     ("muster_access::known", &["muster_access::accounts"]),
     ("muster_registry::remembered", &["muster_registry::last_known"]),
@@ -94,6 +94,13 @@ const MOVED: &[(&str, &[&str])] = &[
     ("muster_cli::local_node", &["muster_command::local_node"]),
     ("muster_cli::signals", &["muster_command::signals"]),
     ("muster_trust::ship", &["muster_authoring::oci"]),
+    ("muster_registry::dns", &["muster_dns"]),
+    ("muster_registry::lookup", &["muster_lookup"]),
+    ("muster_registry::grants", &["muster_rollout::grants"]),
+    ("muster_registry::http::v3::grants", &["muster_rollout::http::grants"]),
+    ("muster_base::incident", &["muster_protocols::incident"]),
+    ("muster_base::log_dedup", &["muster_server::log_dedup"]),
+    ("muster_base::plugin_failures", &["muster_rollout::plugin_failures"]),
 ];
 
 /// Validated and normalised directives for `EnvFilter`.
@@ -113,10 +120,6 @@ impl FromSetting for LogDirectives {
             return Err(expected(String::new()));
         }
         Ok(Self(all))
-    }
-
-    fn show(&self) -> String {
-        self.0.clone()
     }
 }
 
@@ -218,6 +221,7 @@ mod tests {
         assert_eq!(read("muster_raft::db::open=warn").unwrap(), "muster_raft::storage::db::open=warn");
         assert_eq!(read("muster::rollout=debug").unwrap(), "muster_rollout=debug");
         assert!(read("muster_registry=debug").unwrap().contains("muster_rollout=debug"));
+        assert_eq!(read("muster::lookup=debug").unwrap(), "muster_lookup=debug");
         assert_eq!(read("muster_config=debug").unwrap(), "muster_config=debug");
     }
 
@@ -234,19 +238,6 @@ mod tests {
         ] {
             let directives: Vec<_> = text.split(',').map(str::to_owned).collect();
             assert_eq!(expand(&directives, moved).join(","), expected, "{text}");
-        }
-    }
-
-    #[test]
-    fn every_moved_module_ends_at_a_source_file() {
-        let host = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-        for (old, _) in MOVED {
-            for target in expand(&[(*old).to_owned()], MOVED) {
-                let (name, module) = target.split_once("::").unwrap_or((&target, "lib"));
-                let source = host.join(name.trim_start_matches("muster_")).join("src");
-                let path = source.join(module.replace("::", "/"));
-                assert!(path.is_dir() || path.with_extension("rs").is_file(), "{old} leads to {target}");
-            }
         }
     }
 

@@ -30,6 +30,7 @@ mod scope;
 mod secrets;
 mod shared;
 mod tree;
+pub mod trust;
 mod validators;
 mod values;
 
@@ -58,10 +59,10 @@ pub use health::millis;
 pub use reader::nearest;
 pub use values::parse_duration;
 
-use muster_base::member::PORT_OFFSET;
+use crate::trust::UnsignedPolicy;
 use muster_base::secret::SecretSource;
 use muster_base::text::decode_bom;
-use muster_base::trust::UnsignedPolicy;
+use muster_core::cluster::PORT_OFFSET;
 use reader::{ReadDiagnostics, SectionReader};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -71,7 +72,7 @@ use std::path::{Path, PathBuf};
 const SYSTEM_FILE: &str = "/etc/muster/muster.toml";
 
 /// All settings of a node.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Settings {
     /// `[node]`
     pub node: NodeSettings,
@@ -125,6 +126,13 @@ pub struct Settings {
     pub written: WrittenValues,
     /// Warnings about likely mistakes, one sentence each.
     pub hints: Vec<String>,
+}
+
+impl Default for Settings {
+    /// Returns the settings of an empty file.
+    fn default() -> Self {
+        Self::read("", [], &ReadDiagnostics::default())
+    }
 }
 
 /// Error returned when the settings cannot be loaded.

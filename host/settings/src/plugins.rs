@@ -4,9 +4,9 @@ use super::health::millis;
 use super::reader::SectionReader;
 use super::scope::{self, ScopeKeys};
 use super::tree::SettingValue;
-use super::values::{ByteSize, FromSetting, words};
+use super::values::{ByteSize, FromSetting, count, words};
+use crate::trust::{TrustKey, UnsignedPolicy};
 use ipnet::IpNet;
-use muster_base::trust::{TrustKey, UnsignedPolicy};
 use muster_core::Millis;
 use muster_core::host_rule::{HostRule, InvalidHostRule};
 use muster_core::plugin::{self, PluginLimitCaps};
@@ -62,24 +62,6 @@ pub struct GrantSettings {
     pub bounds: PluginLimitCaps,
 }
 
-impl Default for PluginSettings {
-    fn default() -> Self {
-        Self {
-            directory: None,
-            replace_bundled: false,
-            trust_keys: Vec::new(),
-            unsigned: None,
-            cache_dir: None,
-            pool: NonZeroUsize::MIN.saturating_add(1023),
-            guest_threads: None,
-            max_in_flight: NonZeroUsize::MIN.saturating_add(511),
-            rollout: RolloutLimits::default(),
-            cluster_grants: false,
-            grants: BTreeMap::new(),
-        }
-    }
-}
-
 impl PluginSettings {
     /// Returns the granted hosts, by plugin name.
     pub fn granted_hosts(&self) -> BTreeMap<String, Vec<HostRule>> {
@@ -97,19 +79,18 @@ impl PluginSettings {
     }
 
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
-        let max_pool = NonZeroUsize::MIN.saturating_add(4095); // Beyond this, the kernel runs out of memory mappings.
+        let max_pool = count(4_096); // Beyond this, the kernel runs out of memory mappings.
         let settings = Self {
             directory: section.optional("directory"),
-            replace_bundled: section.get("replace-bundled", default.replace_bundled),
-            trust_keys: section.get("trust-keys", default.trust_keys),
+            replace_bundled: section.get("replace-bundled", false),
+            trust_keys: section.get("trust-keys", Vec::new()),
             unsigned: section.optional("unsigned"),
             cache_dir: section.optional("cache-dir"),
-            pool: section.within("pool", default.pool, &(NonZeroUsize::MIN..=max_pool)),
+            pool: section.within("pool", count(1_024), &(NonZeroUsize::MIN..=max_pool)),
             guest_threads: section.optional("guest-threads"),
-            max_in_flight: section.get("max-in-flight", default.max_in_flight),
+            max_in_flight: section.get("max-in-flight", count(512)),
             rollout: section.section("rollout", rollout),
-            cluster_grants: section.get("cluster-grants", default.cluster_grants),
+            cluster_grants: section.get("cluster-grants", false),
             grants: section.tables("grants", |grants| GrantSettings {
                 hosts: grants.get("hosts", Vec::new()),
                 secrets: grants.get("secrets", BTreeSet::new()),
@@ -146,55 +127,36 @@ const CPU_RANGE: RangeInclusive<Duration> = Duration::from_millis(1)..=Duration:
 words!(UnsignedPolicy { "deny" => UnsignedPolicy::Deny, "warn" => UnsignedPolicy::Warn, "allow" => UnsignedPolicy::Allow });
 
 impl FromSetting for Vec<TrustKey> {
+    const IS_LIST: bool = true;
+
     fn read(node: &SettingValue) -> Result<Self, String> {
-        let strings: Option<Vec<&str>> = match node {
-            SettingValue::List(entries) => entries.iter().map(|entry| entry.node.text()).collect(),
-            SettingValue::Raw(text) => Some(text.split(',').filter(|part| !part.trim().is_empty()).collect()),
-            _ => None,
-        };
-        let keys = strings.and_then(|strings| strings.iter().map(|text| text.parse().ok()).collect());
+        let keys =
+            node.strings::<Vec<_>>().and_then(|keys| keys.iter().map(|key| key.parse().ok()).collect());
         keys.ok_or_else(|| {
             "a list of public keys, each \"ed25519:BASE64 NAME\" as `muster plugin keygen` prints it".into()
         })
     }
-
-    fn show(&self) -> String {
-        self.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
-    }
 }
 
 impl FromSetting for BTreeSet<String> {
-    fn read(node: &SettingValue) -> Result<Self, String> {
-        let strings: Option<Self> = match node {
-            SettingValue::List(entries) => {
-                entries.iter().map(|entry| entry.node.text().map(str::to_owned)).collect()
-            }
-            _ => None,
-        };
-        strings.ok_or_else(|| "a list of names, such as [\"probe-password\"]".to_owned())
-    }
+    const IS_LIST: bool = true;
 
-    fn show(&self) -> String {
-        self.iter().cloned().collect::<Vec<_>>().join(",")
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        node.strings().ok_or_else(|| "a list of names, such as [\"probe-password\"]".to_owned())
     }
 }
 
 impl FromSetting for Vec<HostRule> {
+    const IS_LIST: bool = true;
+
     fn read(node: &SettingValue) -> Result<Self, String> {
-        let strings: Option<Vec<&str>> = match node {
-            SettingValue::List(entries) => entries.iter().map(|entry| entry.node.text()).collect(),
-            _ => None,
-        };
-        let strings = strings
+        let strings: Vec<_> = node
+            .strings()
             .ok_or("a list of hosts with ports, such as [\"auth.example:443\", \"10.1.0.0/16:443\"]")?;
-        let rule = |text: &str| {
+        let rule = |text: String| {
             text.parse().map_err(|error: InvalidHostRule| format!("a list of hosts with ports, but {error}"))
         };
         strings.into_iter().map(rule).collect()
-    }
-
-    fn show(&self) -> String {
-        self.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
     }
 }
 
@@ -250,33 +212,19 @@ pub struct LookupSettings {
     pub settings: plugin::Settings,
 }
 
-impl Default for LookupSettings {
-    fn default() -> Self {
-        Self {
-            kind: "standalone".into(),
-            min_interval: Duration::from_secs(1),
-            max_interval: Duration::from_secs(3600),
-            timeout: Duration::from_secs(5),
-            name_server: None,
-            settings: plugin::Settings::new(),
-        }
-    }
-}
-
 /// The intervals that a plugin may request, as defined in the WIT.
 const INTERVAL_RANGE: RangeInclusive<Duration> = Duration::from_secs(1)..=Duration::from_secs(3600);
 const TIMEOUT_RANGE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(60);
 
 impl LookupSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         let settings = Self {
-            kind: section.get("type", default.kind),
-            min_interval: section.within("min-interval", default.min_interval, &INTERVAL_RANGE),
-            max_interval: section.within("max-interval", default.max_interval, &INTERVAL_RANGE),
-            timeout: section.within("timeout", default.timeout, &TIMEOUT_RANGE),
+            kind: section.get("type", "standalone".into()),
+            min_interval: section.within("min-interval", Duration::from_secs(1), &INTERVAL_RANGE),
+            max_interval: section.within("max-interval", Duration::from_secs(3600), &INTERVAL_RANGE),
+            timeout: section.within("timeout", Duration::from_secs(5), &TIMEOUT_RANGE),
             name_server: section.optional("name-server"),
-            settings: free_form_settings(section),
+            settings: section.flattened("settings"),
         };
         if settings.min_interval > settings.max_interval {
             section.problem("min-interval", "must not be longer than max-interval");
@@ -341,7 +289,7 @@ impl FilterSettings {
             scope: scope::read(section, ScopeKeys::Services),
             on_fault: section.optional("on-fault"),
             timeout: section.within("timeout", FILTER_TIMEOUT, &FILTER_TIMEOUT_RANGE),
-            settings: free_form_settings(section),
+            settings: section.flattened("settings"),
         }
     }
 }
@@ -359,14 +307,7 @@ impl SubscriberSettings {
     /// Returns `None` and records a problem if the network is missing or invalid.
     pub(super) fn read(section: &mut SectionReader<'_>) -> Option<Self> {
         let cidr = section.required("cidr");
-        let labels =
-            section.free_form("labels").into_iter().map(|(key, entry)| (key, entry.node.flattened()));
-        let labels = labels.collect();
+        let labels = section.flattened("labels");
         Some(Self { cidr: cidr?, labels })
     }
-}
-
-/// Reads the free-form table `settings`, flattened to strings.
-pub(super) fn free_form_settings(section: &mut SectionReader<'_>) -> plugin::Settings {
-    section.free_form("settings").into_iter().map(|(key, entry)| (key, entry.node.flattened())).collect()
 }

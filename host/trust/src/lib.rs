@@ -23,7 +23,7 @@ pub use capabilities::{
     format_size,
 };
 pub use key::{KeyFileError, SigningKey};
-pub use muster_base::trust::{KeyError, PublicKey, TrustKey, UnsignedPolicy};
+pub use muster_settings::trust::{KeyError, PublicKey, TrustKey, UnsignedPolicy};
 pub use package::{MAX_MANIFEST_BYTES, Package, PackageError};
 pub use policy::{PluginOrigin, TrustError, TrustPolicy, TrustStatus};
 pub use signature::{MAX_SIGNATURES, Signature, SignatureError, Signatures};

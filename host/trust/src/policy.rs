@@ -2,8 +2,8 @@
 
 use super::package::Package;
 use super::signature::{SignatureError, Signatures};
-use muster_base::trust::{PublicKey, TrustKey, UnsignedPolicy};
 use muster_settings::Settings;
+use muster_settings::trust::{PublicKey, TrustKey, UnsignedPolicy};
 
 /// Where a plugin comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

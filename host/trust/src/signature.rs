@@ -4,7 +4,7 @@ use super::key::{SigningKey, verify};
 use super::statement::PackageStatement;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use muster_base::trust::PublicKey;
+use muster_settings::trust::PublicKey;
 use std::fmt;
 
 /// The first line.

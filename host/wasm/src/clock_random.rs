@@ -1,6 +1,6 @@
 //! Closure-based clocks and random sources for guests.
 
-use rand_core::TryRng;
+use rand::TryRng;
 use std::{
     convert::Infallible,
     sync::{
@@ -78,7 +78,7 @@ pub(crate) fn nanos(time: Duration) -> u64 {
 
 /// Fills `bytes` with random data.
 pub(crate) fn random(bytes: &mut [u8]) {
-    rand::RngCore::fill_bytes(&mut rand::rng(), bytes);
+    rand::Rng::fill_bytes(&mut rand::rng(), bytes);
 }
 
 /// Records whether a guest read a clock or a random source.

@@ -11,11 +11,11 @@ use crate::kinds::{health_check, member_lookup, push_filter};
 use crate::runtime::call::CallFailure;
 use crate::trace::json::{TraceBytes, TraceValue};
 use crate::trace::{TargetFault, TraceStep, TraceTape};
-use crate::version::{AnyPlugin, PluginVersion};
+use crate::version::PluginVersion;
 use futures_util::future::BoxFuture;
-use muster_core::plugin::{LookupResponse, Selection, Settings, Verdict};
+use muster_core::plugin::{LookupResponse, PluginKind, Selection, Settings, Verdict};
 use rand::rngs::StdRng;
-use rand::{RngCore, SeedableRng};
+use rand::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -114,10 +114,10 @@ impl PluginVersion {
         round: u32,
     ) -> BoxFuture<'a, RecordedCall<Verdict>> {
         Box::pin(async move {
-            let AnyPlugin::Check(plugin) = self.plugin.clone() else { return None };
+            let plugin = self.of_kind(PluginKind::HealthCheck).ok()?;
             let (settings, deadline) = (call.settings.clone(), call.deadline);
             let run = move |tape, reuse| async move {
-                match health_check::call_with_tape(&plugin, call, tape, reuse).await.result {
+                match health_check::call_with_tape(&plugin, &call, tape, reuse).await.result {
                     Err(CallFailure::IoTimedOut) => Ok(health_check::timeout_verdict(deadline)),
                     result => result,
                 }
@@ -134,10 +134,10 @@ impl PluginVersion {
         round: u32,
     ) -> BoxFuture<'a, RecordedCall<LookupResponse>> {
         Box::pin(async move {
-            let AnyPlugin::Lookup(plugin) = self.plugin.clone() else { return None };
+            let plugin = self.of_kind(PluginKind::MemberLookup).ok()?;
             let settings = call.settings.clone();
             let run = move |tape, reuse| async move {
-                member_lookup::call_with_tape(&plugin, call, tape, reuse).await.result
+                member_lookup::invoke(&plugin, &call, Some(tape), reuse).await.result
             };
             self.run_recorded(&settings, responses, round, run).await
         })
@@ -153,9 +153,9 @@ impl PluginVersion {
         round: u32,
     ) -> BoxFuture<'_, Result<(Selection, SubscriberReads), PluginError>> {
         Box::pin(async move {
-            let AnyPlugin::Filter(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            let plugin = self.of_kind(PluginKind::PushFilter)?;
             self.run(async move {
-                let report = push_filter::call_with_tape(&plugin, call, TraceTape::live(), round > 0).await;
+                let report = push_filter::invoke(&plugin, call, Some(TraceTape::live()), round > 0).await;
                 push_filter::result_of(&plugin, report)
             })
             .await

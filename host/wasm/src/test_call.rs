@@ -3,20 +3,17 @@
 use crate::error::PluginError;
 use crate::host::PluginHost;
 use crate::input::candidates::{Candidate, CandidateColumn, Candidates, FilterSubscriber};
-use crate::input::requests::{
-    CheckCall, FilterCall, HookCall, LookupCall, LookupFiles, LookupNames, ThisNode,
-};
+use crate::input::requests::{CheckCall, FilterCall, HookCall, LookupCall, ThisNode};
 use crate::kinds::event_hook::{self, Delivery};
 use crate::kinds::{health_check, member_lookup, push_filter};
 use crate::runtime::call::{CallCost, CallFailure, CallReport};
 use crate::runtime::plugin::LoadedPlugin;
-use crate::sandbox::world::PluginWorld;
 use crate::trace::json::{TraceBytes, TraceValue};
 use crate::trace::{
     CallTrace, CheckTraceInput, DeliverTraceInput, FindTraceInput, ReplayDivergence, SelectTraceInput,
     TRACE_VERSION, TraceEnd, TraceHeader, TraceInput, TraceStep, TraceTape,
 };
-use crate::version::{AnyPlugin, PluginVersion};
+use crate::version::PluginVersion;
 use futures_util::future::BoxFuture;
 use muster_core::{
     ServiceKey,
@@ -59,6 +56,8 @@ pub struct TestCallReport {
     pub leaks_secret: bool,
     /// The line to add, and where, to allow the first access denied by a grant or limit.
     pub denial_hint: Option<String>,
+    /// The host calls in readable form, if a health check was called with [`CheckCall::trace`].
+    pub calls: Vec<crate::HostCall>,
 }
 
 /// Error that prevented a test call.
@@ -104,22 +103,13 @@ impl PluginHost {
         reuse: bool,
     ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
         Box::pin(async move {
-            let mut seed = [0; 16];
-            rand::RngCore::fill_bytes(&mut rand::rng(), &mut seed);
-            let seed = u128::from_le_bytes(seed);
-            let setup = TestCallSetup {
-                is_live: true,
-                reuse,
-                tape: move |secrets| TraceTape::record(secrets, seed),
-                seed,
-                expected: None,
-            };
             let kind = match call {
                 LiveCall::Check(_) => PluginKind::HealthCheck,
                 LiveCall::Find(_) => PluginKind::MemberLookup,
                 LiveCall::Select(_) => PluginKind::PushFilter,
                 LiveCall::Deliver(_) => PluginKind::EventHook,
             };
+            let setup = TestCallSetup { replayed: None, reuse, seed: rand::random(), expected: None };
             self.find(kind, plugin)?.run_test_call(call, setup).await
         })
     }
@@ -135,7 +125,8 @@ impl PluginHost {
         trace: &'a CallTrace,
     ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
         Box::pin(async move {
-            self.find(trace.header.input.kind(), plugin)?.replay_exactly(trace, Some(&trace.end)).await
+            let make_tape = if trace.header.scripted { TraceTape::script } else { TraceTape::replay };
+            self.replay_with(plugin, trace, make_tape, Some(trace.end.clone())).await
         })
     }
 
@@ -149,9 +140,24 @@ impl PluginHost {
         plugin: &'a str,
         trace: &'a CallTrace,
     ) -> BoxFuture<'a, Result<TestCallReport, TestCallError>> {
-        Box::pin(async move {
-            self.find(trace.header.input.kind(), plugin)?.replay_leniently(trace, trace.steps.clone()).await
-        })
+        Box::pin(self.replay_with(plugin, trace, TraceTape::lenient, None))
+    }
+
+    async fn replay_with(
+        &self,
+        plugin: &str,
+        trace: &CallTrace,
+        make_tape: fn(Vec<TraceStep>, bool, u128) -> TraceTape,
+        expected: Option<TraceEnd>,
+    ) -> Result<TestCallReport, TestCallError> {
+        let version = self.find(trace.header.input.kind(), plugin)?;
+        let seed = u128::from_str_radix(&trace.header.seed, 16).map_err(|_| TestCallError::Field("seed"))?;
+        let call = call_from_trace(trace)?;
+        if version.plugin.manifest.grants.wasi_sockets {
+            return Err(TestCallError::Sockets { plugin: version.descriptor().name.clone() });
+        }
+        let replayed = Some(make_tape(trace.steps.clone(), !trace.header.withheld.is_empty(), seed));
+        version.run_test_call(call, TestCallSetup { replayed, reuse: false, seed, expected }).await
     }
 
     fn find(&self, kind: PluginKind, name: &str) -> Result<PluginVersion, TestCallError> {
@@ -160,108 +166,76 @@ impl PluginHost {
 }
 
 impl PluginVersion {
-    async fn replay_exactly(
-        &self,
-        trace: &CallTrace,
-        expected: Option<&TraceEnd>,
-    ) -> Result<TestCallReport, TestCallError> {
-        let (steps, withheld, seed) =
-            (trace.steps.clone(), !trace.header.withheld.is_empty(), seed(&trace.header)?);
-        let make_tape = if trace.header.scripted { TraceTape::script } else { TraceTape::replay };
-        let tape = move |_| make_tape(steps, withheld, seed);
-        let setup = TestCallSetup { is_live: false, reuse: false, tape, seed, expected };
-        self.run_test_call(call_from_trace(trace)?, setup).await
-    }
-
-    async fn replay_leniently(
-        &self,
-        trace: &CallTrace,
-        steps: Vec<TraceStep>,
-    ) -> Result<TestCallReport, TestCallError> {
-        let (withheld, seed) = (!trace.header.withheld.is_empty(), seed(&trace.header)?);
-        let tape = move |_| TraceTape::lenient(steps, withheld, seed);
-        let setup = TestCallSetup { is_live: false, reuse: false, tape, seed, expected: None };
-        self.run_test_call(call_from_trace(trace)?, setup).await
-    }
-
-    async fn run_test_call<T: FnOnce(Vec<String>) -> TraceTape + Clone>(
+    /// Runs a call of this version's kind on the guest threads.
+    async fn run_test_call(
         &self,
         call: LiveCall,
-        setup: TestCallSetup<'_, T>,
+        setup: TestCallSetup,
     ) -> Result<TestCallReport, TestCallError> {
-        let (host, descriptor) = (&self.host, self.descriptor());
-        let name = descriptor.name.as_str();
-        match (self.plugin.clone(), call) {
-            (AnyPlugin::Check(plugin), LiveCall::Check(call)) => {
-                if plugin.manifest.grants.wasi_sockets && !setup.is_live {
-                    return Err(TestCallError::Sockets { plugin: name.to_owned() });
-                }
-                let (tape, header) = setup.prepare(&plugin, check_input(&call), call.deadline);
-                let (call_tape, reuse) = (tape.clone(), setup.reuse);
-                let run = async move { health_check::call_with_tape(&plugin, call, call_tape, reuse).await };
-                let report = host.run(name, run).await?;
+        let plugin = Arc::clone(&self.plugin);
+        Ok(self.host.run(&self.plugin.name, async move { setup.run(&plugin, call).await }).await?)
+    }
+}
+
+/// Source of host call results, and the expected outcome.
+struct TestCallSetup {
+    /// `None` records a live call.
+    replayed: Option<TraceTape>,
+    reuse: bool,
+    seed: u128,
+    expected: Option<TraceEnd>,
+}
+
+impl TestCallSetup {
+    async fn run(&self, plugin: &LoadedPlugin, call: LiveCall) -> TestCallReport {
+        let (tape, header) = self.prepare(plugin, &call);
+        match call {
+            LiveCall::Check(call) => {
+                let report = health_check::call_with_tape(plugin, &call, tape.clone(), self.reuse).await;
                 let verdict = match &report.result {
                     Ok(verdict) => Some(verdict.clone()),
                     Err(CallFailure::IoTimedOut) => Some(health_check::timeout_verdict(report.took)),
                     Err(_) => None,
                 };
-                let mut report = setup.finish(header, &tape, report, encode_verdict);
+                let mut report = self.finish(header, &tape, report, encode_verdict);
                 if let (Some(verdict), Some(denial), false) =
                     (verdict, &report.denial_hint, report.leaks_secret)
                 {
                     report.outcome =
                         TraceEnd::Answer(encode_verdict(&health_check::after_denial(verdict, denial)));
                 }
-                Ok(report)
+                report
             }
-            (AnyPlugin::Lookup(plugin), LiveCall::Find(call)) => {
-                let (tape, header) = setup.prepare(&plugin, find_input(&call), call.deadline);
-                let (call_tape, reuse) = (tape.clone(), setup.reuse);
-                let run = async move { member_lookup::call_with_tape(&plugin, call, call_tape, reuse).await };
-                Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_members))
+            LiveCall::Find(call) => {
+                let report = member_lookup::invoke(plugin, &call, Some(tape.clone()), self.reuse).await;
+                self.finish(header, &tape, report, encode_members)
             }
-            (AnyPlugin::Filter(plugin), LiveCall::Select(call)) => {
-                let (tape, header) = setup.prepare(&plugin, select_input(&call), call.deadline);
-                let (call_tape, reuse) = (tape.clone(), setup.reuse);
-                let run = async move { push_filter::call_with_tape(&plugin, call, call_tape, reuse).await };
-                Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_selection))
+            LiveCall::Select(call) => {
+                let report = push_filter::invoke(plugin, call, Some(tape.clone()), self.reuse).await;
+                self.finish(header, &tape, report, encode_selection)
             }
-            (AnyPlugin::Hook(plugin), LiveCall::Deliver(call)) => {
-                let input = DeliverTraceInput {
-                    events: call.events.to_vec(),
-                    settings: Settings::clone(&call.settings),
-                };
-                let (tape, header) = setup.prepare(&plugin, TraceInput::Deliver(input), call.deadline);
-                let (call_tape, reuse) = (tape.clone(), setup.reuse);
-                let run = async move { event_hook::invoke(&plugin, &call, Some(call_tape), reuse).await };
-                Ok(setup.finish(header, &tape, host.run(name, run).await?, encode_delivery))
+            LiveCall::Deliver(call) => {
+                let report = event_hook::invoke(plugin, &call, Some(tape.clone()), self.reuse).await;
+                self.finish(header, &tape, report, encode_delivery)
             }
-            _ => Err(self.wrong_kind().into()),
         }
     }
-}
 
-/// Source of host call results, and the expected outcome.
-struct TestCallSetup<'a, T> {
-    is_live: bool,
-    reuse: bool,
-    tape: T,
-    seed: u128,
-    expected: Option<&'a TraceEnd>,
-}
-
-impl<T: FnOnce(Vec<String>) -> TraceTape + Clone> TestCallSetup<'_, T> {
-    fn prepare<W: PluginWorld>(
-        &self,
-        plugin: &LoadedPlugin<W>,
-        input: TraceInput,
-        deadline: Duration,
-    ) -> (TraceTape, TraceHeader) {
+    fn prepare(&self, plugin: &LoadedPlugin, call: &LiveCall) -> (TraceTape, TraceHeader) {
+        let (input, deadline) = match call {
+            LiveCall::Check(call) => (check_input(call), call.deadline),
+            LiveCall::Find(call) => (find_input(call), call.deadline),
+            LiveCall::Select(call) => (select_input(call), call.deadline),
+            LiveCall::Deliver(call) => {
+                let (events, settings) = (call.events.to_vec(), Settings::clone(&call.settings));
+                (TraceInput::Deliver(DeliverTraceInput { events, settings }), call.deadline)
+            }
+        };
         let secrets: Vec<&str> = plugin.descriptor.secrets().collect();
         let provided = input.settings().clone();
         let is_set = |key: &&&str| provided.get(**key).is_some_and(|value| !value.is_empty());
         let withheld: Vec<String> = secrets.iter().filter(is_set).map(|key| (*key).to_owned()).collect();
-        let values = withheld.iter().filter_map(|key| provided.get(key).cloned()).collect();
+        let values: Vec<_> = withheld.iter().filter_map(|key| provided.get(key).cloned()).collect();
         let header = TraceHeader {
             muster_trace: TRACE_VERSION,
             scripted: false,
@@ -273,7 +247,7 @@ impl<T: FnOnce(Vec<String>) -> TraceTape + Clone> TestCallSetup<'_, T> {
             input: without_secrets(input, &withheld),
             withheld,
         };
-        ((self.tape.clone())(values), header)
+        (self.replayed.clone().unwrap_or_else(|| TraceTape::record(values, self.seed)), header)
     }
 
     fn finish<A>(
@@ -298,7 +272,7 @@ impl<T: FnOnce(Vec<String>) -> TraceTape + Clone> TestCallSetup<'_, T> {
         let end_json = serde_json::to_string(&end).unwrap_or_default();
         let leaks_secret = tape.contains_secret(&end_json) || tape.logged_secret();
         let (mut steps, divergence) = tape.finish(matches!(end, TraceEnd::Answer(_)));
-        let diverged = divergence.or_else(|| end_divergence(&steps, self.expected?, &end));
+        let diverged = divergence.or_else(|| end_divergence(&steps, self.expected.as_ref()?, &end));
         let outcome = if leaks_secret { redact_end(tape, &end_json, end) } else { end };
         let mut end = outcome.clone();
         tape.mask_tokens(&mut steps, &mut end);
@@ -310,6 +284,7 @@ impl<T: FnOnce(Vec<String>) -> TraceTape + Clone> TestCallSetup<'_, T> {
             diverged,
             leaks_secret,
             denial_hint: report.denial_hint,
+            calls: report.trace,
         }
     }
 }
@@ -342,10 +317,6 @@ fn without_secrets(mut input: TraceInput, withheld: &[String]) -> TraceInput {
         settings.insert(key.clone(), format!("{scheme}{WITHHELD}"));
     }
     input
-}
-
-fn seed(header: &TraceHeader) -> Result<u128, TestCallError> {
-    u128::from_str_radix(&header.seed, 16).map_err(|_| TestCallError::Field("seed"))
 }
 
 fn check_input(call: &CheckCall) -> TraceInput {
@@ -407,21 +378,10 @@ fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
             })
         }
         TraceInput::Find(FindTraceInput { address, port, standalone, cookie, settings }) => {
-            LiveCall::Find(LookupCall {
-                node: ThisNode { address, port, standalone },
-                settings: Arc::new(settings),
-                cookie: match cookie {
-                    None => None,
-                    Some(encoded) => {
-                        Some(TraceBytes::read(&encoded).ok_or(TestCallError::Field("cookie"))?.0)
-                    }
-                },
-                files: LookupFiles::default(),
-                endpoints: Vec::new(),
-                names: LookupNames::default(),
-                denial_hint: None,
-                deadline,
-            })
+            let read = |encoded| TraceBytes::read(&encoded).ok_or(TestCallError::Field("cookie"));
+            let cookie = cookie.map(read).transpose()?.map(|bytes| bytes.0);
+            let node = ThisNode { address, port, standalone };
+            LiveCall::Find(LookupCall { cookie, ..LookupCall::new(node, Arc::new(settings), deadline) })
         }
         TraceInput::Deliver(DeliverTraceInput { events, settings }) => LiveCall::Deliver(HookCall {
             events: events.into(),

@@ -44,7 +44,7 @@ fn key_files(call: &Call<'_>, _: GetCredentialFiles) -> Result<CredentialFiles, 
         std::path::absolute(&path).unwrap_or(path)
     };
     let first = (!call.app.has_administrator()).then(|| path(crate::files::BOOTSTRAP_TOKEN_FILE));
-    Ok(CredentialFiles { key: path(crate::files::CLI_KEY_FILE), first })
+    Ok(CredentialFiles { key: path(muster_api::signature::CLI_KEY_FILE), first })
 }
 
 fn required_permissions(call: &Call<'_>, _: ListRequirements) -> Result<Vec<RouteRequirement>, ApiError> {

@@ -1,15 +1,14 @@
-//! Sends a publish or a deletion with its condition and comment, to a node of any release.
+//! Sends a publish or a deletion with its condition and comment.
 
 use crate::Failure;
 use crate::node_api::{AdminRequest, NodeClient};
 use http::HeaderMap;
-use muster_api::Route;
+use muster_api::codes::ENCRYPTION_KEY_MISSING;
 use muster_api::common::ConfigParams;
 use muster_api::configs::{
     ConfigState, ConfigTerms, ConfigVersion, DeleteConfig, GetConfigState, PublishConfig, RemoveConfig,
     WriteConfig,
 };
-use muster_protocols::http::codes::ENCRYPTION_KEY_MISSING;
 
 /// The expected MD5 of a configuration that must not exist.
 pub(super) const ABSENT: &str = "none";
@@ -71,17 +70,14 @@ pub(super) fn formal<'s>(state: &'s ConfigState<'_>) -> Option<&'s ConfigVersion
 /// Publishes, and returns the headers with the node's warnings.
 pub(super) async fn publish(
     server: &NodeClient,
-    publish: PublishConfig,
+    mut publish: PublishConfig,
     terms: ConfigTerms,
 ) -> Result<HeaderMap, Failure> {
-    let request = WriteConfig { publish, terms };
-    if let Some(headers) = send_with_terms(server, &request, &request.publish.config, &request.terms).await? {
-        return Ok(headers);
+    if has_terms(&terms) {
+        return Ok(server.call(&WriteConfig { publish, terms }).await?.headers);
     }
-    let WriteConfig { mut publish, terms } = request;
-    // Nodes of every release read these from the headers.
-    let headers =
-        [("casMd5", publish.cas_md5.take().or(terms.expected_md5)), ("betaIps", publish.beta_ips.take())];
+    // Nacos's route reads these from the headers.
+    let headers = [("casMd5", publish.cas_md5.take()), ("betaIps", publish.beta_ips.take())];
     let headers = headers.into_iter().filter_map(|(name, text)| Some((name, text?)));
     let add_headers = |request| {
         headers.fold(request, |request: AdminRequest, (name, text)| request.with_header(name, text))
@@ -95,36 +91,14 @@ pub(super) async fn remove(
     config: ConfigParams,
     terms: ConfigTerms,
 ) -> Result<(), Failure> {
-    let request = RemoveConfig { config, gray_name: None, terms };
-    if send_with_terms(server, &request, &request.config, &request.terms).await?.is_none() {
-        server.call(&DeleteConfig { config: request.config, gray_name: None, must_exist: false }).await?;
+    if has_terms(&terms) {
+        server.call(&RemoveConfig { config, gray_name: None, terms }).await?;
+    } else {
+        server.call(&DeleteConfig { config, gray_name: None, must_exist: false }).await?;
     }
     Ok(())
 }
 
-/// Sends a request that has `terms`. Returns `None` if the caller is to use Nacos's route: there are no terms, or
-/// the node is older than they are, and the condition holds at this moment.
-async fn send_with_terms<R: Route>(
-    server: &NodeClient,
-    request: &R,
-    config: &ConfigParams,
-    terms: &ConfigTerms,
-) -> Result<Option<HeaderMap>, Failure> {
-    if terms.comment.is_none() && terms.expected_md5.is_none() {
-        return Ok(None);
-    }
-    match server.call(request).await {
-        Err(failure) if failure.error.is_unknown_route() => {}
-        result => return Ok(Some(result?.headers)),
-    }
-    let state = read_state(server, config.clone()).await?;
-    if terms.comment.is_some() {
-        return Err(Failure::failed(
-            "this node's release cannot store a comment: upgrade it, or omit --comment",
-        ));
-    }
-    if terms.expected_md5.as_deref() != Some(formal(&state).map_or(ABSENT, |version| &version.md5)) {
-        return Err(Failure::failed("it has changed since it was read"));
-    }
-    Ok(None)
+const fn has_terms(terms: &ConfigTerms) -> bool {
+    terms.comment.is_some() || terms.expected_md5.is_some()
 }

@@ -4,8 +4,8 @@ mod escaping;
 
 use super::Failure;
 use escaping::{EscapedFields, EscapedJson};
-use muster_base::log_dedup::LogDedupLayer;
 use muster_base::request_trace::{ACCESS_LOG_TARGET, SPAN_TARGET};
+use muster_server::log_dedup::LogDedupLayer;
 use muster_settings::{LogFormat, LogSettings};
 use std::io::{IsTerminal, stderr};
 use tracing_subscriber::filter::ParseError;

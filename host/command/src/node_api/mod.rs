@@ -2,23 +2,25 @@
 
 mod request;
 mod response;
+mod wording;
 
 pub use request::AdminRequest;
 pub use response::Received;
 
 use crate::identity::{self, CliIdentity};
 use crate::node_error::{NodeError, RequestFailure};
-use crate::{Failure, eprint_line, local_node, print_line};
+use crate::output::announce_server;
+use crate::{Failure, local_node, warn};
 use http::header::AUTHORIZATION;
 use http::uri::Builder;
 use http::{HeaderMap, Method, Request, Response, StatusCode, Uri};
 use hyper::body::Bytes;
 use muster_api::Route;
 use muster_api::access::{CredentialFiles, GetCredentialFiles};
+use muster_api::headers::STALE_HEADER;
 use muster_client::{Body, Client, Tls};
-use muster_protocols::http::STALE_HEADER;
 use request::{FORM, REQUEST_TIMEOUT};
-use response::{excerpt, read_envelope, read_text, rejection};
+use response::{UNEXPECTED, excerpt, read_envelope, read_text, rejection};
 use std::path::PathBuf;
 use std::sync::{Once, OnceLock};
 use std::time::Duration;
@@ -130,11 +132,7 @@ impl NodeClient {
 
     fn encode<R: Route>(&self, request: &R) -> Result<AdminRequest, RequestFailure> {
         let encoded = AdminRequest::encode(request);
-        encoded.map_err(|error| RequestFailure {
-            url: self.url.to_string(),
-            error: Box::new(error),
-            hint: "",
-        })
+        encoded.map_err(|error| RequestFailure { url: None, error: Box::new(error), hint: "" })
     }
 
     /// Returns whether the context path is right. An unknown route has the same code as a missing resource.
@@ -165,12 +163,6 @@ impl NodeClient {
         self.fetch(&request).await.map_err(|error| self.failure(&request, error))
     }
 
-    /// Prints the result `text`, and names the node on a terminal.
-    pub fn print(&self, text: &str) {
-        crate::output::announce_server(&self.url);
-        print_line(text);
-    }
-
     async fn fetch(&self, request: &AdminRequest) -> Result<Response<Bytes>, NodeError> {
         read_body(Box::pin(self.exchange(request)).await?).await
     }
@@ -185,7 +177,14 @@ impl NodeClient {
             }
             _ => "",
         };
-        RequestFailure { url: self.url.to_string(), error: Box::new(error), hint }
+        // Where the request itself is wrong, the node's address would only distract from the cause.
+        let is_invalid = matches!(
+            error,
+            NodeError::Rejected { status: StatusCode::OK | StatusCode::BAD_REQUEST | StatusCode::CONFLICT, ref message, .. }
+                if !message.starts_with(UNEXPECTED)
+        );
+        let url = (!is_invalid || self.is_anonymous).then(|| self.url.to_string());
+        RequestFailure { url, error: Box::new(error), hint }
     }
 
     /// Sends a request. If a local node requires authentication, sends it again with the node's key file.
@@ -193,10 +192,11 @@ impl NodeClient {
         if self.is_anonymous {
             return self.send_as(request, &CliIdentity::Anonymous).await;
         }
+        announce_server(&self.url);
         let identity = CliIdentity::for_server(self.login_url.as_ref().unwrap_or(&self.url));
         let has_credentials = identity.has_credentials() || request.has_authorization();
         let response = self.send_as(request, &identity).await?;
-        let is_redacted = response.headers().contains_key(muster_protocols::access::REDACTED_HEADER);
+        let is_redacted = response.headers().contains_key(muster_api::headers::REDACTED_HEADER);
         let needs_key = is_redacted || response.status() == StatusCode::FORBIDDEN;
         if !needs_key || has_credentials || !identity::is_local(&self.url) {
             return Ok(response);
@@ -264,9 +264,7 @@ fn warn_if_stale(headers: &HeaderMap) {
     static WARNED: Once = Once::new();
     if let Some(reason) = headers.get(STALE_HEADER) {
         let reason = excerpt(reason.as_bytes());
-        WARNED.call_once(|| {
-            eprint_line(&format!("muster: warning: this node's data may be out of date: {reason}"))
-        });
+        WARNED.call_once(|| warn(format!("this node's data may be out of date: {reason}")));
     }
 }
 

@@ -1,11 +1,12 @@
 //! Decodes a node's response, or the error that it reports.
 
+use super::wording::reword;
 use crate::Failure;
 use crate::node_error::NodeError;
 use http::{HeaderMap, Response, StatusCode};
 use hyper::body::Bytes;
 use muster_api::Output;
-use muster_protocols::http::codes::RESOURCE_CONFLICT;
+use muster_api::codes::RESOURCE_CONFLICT;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -51,6 +52,8 @@ pub(super) fn read_text(response: &Response<Bytes>) -> Result<&[u8], NodeError> 
     }
 }
 
+/// Begins the message for a response that may not be from a node.
+pub(super) const UNEXPECTED: &str = "unexpected response";
 /// Codes from this one on are Muster's own, and come with a message for users.
 const FIRST_OWN_CODE: u64 = 60_000;
 
@@ -72,9 +75,13 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
         }
         (Some(data), _) if code.is_some_and(|code| code >= FIRST_OWN_CODE) => data.to_owned(),
         (None, Some(message)) if code.is_some() => format!("{message} ({status})"),
-        _ => format!("unexpected response {status}: {}", excerpt(body)),
+        // Nacos refuses invalid names in plain text. A proxy sends HTML.
+        _ if status == StatusCode::BAD_REQUEST && body.first().is_some_and(u8::is_ascii_alphabetic) => {
+            excerpt(body)
+        }
+        _ => format!("{UNEXPECTED} {status}: {}", excerpt(body)),
     };
-    NodeError::Rejected { status, code, message }
+    NodeError::Rejected { status, code, message: reword(&message) }
 }
 
 /// Returns what to do about the `reason` of a 403 response.
@@ -83,7 +90,7 @@ fn authentication_hint(reason: Option<&str>) -> &'static str {
         Some("unauthenticated") => ": run `muster login`, or set MUSTER_TOKEN",
         Some("expired") => ": run `muster login` again",
         Some("forbidden") => {
-            " The user lacks a permission; an administrator can find out which with `muster access check`"
+            " The user lacks a permission; an administrator can find out which with `muster access check USER ACTION RESOURCE`"
         }
         _ => "",
     }

@@ -14,7 +14,6 @@ use dashmap::DashMap;
 use futures_util::future::BoxFuture;
 use listen::ConnectionListener;
 use muster_base::clock::Clock;
-use muster_base::incident::incident;
 use muster_core::access::ResourceKind;
 use muster_core::config::{ConfigKey, ConfigReader, GrayRule, PublishMetadata, parse_tags};
 use muster_core::name_rules::NameRules;
@@ -24,6 +23,7 @@ use muster_protocols::grpc::{
     HandlerError, Payload, codes,
 };
 use muster_protocols::grpc_handler;
+use muster_protocols::incident::incident;
 use muster_protocols::lenient;
 use muster_raft::ProposeError;
 use serde::{Deserialize, Serialize};

@@ -19,7 +19,9 @@ pub use login::{Credential, Login, LoginEnded};
 pub use permission::{Actions, InvalidPermission, Permission, PermissionSet};
 pub use principal::{Account, AnonymousAccess, Grant, Principal};
 pub use provider::{Identity, MAX_GROUP_CHARS, Provider, account_by_id, is_group, is_same_person};
-pub use record::{ADMINISTRATOR, AccessKey, AccessRow, ApiKey, AuthPolicy, RedactedString, Role, User};
+pub use record::{
+    ADMINISTRATOR, AccessKey, AccessRow, ApiKey, AuthPolicy, REVOCATION_PREFIX, RedactedString, Role, User,
+};
 pub use resource_ref::ResourceRef;
 
 use std::fmt;

@@ -28,3 +28,6 @@ pub use message::DistroMessage;
 pub use owner::{MemberView, NodeId};
 pub use record::{PublicationKey, PublicationRecord, PublicationState, RemovalReason};
 pub use version::Version;
+
+/// Offset of the cluster port from the main port. Source: Nacos `Constants.CLUSTER_GRPC_PORT_DEFAULT_OFFSET`.
+pub const PORT_OFFSET: u16 = 1_001;

@@ -1,12 +1,12 @@
 //! The state and helpers that the routes share.
 
 use crate::bus::Events;
+use crate::services::ObservedServices;
 use muster_base::clock::Clock;
 use muster_cluster::MemberRoster;
 use muster_protocols::access::Authenticator;
 use muster_protocols::http::{ApiError, HttpCall};
 use muster_protocols::slots::RequestSlots;
-use muster_registry::naming::PublishedServices;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -16,7 +16,7 @@ pub struct EventsApi {
     /// The bus.
     pub events: Events,
     /// The current services.
-    pub services: Arc<PublishedServices>,
+    pub services: Arc<dyn ObservedServices>,
     /// The current members.
     pub members: MemberRoster,
     /// Checks the permissions of open streams again.
@@ -27,12 +27,6 @@ pub struct EventsApi {
     pub stop: CancellationToken,
     /// The open streams.
     pub streams: RequestSlots,
-}
-
-impl std::fmt::Debug for EventsApi {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("EventsApi").finish_non_exhaustive()
-    }
 }
 
 pub(super) type Call<'a> = HttpCall<'a, EventsApi>;

@@ -65,8 +65,8 @@ pub(super) fn instances(call: &Call<'_>, request: GetInstanceHistory) -> Result<
     let is_wanted = |ip: &str, port: u16| {
         wanted_ip.is_none_or(|wanted| wanted == ip) && wanted_port.is_none_or(|wanted| wanted == port)
     };
-    let published = call.app.services.get(&service);
-    let all = published.iter().flat_map(|published| &published.snapshot.instances);
+    let snapshot = call.app.services.get(&service);
+    let all = snapshot.iter().flat_map(|snapshot| &snapshot.instances);
     let matching: Vec<_> = all.filter(|instance| is_wanted(&instance.ip, instance.port)).collect();
     let (now, history) = (call.app.clock.date(), call.app.events.history());
     let instances = matching.iter().skip(offset).take(limit).map(|instance| InstanceStrip {
@@ -95,8 +95,8 @@ pub(super) fn services(call: &Call<'_>, request: GetServiceHistory) -> Result<Se
         services = changed_services(call, request.namespace_id.as_deref(), now, limit);
     }
     let item = |service: &ServiceKey| {
-        let published = call.app.services.get(service);
-        let counts = Counts::of(published.iter().flat_map(|published| &published.snapshot.instances));
+        let snapshot = call.app.services.get(service);
+        let counts = Counts::of(snapshot.iter().flat_map(|snapshot| &snapshot.instances));
         let history = call.app.events.history();
         ServiceHistory {
             service: ServiceName(service.clone()),
@@ -133,7 +133,7 @@ fn changed_services(call: &Call<'_>, namespace: Option<&str>, now: Millis, limit
     let history = call.app.events.history();
     let mut changed: Vec<_> = all
         .iter()
-        .map(|published| &published.snapshot.key)
+        .map(|snapshot| &snapshot.key)
         .filter(|service| namespace.is_none_or(|wanted| wanted == service.namespace()))
         .map(|service| (history.service(service), service))
         .filter(|(track, service)| track.was_unhealthy(now) && call.may_read(*service))

@@ -1,6 +1,6 @@
 //! Decides which member delivers the events of a hook.
 
-use muster_base::member::{HOOKS_INFO, Member, MemberState};
+use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::cluster::{NodeId, owner};
 use std::collections::{BTreeMap, BTreeSet};
 

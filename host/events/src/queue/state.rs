@@ -8,7 +8,7 @@ use super::backlog::{Attempt, Backlog, Entry, HookStats, Outcome};
 use super::duty::Deliverers;
 use super::identity::{Unpaired, is_within, subject_member};
 use super::mirror::{Intent, Mirror, QueueUpdate, UpdateContent, UpdateReply};
-use muster_base::member::{Member, MemberState};
+use muster_cluster::member::{Member, MemberState};
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_settings::{HookSettings, millis};

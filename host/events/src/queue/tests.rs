@@ -1,7 +1,7 @@
 use super::backlog::Outcome;
 use super::duty::Deliverers;
 use super::state::QueueState;
-use muster_base::member::{HOOKS_INFO, Member, MemberState};
+use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_core::events::{Event, EventKind, Subject};

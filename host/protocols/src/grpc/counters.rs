@@ -1,7 +1,7 @@
 //! Connection and push metrics.
 
+use crate::request_stats::RequestStatsSnapshot;
 use muster_base::histogram::DurationHistogram;
-use muster_base::request_stats::RequestStatsSnapshot;
 use muster_core::Millis;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;

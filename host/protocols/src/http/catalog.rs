@@ -1,6 +1,6 @@
 //! The read-only view of the routes that request handlers get.
 
-use muster_base::request_stats::{RequestStatsSnapshot, RequestTotals};
+use crate::request_stats::{RequestStatsSnapshot, RequestTotals};
 use muster_core::access::AccessRequirement;
 
 /// Metric labels of the status classes.

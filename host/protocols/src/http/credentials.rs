@@ -5,12 +5,13 @@
 use super::browser;
 use super::header::header_text;
 use super::params::Params;
-use crate::access::{AccessDenied, Authenticator, Credentials, SIGNATURE_SCHEME, SignedRequest};
+use crate::access::{AccessDenied, Authenticator, Credentials};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
 use http::request::Parts;
 use http::{HeaderMap, Uri};
+use muster_api::signature::{SIGNATURE_SCHEME, SignedRequest};
 use muster_core::access::AccessRequirement;
 use std::net::{IpAddr, SocketAddr};
 

@@ -2,9 +2,9 @@
 
 use super::codes::{self, ResultCode};
 use crate::access::AccessDenied;
+use crate::incident::incident;
 use http::StatusCode;
 use muster_api::common::RequiredPermission;
-use muster_base::incident::incident;
 use muster_core::access::{AccessRequirement, Action, ResourceRef};
 use muster_core::validate::InvalidParam;
 use std::borrow::Cow;

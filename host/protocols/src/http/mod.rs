@@ -10,7 +10,6 @@ mod browser;
 mod call;
 mod catalog;
 mod client_address;
-pub mod codes;
 mod credentials;
 pub mod error;
 mod frontend;
@@ -31,16 +30,15 @@ pub use auditor::{Auditor, Unchanged};
 pub use body_reader::BodyReader;
 pub use browser::{is_foreign, wants_gzip};
 pub use call::{HttpCall, HttpRequest, agent};
-pub use client_address::client_address;
 pub(crate) use client_address::parse_address;
 pub use error::{ApiError, ErrorFormat};
 pub use frontend::{FallbackHandler, HttpFrontend, RequestFilter};
 pub use header::header_text;
+pub use muster_api::codes;
 pub use page::{PageRequest, page, required_page};
 pub use router::{HttpFuture, HttpResult, HttpRouteTable, HttpRoutes, RouteHandler, Router, V3};
 pub use server::serve;
 pub use settings::{ApiCompatibility, FrontendSettings, HttpLimits};
-pub use staleness::STALE_HEADER;
 pub use typed::respond;
 
 /// Creates a [`RouteHandler`] from an async function that takes a [`HttpCall`] and any extra arguments.

@@ -7,10 +7,10 @@ use super::call::{HttpCall, HttpRequest};
 use super::error::{ApiError, ErrorFormat};
 use super::reply::HttpResponse;
 use crate::rate_limit::{RateLimiter, RateLimits};
+use crate::request_stats::{RequestStats, RequestTotals};
 use http::{Method, StatusCode};
-use muster_base::request_stats::{RequestStats, RequestTotals};
 use muster_core::access::{AccessRequirement, Action, ResourceKind};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::pin::Pin;
@@ -137,20 +137,16 @@ impl ResponseStats {
         let class = usize::from(status.as_u16() / 100).saturating_sub(2);
         self.classes.add(class, elapsed);
         if class > 0 {
-            *self.unsuccessful().entry(status.as_u16()).or_default() +=
+            *self.unsuccessful.lock().entry(status.as_u16()).or_default() +=
                 RequestTotals { count: 1, time: elapsed };
         }
-    }
-
-    fn unsuccessful(&self) -> MutexGuard<'_, BTreeMap<u16, RequestTotals>> {
-        self.unsuccessful.lock()
     }
 
     fn read<'a>(&self, method: &'static str, route: &'a str) -> Option<RouteStats<'a>> {
         let snapshot = self.classes.read()?;
         let [successful, ..] = snapshot.totals();
         let successful = (successful.count > 0).then_some((200, successful));
-        let statuses = successful.into_iter().chain(self.unsuccessful().clone()).collect();
+        let statuses = successful.into_iter().chain(self.unsuccessful.lock().clone()).collect();
         Some(RouteStats { method, route, snapshot, statuses })
     }
 }
@@ -312,7 +308,7 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
             muster_api::Method::Put => PUT,
             muster_api::Method::Delete => DELETE,
         };
-        self.add(R::ACCESS, family, methods, R::PATH.into(), run);
+        self.add(R::ACCESS, family, methods, R::PATH, run);
     }
 
     /// Adds a route that requires read permission. A path ending in `/*` matches by prefix.
@@ -323,13 +319,7 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
         path: impl Into<String>,
         run: RouteHandler<S>,
     ) {
-        self.add(
-            AccessRequirement::Permission(Action::Read, self.resource_kind),
-            family,
-            methods,
-            path.into(),
-            run,
-        );
+        self.add(AccessRequirement::Permission(Action::Read, self.resource_kind), family, methods, path, run);
     }
 
     /// Adds a route that requires write permission.
@@ -344,7 +334,7 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
             AccessRequirement::Permission(Action::Write, self.resource_kind),
             family,
             methods,
-            path.into(),
+            path,
             run,
         );
     }
@@ -357,7 +347,7 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
         path: impl Into<String>,
         run: RouteHandler<S>,
     ) {
-        self.add(AccessRequirement::Public, family, methods, path.into(), run);
+        self.add(AccessRequirement::Public, family, methods, path, run);
     }
 
     /// Adds a route for any authenticated caller.
@@ -368,7 +358,7 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
         path: impl Into<String>,
         run: RouteHandler<S>,
     ) {
-        self.add(AccessRequirement::Authenticated, family, methods, path.into(), run);
+        self.add(AccessRequirement::Authenticated, family, methods, path, run);
     }
 
     fn add(
@@ -376,9 +366,10 @@ impl<S: Send + Sync + 'static> HttpRoutes<'_, S> {
         requirement: AccessRequirement,
         family: RouteFamily,
         methods: MethodSet,
-        path: String,
+        path: impl Into<String>,
         run: RouteHandler<S>,
     ) {
+        let path: String = path.into();
         let handler = Box::new(BoundHandler { state: self.state.clone(), handler: run });
         let is_client_api = family.switch == CompatSwitch::Client || path.starts_with("/v3/client/");
         let audited = !is_client_api
@@ -442,45 +433,34 @@ impl Router {
     fn find_by_prefix(&self, method: &Method, path: &str) -> RouteMatch<'_> {
         let has_prefix =
             |route: &&Arc<Route>| route.path.strip_suffix('*').is_some_and(|start| path.starts_with(start));
-        let mut candidates = self.prefix_routes.iter().filter(has_prefix).peekable();
-        let Some(first) = candidates.peek() else { return RouteMatch::NotFound };
-        let family = first.family;
-        candidates
-            .find(|route| route.methods.contains(method))
-            .map_or(RouteMatch::WrongMethod(family), RouteMatch::Route)
+        select(self.prefix_routes.iter().filter(has_prefix), method)
     }
 
     fn find_exact(&self, method: &Method, path: &str) -> RouteMatch<'_> {
         let path = path.strip_suffix('/').unwrap_or(path);
         let Some(range) = self.by_path.get(path) else { return RouteMatch::NotFound };
-        let mut candidates = self.routes[range.clone()].iter().peekable();
-        let Some(first) = candidates.peek() else { return RouteMatch::NotFound };
-        let family = first.family;
-        candidates
-            .find(|route| route.methods.contains(method))
-            .map_or(RouteMatch::WrongMethod(family), RouteMatch::Route)
+        select(self.routes[range.clone()].iter(), method)
     }
+}
 
-    /// Returns the methods, path and required permission of every route.
-    pub fn requirements(&self) -> impl Iterator<Item = (&'static str, &str, AccessRequirement)> {
-        self.routes.iter().map(|route| (route.methods.label(), &*route.path, route.requirement))
-    }
-
-    /// Returns statistics by route, omitting unused routes.
-    pub fn route_stats(&self) -> impl Iterator<Item = RouteStats<'_>> {
-        let all = self.routes.iter().map(|route| (route.methods.label(), &*route.path, &route.stats));
-        let all = all.chain([("ANY", "unmatched", &self.unmatched)]);
-        all.filter_map(|(method, route, stats)| stats.read(method, route))
-    }
+/// Selects the route for `method` among those of one path.
+fn select<'a>(routes: impl Iterator<Item = &'a Arc<Route>>, method: &Method) -> RouteMatch<'a> {
+    let mut routes = routes.peekable();
+    let Some(family) = routes.peek().map(|first| first.family) else { return RouteMatch::NotFound };
+    routes
+        .find(|route| route.methods.contains(method))
+        .map_or(RouteMatch::WrongMethod(family), RouteMatch::Route)
 }
 
 impl RouteCatalog for Router {
     fn requirements(&self) -> Box<dyn Iterator<Item = (&'static str, &str, AccessRequirement)> + '_> {
-        Box::new(Self::requirements(self))
+        Box::new(self.routes.iter().map(|route| (route.methods.label(), &*route.path, route.requirement)))
     }
 
     fn route_stats(&self) -> Box<dyn Iterator<Item = RouteStats<'_>> + '_> {
-        Box::new(Self::route_stats(self))
+        let all = self.routes.iter().map(|route| (route.methods.label(), &*route.path, &route.stats));
+        let all = all.chain([("ANY", "unmatched", &self.unmatched)]);
+        Box::new(all.filter_map(|(method, route, stats)| stats.read(method, route)))
     }
 }
 

@@ -3,11 +3,9 @@
 use super::error::ApiError;
 use super::reply::HttpResponse;
 use super::router::{Prerequisite, Route};
-use http::{HeaderName, HeaderValue, StatusCode};
+use http::{HeaderValue, StatusCode};
+use muster_api::headers::STALE_HEADER;
 use muster_base::status::NodeStatus;
-
-/// Marks a response that may be out of date. Its value is the reason.
-pub const STALE_HEADER: HeaderName = HeaderName::from_static("muster-stale");
 
 /// Adds [`STALE_HEADER`] to a read of durable data that may be stale. Until the node has caught up, it also
 /// replaces any 404 with 503.

@@ -184,7 +184,7 @@ impl Cluster {
                 let (bytes, file) =
                     (fs::read(path).unwrap(), File::options().write(true).open(path).unwrap());
                 let is_target = |at: &usize| bytes[*at] != 0 && (kind == 2 || at % 4_096 < 32);
-                for at in (HEADER_BYTES..bytes.len()).filter(is_target).choose_multiple(&mut random, 12) {
+                for at in (HEADER_BYTES..bytes.len()).filter(is_target).sample(&mut random, 12) {
                     file.write_all_at(&[bytes[at] ^ (1 << random.random_range(0..8))], at as u64).unwrap();
                 }
             }

@@ -10,7 +10,7 @@ use muster_core::persist::{Command, Row, RowChange, RowKey};
 use muster_core::{Instance, ServiceKey};
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU16, Ordering};

@@ -67,13 +67,13 @@ pub struct FilterBinder {
     pub sync_lock: Arc<Mutex<()>>,
 }
 
-impl std::fmt::Debug for FilterBinder {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("FilterBinder").finish_non_exhaustive()
-    }
-}
-
 impl FilterBinder {
+    /// Returns the valid bindings that were made through the API.
+    pub fn cluster_filters(&self) -> Vec<muster_settings::FilterSettings> {
+        let bindings = self.desired.filter_bindings().into_iter();
+        bindings.filter_map(|(plugin, bound)| to_filter_settings(&plugin, bound).ok()).collect()
+    }
+
     /// Applies the current rows and pushes the lists whose filter changed.
     ///
     /// A binding whose plugin is not loaded yet is skipped with a warning. If a plugin cannot be called, its
@@ -113,7 +113,7 @@ impl FilterBinder {
     }
 
     /// Pushes the lists that this plugin filters, because its results may have changed.
-    pub(crate) async fn push_filtered_lists(&self, (kind, name): &PluginIdentity) {
+    pub async fn push_filtered_lists(&self, (kind, name): &PluginIdentity) {
         if *kind != PluginKind::PushFilter {
             return;
         }
@@ -180,10 +180,7 @@ impl FilterBinder {
 ///
 /// # Errors
 /// [`BindError::Policy`], [`BindError::Timeout`].
-pub(crate) fn to_filter_settings(
-    plugin: &str,
-    bound: FilterBinding,
-) -> Result<settings::FilterSettings, BindError> {
+fn to_filter_settings(plugin: &str, bound: FilterBinding) -> Result<settings::FilterSettings, BindError> {
     let scope = bound.effective_scope();
     let FilterBinding { settings, on_fault, timeout, .. } = bound;
     let policy = |name: String| FilterPolicy::from_name(&name).ok_or(BindError::Policy(name));

@@ -44,7 +44,7 @@ impl CachedList {
 
 impl PushFilters {
     /// Clears the cached results, after a filter's version has changed.
-    pub(crate) fn clear_cache(&self) {
+    pub fn clear_cache(&self) {
         lock(&self.0.cache).clear();
     }
 

@@ -14,12 +14,6 @@ pub struct LocalFilters {
     pub(super) networks: Vec<LabelledNetwork>,
 }
 
-impl std::fmt::Debug for LocalFilters {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("LocalFilters").field("bindings", &self.bindings.len()).finish_non_exhaustive()
-    }
-}
-
 impl LocalFilters {
     /// Validates the configured filters and binds them to their plugins.
     ///

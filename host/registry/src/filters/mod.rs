@@ -15,13 +15,13 @@ mod retries;
 mod rollout;
 mod subscribers;
 
+pub(crate) use binder::BindError;
 pub use binder::FilterBinder;
-pub(crate) use binder::{BindError, to_filter_settings};
 pub use error::FilterError;
 pub use evaluate::{FILTER_BATCH_SIZE, FilterOutcome, FilterResult};
 pub use explain::FilterExplanation;
 pub use local::LocalFilters;
-pub(crate) use rollout::current_calls;
+pub use rollout::current_calls;
 pub use subscribers::{LabelledNetwork, SubscriberInfo};
 
 use arc_swap::ArcSwap;
@@ -29,9 +29,9 @@ use binding::ActiveBinding;
 use cache::{CachedList, ListKey};
 use last_results::LastResults;
 use muster_base::clock::Clock;
-use muster_base::plugin_failures::PluginFailures;
 use muster_core::persist::Labels;
 use muster_rollout::ActiveTrials;
+use muster_rollout::plugin_failures::PluginFailures;
 use muster_settings as settings;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;

@@ -65,7 +65,7 @@ fn merge_reads(((selection, mut reads), other): (Selected, Option<Selected>)) ->
 /// Returns calls of the filter `name` for the subscribers of every service that it applies to. HTTP clients do not
 /// subscribe, so one without labels and one in each labelled network stand for them. Calls that differ from an earlier
 /// one only in the subscriber's address come last.
-pub(crate) async fn current_calls(
+pub async fn current_calls(
     name: &str,
     binder: &FilterBinder,
     grpc: &GrpcServer,

@@ -3,10 +3,10 @@
 use crate::catalog::SearchError;
 use crate::lists::NotCurrent;
 use crate::naming::{NamingError, WriteError};
-use muster_base::incident::incident;
 use muster_core::naming::{QuotaExceeded, RegisterError};
 use muster_core::validate;
 use muster_protocols::grpc::{GrpcFailure, HandlerError, codes};
+use muster_protocols::incident::incident;
 
 impl From<NamingError> for HandlerError {
     fn from(error: NamingError) -> Self {

@@ -67,12 +67,6 @@ pub struct GrpcNaming {
     watches_changed: Notify,
 }
 
-impl std::fmt::Debug for GrpcNaming {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("GrpcNaming::Services").finish_non_exhaustive()
-    }
-}
-
 impl GrpcNaming {
     /// Creates the module for the connections of `server`.
     pub fn new(

@@ -8,7 +8,6 @@ mod errors;
 mod forms;
 mod gate;
 mod long_reply;
-mod lookup;
 mod ops;
 mod prometheus;
 pub mod survey;
@@ -23,23 +22,19 @@ pub use muster_core::naming::ParamLimits;
 pub(crate) use muster_protocols::http::{codes, error, params, reply};
 
 use crate::filters::FilterBinder;
-use crate::grants::PluginGrants;
 use crate::lists::ListBuilder;
-use crate::lookup::LookupAdmin;
 use crate::naming::{NamingHandle, PublishedServices};
 use crate::opinions::SecondOpinionProber;
 use crate::udp::UdpPush;
 use muster_base::clock::Clock;
 use muster_base::machine::LoadSampler;
 use muster_base::status::NodeStatus;
-use muster_cluster::{MemberClient, MemberLinks, MemberRoster, RequestHandlers, RequestKind};
+use muster_cluster::{MemberClient, MemberRoster, RequestHandlers};
 use muster_core::access::ResourceKind;
 use muster_protocols::grpc::GrpcServer;
 use muster_protocols::http::HttpRouteTable;
-use muster_rollout::{RolloutHandle, VersionReporter};
+use muster_rollout::grants::PluginGrants;
 use muster_wasm::PluginHost;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use std::sync::Arc;
 
 /// Route tables of the naming API.
@@ -96,66 +91,26 @@ impl NamingApi {
     }
 }
 
-/// Shared state of the plugin routes.
-pub struct PluginApi {
-    /// The loaded plugins.
-    pub plugins: PluginHost,
-    /// Grants of plugins.
-    pub grants: PluginGrants,
-    /// Bindings of push filters.
-    pub binder: FilterBinder,
-    /// Controls rollouts.
-    pub rollouts: RolloutHandle,
-    /// Status of plugin versions.
-    pub plugin_status: VersionReporter,
-    /// Proposes cluster-wide changes.
-    pub naming: NamingHandle,
-    /// The member list.
-    pub members: MemberRoster,
-    /// Connections to the members; `None` on a standalone node.
-    pub links: Option<MemberLinks>,
-}
-
 /// Registers all routes of the registry.
-pub fn routes(
-    table: &mut HttpRouteTable,
-    api: &Arc<NamingApi>,
-    plugins: &Arc<PluginApi>,
-    lookup: &Arc<LookupAdmin>,
-) {
+pub fn routes(table: &mut HttpRouteTable, api: &Arc<NamingApi>, binder: &Arc<FilterBinder>) {
     let mut naming_routes = table.scope(api, ResourceKind::Services);
     v1::routes(&mut naming_routes);
     v2::routes(&mut naming_routes);
     v3::routes(&mut naming_routes);
     prometheus::routes(&mut naming_routes);
-    v3::plugin_routes(&mut table.scope(plugins, ResourceKind::Plugins));
-    lookup::routes(&mut table.scope(lookup, ResourceKind::Members));
+    v3::filter_routes(&mut table.scope(binder, ResourceKind::Plugins));
 }
 
 /// Registers the member requests behind the cluster-wide routes.
 pub fn member_requests(handlers: &mut RequestHandlers, api: &Arc<NamingApi>) {
-    register_handler(handlers, api, ops::subscribers::SUBSCRIBERS, ops::subscribers::respond);
-    register_handler(handlers, api, ops::client::CONNECTION, ops::client::respond);
-    register_handler(handlers, api, survey::counts::SUBSCRIBER_COUNTS, survey::counts::respond);
-    register_handler(handlers, api, survey::causes::CAUSES, survey::causes::respond);
-    register_handler(handlers, api, v3::clients::local::CLIENTS, v3::clients::local::respond_list);
-    register_handler(handlers, api, v3::clients::local::CLIENT, v3::clients::local::respond_detail);
-    register_handler(handlers, api, v3::clients::local::DISCONNECT, v3::clients::local::respond_disconnect);
-    register_handler(handlers, api, v3::seeds::SEED, v3::seeds::respond);
-    register_handler(handlers, api, v3::explain::INSTANCE, v3::explain::respond_instance);
-    register_handler(handlers, api, v3::explain::SUBSCRIBER, v3::explain::respond_subscriber);
-}
-
-fn register_handler<Q, A, F>(
-    handlers: &mut RequestHandlers,
-    api: &Arc<NamingApi>,
-    kind: RequestKind,
-    respond: fn(Arc<NamingApi>, Q) -> F,
-) where
-    Q: DeserializeOwned + 'static,
-    A: Serialize + 'static,
-    F: Future<Output = Option<A>> + Send + 'static,
-{
-    let api = api.clone();
-    handlers.register(kind, move |request| respond(api.clone(), request));
+    handlers.register_with(ops::subscribers::SUBSCRIBERS, api, ops::subscribers::respond);
+    handlers.register_with(ops::client::CONNECTION, api, ops::client::respond);
+    handlers.register_with(survey::counts::SUBSCRIBER_COUNTS, api, survey::counts::respond);
+    handlers.register_with(survey::causes::CAUSES, api, survey::causes::respond);
+    handlers.register_with(v3::clients::local::CLIENTS, api, v3::clients::local::respond_list);
+    handlers.register_with(v3::clients::local::CLIENT, api, v3::clients::local::respond_detail);
+    handlers.register_with(v3::clients::local::DISCONNECT, api, v3::clients::local::respond_disconnect);
+    handlers.register_with(v3::seeds::SEED, api, v3::seeds::respond);
+    handlers.register_with(v3::explain::INSTANCE, api, v3::explain::respond_instance);
+    handlers.register_with(v3::explain::SUBSCRIBER, api, v3::explain::respond_subscriber);
 }

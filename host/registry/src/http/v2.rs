@@ -41,8 +41,8 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     table.write(ADMIN, DELETE, path, async_handler!(delete_service));
     table.read(ADMIN, GET, path, RouteHandler::Immediate(service_detail));
     table.read(ADMIN, GET, "/v2/ns/service/list", async_handler!(service_list));
-    table.write(ADMIN, PUT, "/v2/ns/health", async_handler!(set_health));
-    table.write(ADMIN, PUT, "/v2/ns/health/instance", async_handler!(set_health));
+    table.write(ADMIN, PUT, "/v2/ns/health", async_handler!(health::set));
+    table.write(ADMIN, PUT, "/v2/ns/health/instance", async_handler!(health::set));
     let mut node = table.for_resource(ResourceKind::Node);
     for base in ["/v2/ns/ops", "/v2/ns/operator"] {
         let path = |end: &str| format!("{base}/{end}");
@@ -52,7 +52,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
             path("switches"),
             RouteHandler::Immediate(|call| reply::data(&*operator::switches(call))),
         );
-        node.write(ADMIN, PUT, path("switches"), async_handler!(set_switch));
+        node.write(ADMIN, PUT, path("switches"), async_handler!(operator::set_switch));
         node.public(CLIENT, GET, path("metrics"), async_handler!(metrics));
     }
     table.read(ADMIN, ANY, "/v2/ns/catalog/instances", RouteHandler::Immediate(catalog_instances));
@@ -61,9 +61,9 @@ pub(crate) fn routes(table: &mut Table<'_>) {
 
 fn instance_routes(table: &mut Table<'_>) {
     let path = "/v2/ns/instance";
-    table.write(CLIENT, POST, path, fast_path_handler!(try_register, register));
-    table.write(CLIENT, DELETE, path, async_handler!(deregister));
-    table.write(CLIENT, PUT, path, async_handler!(update));
+    table.write(CLIENT, POST, path, fast_path_handler!(instance::try_register, instance::register));
+    table.write(CLIENT, DELETE, path, async_handler!(instance::deregister));
+    table.write(CLIENT, PUT, path, async_handler!(instance::update));
     table.write(CLIENT, PATCH, path, async_handler!(patch));
     table.read(CLIENT, GET, path, RouteHandler::Immediate(detail));
     table.read(CLIENT, GET, "/v2/ns/instance/list", fast_path_handler!(try_list, list));
@@ -85,26 +85,6 @@ fn client_routes(table: &mut Table<'_>) {
     table.read(ADMIN, GET, publishers, async_handler!(service_publishers));
     let subscribers = path("/service/subscriber/list");
     table.read(ADMIN, GET, subscribers, async_handler!(service_subscribers));
-}
-
-/// Registers an instance. Shared with v3, like `deregister` and `update`.
-pub(super) async fn register(call: &Call<'_>) -> HttpResult {
-    instance::register(call).await?;
-    Ok(reply::data_ok())
-}
-
-fn try_register(call: &Call<'_>) -> Option<HttpResult> {
-    Some(instance::try_register(call)?.map(|()| reply::data_ok()))
-}
-
-pub(super) async fn deregister(call: &Call<'_>) -> HttpResult {
-    instance::deregister(call).await?;
-    Ok(reply::data_ok())
-}
-
-pub(super) async fn update(call: &Call<'_>) -> HttpResult {
-    instance::update(call).await?;
-    Ok(reply::data_ok())
 }
 
 /// Has no envelope, and requires all fields.
@@ -158,18 +138,15 @@ fn statuses(call: &Call<'_>) -> HttpResult {
 }
 
 pub(super) async fn create_service(call: &Call<'_>) -> HttpResult {
-    service::create(call, forms::service_form(call, forms::service(call)?)?).await?;
-    Ok(reply::data_ok())
+    service::create(call, forms::service_form(call, forms::service(call)?)?).await
 }
 
 pub(super) async fn update_service(call: &Call<'_>) -> HttpResult {
-    service::update(call, forms::service_form(call, forms::service(call)?)?).await?;
-    Ok(reply::data_ok())
+    service::update(call, forms::service_form(call, forms::service(call)?)?).await
 }
 
 pub(super) async fn delete_service(call: &Call<'_>) -> HttpResult {
-    service::delete(call, forms::service(call)?).await?;
-    Ok(reply::data_ok())
+    service::delete(call, forms::service(call)?).await
 }
 
 fn service_detail(call: &Call<'_>) -> HttpResult {
@@ -184,16 +161,6 @@ async fn service_list(call: &Call<'_>) -> HttpResult {
     page.size = page.size.min(MAX_PAGE_SIZE);
     let (count, names) = catalog::names_in_group(call, page).await?;
     reply::data(&json!({ "count": count, "services": names }))
-}
-
-pub(super) async fn set_health(call: &Call<'_>) -> HttpResult {
-    health::set(call).await?;
-    Ok(reply::data_ok())
-}
-
-pub(super) async fn set_switch(call: &Call<'_>) -> HttpResult {
-    operator::set_switch(call).await?;
-    Ok(reply::data_ok())
 }
 
 async fn metrics(call: &Call<'_>) -> HttpResult {

@@ -18,7 +18,7 @@ const MAX_NAME_LENGTH: usize = 253;
 
 /// Result of matching a name against the services.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum NameMatch {
+pub enum NameMatch {
     /// A service that has instances.
     Service(ServiceKey),
     /// Several services that have instances and differ only in case.
@@ -26,6 +26,7 @@ pub(crate) enum NameMatch {
     /// A service without instances, or a parent of other names. To a resolver, NXDOMAIN for a parent would
     /// deny all names below it (RFC 8020).
     Empty,
+    /// No service has this name.
     Missing,
 }
 

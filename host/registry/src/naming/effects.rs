@@ -1,7 +1,6 @@
 //! Dispatches effects to their executors. Nothing here waits; each queue has its own overflow policy.
 
 use super::PublishedServices;
-use crate::grants::PluginGrants;
 use arc_swap::ArcSwap;
 use muster_cluster::MemberLinks;
 use muster_core::audit::ResourceChange;
@@ -11,6 +10,7 @@ use muster_core::persist::Command;
 use muster_core::switches::Switches;
 use muster_core::{Millis, ServiceKey};
 use muster_rollout::desired_state::DesiredPlugins;
+use muster_rollout::grants::PluginGrants;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;

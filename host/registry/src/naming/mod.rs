@@ -14,7 +14,7 @@ mod replication;
 mod sorted_keys;
 mod updates;
 
-pub(crate) use dns_names::NameMatch;
+pub use dns_names::NameMatch;
 pub use effects::{EffectExecutors, OpinionRequest, Proposal, Pusher};
 pub use executor::NamingSender;
 pub use handle::{NamingError, NamingHandle, WriteError};

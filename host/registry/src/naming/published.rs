@@ -144,12 +144,12 @@ impl PublishedServices {
     }
 
     /// Indexes the DNS names of the services that are published from now on, in `namespaces` or in all.
-    pub(crate) fn index_dns_names(&self, domain: String, namespaces: Option<BTreeSet<String>>) {
+    pub fn index_dns_names(&self, domain: String, namespaces: Option<BTreeSet<String>>) {
         self.dns_names.get_or_init(|| RwLock::new(NameIndex::new(domain, namespaces)));
     }
 
     /// Looks up the lower-case labels below the DNS zone.
-    pub(crate) fn find_dns_name(&self, labels: &[String]) -> NameMatch {
+    pub fn find_dns_name(&self, labels: &[String]) -> NameMatch {
         let Some(names) = self.dns_names.get() else { return NameMatch::Missing };
         names.read().find(labels)
     }

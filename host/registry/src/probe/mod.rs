@@ -48,12 +48,6 @@ pub struct ProbeContext {
     pub targets: Arc<TargetAllowList>,
 }
 
-impl std::fmt::Debug for ProbeContext {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ProbeContext").finish_non_exhaustive()
-    }
-}
-
 /// Starts the probe executor on the guest threads, which saves two cross-thread wakeups per probe.
 pub fn start(
     tasks: &Tasks,
@@ -64,7 +58,7 @@ pub fn start(
 ) {
     let guest_runtime = context.plugins.guest_runtime();
     tasks.spawn_on("probes", &guest_runtime, |stop| async move {
-        let mut runner = ProbeRunner::from_context(context);
+        let mut runner = ProbeRunner::new(context);
         let mut running = JoinSet::new();
         loop {
             tokio::select! {
@@ -155,12 +149,7 @@ struct CheckVersion {
 }
 
 impl ProbeRunner {
-    /// Creates a runner that uses only the active versions.
-    pub(crate) fn new(plugins: PluginHost, secrets: SecretStore, targets: Arc<TargetAllowList>) -> Self {
-        Self::from_context(ProbeContext { plugins, secrets, trials: ActiveTrials::default(), targets })
-    }
-
-    fn from_context(context: ProbeContext) -> Self {
+    pub(crate) fn new(context: ProbeContext) -> Self {
         Self { context, settings: HashMap::new(), trial_settings: HashMap::new() }
     }
 

@@ -101,12 +101,6 @@ struct UdpPushInner {
     counts: AtomicCounters,
 }
 
-impl std::fmt::Debug for UdpPush {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("UdpPush").field("counters", &self.counters()).finish_non_exhaustive()
-    }
-}
-
 impl Pusher for UdpPush {
     fn push(&self, since: Millis, snapshot: Arc<ServiceSnapshot>, to: Vec<Arc<Subscription>>) {
         let dropped = self.0.queue.put(since, snapshot, to.into_iter().filter(|to| to.port > 0));

@@ -7,9 +7,9 @@ use muster_api::members::{
     GetLiveness, GetOwnMember, GetOwnState, GetReadiness, GetServerState, ListIdGenerators, ListNacosMembers,
     NacosMember, ServerState,
 };
-use muster_base::member::{Member, MemberState};
 use muster_base::status::NodeStatus;
 use muster_cluster::MemberRoster;
+use muster_cluster::member::{Member, MemberState};
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;

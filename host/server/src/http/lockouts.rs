@@ -2,8 +2,8 @@
 //! names would tell a password guesser what to try.
 
 use http::HeaderValue;
+use muster_api::headers::REDACTED_HEADER;
 use muster_core::access::{AccessRequirement, Action, ResourceKind};
-use muster_protocols::access::REDACTED_HEADER;
 use muster_protocols::http::router::HttpResult;
 use muster_protocols::http::{HttpCall, reply};
 use serde_json::Value;

@@ -29,13 +29,15 @@ use crate::without_data;
 use muster_access::AccessControl;
 use muster_config::http::ConfigHttpState;
 use muster_core::access::ResourceKind;
+use muster_lookup::LookupAdmin;
 use muster_protocols::http::error::ErrorFormat;
 use muster_protocols::http::router::{ApiVersion, CompatSwitch, RouteFamily};
 use muster_protocols::http::{FallbackHandler, HttpRouteTable, Router};
 use muster_protocols::rate_limit::RateLimits;
 use muster_raft::Store;
-use muster_registry::http::{NamingApi, PluginApi};
-use muster_registry::lookup::LookupAdmin;
+use muster_registry::filters::FilterBinder;
+use muster_registry::http::NamingApi;
+use muster_rollout::http::PluginApi;
 use std::sync::Arc;
 
 const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Rest)
@@ -46,6 +48,7 @@ const V2: RouteFamily = RouteFamily::new(ApiVersion::V2, ErrorFormat::Envelope)
 /// The shared state of each group of routes.
 pub(crate) struct RouteStates {
     pub(crate) services: Arc<NamingApi>,
+    pub(crate) binder: Arc<FilterBinder>,
     pub(crate) plugins: Arc<PluginApi>,
     pub(crate) lookup: Arc<LookupAdmin>,
     pub(crate) configs: Arc<ConfigHttpState>,
@@ -63,7 +66,9 @@ pub(crate) struct RouteStates {
 /// Builds the router, with rate limits.
 pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     let mut table = HttpRouteTable::default();
-    muster_registry::http::routes(&mut table, &states.services, &states.plugins, &states.lookup);
+    muster_registry::http::routes(&mut table, &states.services, &states.binder);
+    muster_rollout::http::routes(&mut table.scope(&states.plugins, ResourceKind::Plugins));
+    muster_lookup::http::routes(&mut table.scope(&states.lookup, ResourceKind::Members));
     muster_config::http::routes(&mut table, &states.configs);
     muster_events::http::routes(&mut table, &states.events);
     muster_access::http::routes(&mut table, &states.access);
@@ -79,7 +84,7 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     let (configs, access) = (states.configs.configs().clone(), (*states.access).clone());
     let importer = Arc::new(import::ImportApi { configs, access, store: (*states.store).clone() });
     import::routes(&mut table.scope(&importer, ResourceKind::Migration));
-    let (configs, clock) = (importer.configs.clone(), states.metrics.clock.clone());
+    let (configs, clock) = (importer.configs.clone(), states.services.clock.clone());
     let migration = Arc::new(migration::MigrationApi { configs, store: importer.store.clone(), clock });
     migration::routes(&mut table.scope(&migration, ResourceKind::Migration));
     metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node), states.metrics.is_public);

@@ -20,9 +20,9 @@ use muster_cluster::{MemberLinks, Psk};
 use muster_config::{ConfigIndex, ConfigService};
 use muster_core::events::ProposalLocation;
 use muster_core::persist::{RowChange, RowFamily};
+use muster_dns::DnsSockets;
 use muster_events::Events;
 use muster_raft::{ChangeFeed, InitialRows, RowObserver, Store, Transport};
-use muster_registry::dns::DnsSockets;
 use muster_registry::naming::{self, NamingInbox, NamingSender};
 use muster_settings::Settings;
 use muster_settings::plugin_secrets::SecretStore;
@@ -202,6 +202,7 @@ impl OpenedNode {
             store: store.clone(),
             secrets: secrets.clone(),
             access: access.clone(),
+            plugin_failures: Default::default(),
             events: self.events,
             rate_limits: rate_limits(settings)?,
             links: cluster.as_ref().map(|(_, _, links)| links.clone()),
@@ -233,7 +234,7 @@ impl OpenedNode {
             status: Arc::clone(&status),
             tls: tls.clone(),
             secrets,
-            grants: registry.grants.clone(),
+            grants: registry.services.grants.clone(),
             binder: registry.binder.clone(),
             hooks,
             configs: configs.clone(),
@@ -250,6 +251,7 @@ impl OpenedNode {
             limits: super::setup::param_limits(context.settings),
             naming: registry.naming.clone(),
             plugins: registry.plugins.clone(),
+            plugin_failures: context.plugin_failures.clone(),
             rollouts: registry.rollouts.clone(),
             members: registry.members.list(),
             certificates: Box::new(move || served_tls.expiries()),
@@ -262,7 +264,8 @@ impl OpenedNode {
         // Apply the stored filter bindings before any list is served.
         let _ = registry.naming.step(|_, _| ()).await;
         registry.binder.sync_bindings().await;
-        let udp = registry.push.local_addr().map_err(|source| StartError::bind("udp.bind", http, source))?;
+        let udp = registry.services.pushes.local_addr();
+        let udp = udp.map_err(|source| StartError::bind("udp.bind", http, source))?;
         let console = settings.http.console.then(|| WebConsole::new(&settings.http.context_path, console));
         let frontend =
             frontend::frontend(&context, &registry, &configs, collector, agreement.clone(), console);
@@ -286,7 +289,7 @@ impl OpenedNode {
         if let Some(GrpcPorts { clients: (socket, address), members }) = grpc {
             let clients = ports::listen("grpc.bind", socket, address)?;
             let listen = |(socket, address)| ports::listen("grpc.cluster-bind", socket, address);
-            registry.grpc.start(&stages.front, clients, members.map(listen).transpose()?);
+            registry.services.grpc.start(&stages.front, clients, members.map(listen).transpose()?);
             grpc_address = Some(address);
         }
         let line = ready::line(http, udp, grpc_address, dns_address);

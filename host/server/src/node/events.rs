@@ -3,9 +3,14 @@
 use super::error::StartError;
 use super::registry::RunningRegistry;
 use super::setup::StartContext;
+use futures_util::future::BoxFuture;
+use muster_core::ServiceKey;
+use muster_core::naming::ServiceSnapshot;
+use muster_events::ObservedServices;
 use muster_events::hooks::{HookRunner, Hooks, saved};
 use muster_events::http::{EventsApi, stream_slots};
 use muster_events::observer::{self, Sources};
+use muster_registry::naming::{NamingHandle, UpdateBatch};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +31,7 @@ pub(super) async fn start_hooks(
         events: context.events.clone(),
         members: registry.members.clone(),
         links: context.links.clone(),
-        failures: context.status.plugin_failures.clone(),
+        failures: context.plugin_failures.clone(),
         clock: context.clock.clone(),
         tasks: context.stages.front.clone(),
         stop_timeout: context.settings.http.shutdown_timeout.mul_f64(STOP_SHARE).min(MAX_STOP_TIMEOUT),
@@ -41,7 +46,7 @@ pub(super) async fn start_hooks(
 /// loop has stopped.
 pub(super) async fn start_observer(context: &StartContext<'_>, registry: &RunningRegistry) {
     let sources = Sources {
-        naming: registry.naming.clone(),
+        services: Arc::new(RegistryServices(registry.naming.clone())),
         members: registry.members.clone(),
         desired: registry.binder.desired.clone(),
         rollouts: registry.rollouts.clone(),
@@ -61,11 +66,31 @@ pub(super) async fn start_observer(context: &StartContext<'_>, registry: &Runnin
 pub(super) fn api(context: &StartContext<'_>, registry: &RunningRegistry) -> Arc<EventsApi> {
     Arc::new(EventsApi {
         events: context.events.clone(),
-        services: registry.naming.published().clone(),
+        services: Arc::new(RegistryServices(registry.naming.clone())),
         members: registry.roster.clone(),
         authenticator: Arc::new(context.access.clone()),
         clock: context.clock.clone(),
         stop: context.stages.front.stop_token(),
         streams: stream_slots(),
     })
+}
+
+struct RegistryServices(NamingHandle);
+
+impl ObservedServices for RegistryServices {
+    fn sync(&self) -> BoxFuture<'_, bool> {
+        Box::pin(async { self.0.step(|_, _| ()).await.is_ok() })
+    }
+
+    fn get(&self, service: &ServiceKey) -> Option<Arc<ServiceSnapshot>> {
+        self.0.published().get(service).map(|service| service.snapshot.clone())
+    }
+
+    fn all(&self) -> Vec<Arc<ServiceSnapshot>> {
+        self.0.published().all().iter().map(|service| service.snapshot.clone()).collect()
+    }
+
+    fn take_updates(&self) -> UpdateBatch {
+        self.0.published().updates().take()
+    }
 }

@@ -13,7 +13,8 @@ use muster_access::AccessControl;
 use muster_config::ConfigService;
 use muster_config::http::ConfigHttpState;
 use muster_protocols::http::{BodyReader, HttpFrontend};
-use muster_registry::http::{NamingGate, PluginApi};
+use muster_registry::http::NamingGate;
+use muster_rollout::http::PluginApi;
 use std::sync::Arc;
 
 pub(super) fn frontend(
@@ -47,9 +48,7 @@ fn route_states(
     agreement: Arc<AgreementMonitor>,
 ) -> RouteStates {
     let StartContext { clock, status, store, links, port, access, .. } = context;
-    let RunningRegistry {
-        naming, push, grpc, plugins, grants, binder, rollouts, plugin_status, roster, ..
-    } = registry;
+    let RunningRegistry { naming, binder, rollouts, plugin_status, roster, .. } = registry;
     let published = naming.published().clone();
     let accounts = AccessControl::clone(access);
     let used_namespaces = move || published.namespaces();
@@ -57,15 +56,13 @@ fn route_states(
     RouteStates {
         events: events.clone(),
         services: registry.services.clone(),
+        binder: Arc::new(binder.clone()),
         plugins: Arc::new(PluginApi {
-            plugins: plugins.clone(),
-            grants: grants.clone(),
-            binder: binder.clone(),
+            context: registry.rollout_context.clone(),
+            grants: registry.services.grants.clone(),
             rollouts: rollouts.clone(),
             plugin_status: plugin_status.clone(),
-            naming: naming.clone(),
             members: roster.clone(),
-            links: links.clone(),
         }),
         lookup: registry.lookup.clone(),
         configs: ConfigHttpState::new(
@@ -115,21 +112,15 @@ fn route_states(
         }),
         metrics: Arc::new(MetricsApi {
             events,
-            status: status.clone(),
+            registry: registry.services.clone(),
             collector,
             agreement,
             store: store.clone(),
-            naming: naming.clone(),
             configs: configs.clone(),
-            members: roster.clone(),
             lookup: registry.lookup.handle.clone(),
             links: links.clone(),
-            pushes: push.clone(),
             dns: registry.dns.clone(),
-            grpc: grpc.clone(),
-            plugins: plugins.clone(),
             rollouts: rollouts.clone(),
-            clock: clock.clone(),
             machine: Arc::default(),
             daily: DailyCounts::new(jiff::tz::TimeZone::system()).into(),
             is_public: context.settings.access.anonymous_metrics,

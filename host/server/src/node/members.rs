@@ -41,7 +41,7 @@ pub(super) async fn join(
         members: registry.members.clone(),
         store: context.store.clone(),
         bootstrap_expect: context.settings.cluster.bootstrap_expect.map(NonZeroUsize::get),
-        handlers: member_handlers(context, registry, configs, collector.clone(), agreement),
+        handlers: member_handlers(context, registry, configs, collector, agreement),
     };
     let replication = Arc::new(registry.naming.clone());
     let hub = ClusterHub::new(options, replication, context.clock.clone(), context.stages.work.clone());
@@ -77,7 +77,7 @@ fn member_handlers(
     context: &StartContext<'_>,
     registry: &RunningRegistry,
     configs: &ConfigService,
-    collector: StatusCollector,
+    collector: &StatusCollector,
     agreement: &Arc<AgreementMonitor>,
 ) -> RequestHandlers {
     let mut handlers = RequestHandlers::default();
@@ -91,27 +91,22 @@ fn member_handlers(
     renewals::register_handler(&mut handlers, context.access.clone());
     let targets = Arc::new(context.settings.health.targets.clone());
     let prober = SecondOpinionProber::new(registry.plugins.clone(), context.secrets.clone(), targets);
-    handlers.register(SECOND_OPINION, move |request| {
-        let prober = prober.clone();
-        async move { prober.probe(request).await }
+    handlers.register_with(
+        SECOND_OPINION,
+        &prober,
+        |prober, request| async move { prober.probe(request).await },
+    );
+    shutdown::listen(&mut handlers, &registry.naming);
+    handlers.register_with(FETCH_FILE, &registry.files, |files, chunk| async move {
+        tokio::task::spawn_blocking(move || files.read_chunk(&chunk)).await.ok()
     });
-    shutdown::listen(&mut handlers, registry.naming.clone());
-    let files = registry.files.clone();
-    handlers.register(FETCH_FILE, move |chunk| {
-        let files = files.clone();
-        async move { tokio::task::spawn_blocking(move || files.read_chunk(&chunk)).await.ok() }
-    });
-    let index = configs.index().clone();
-    handlers.register(LISTENER_QUERY, move |query| Arc::clone(&index).serve_listener_query(query));
+    handlers.register_with(LISTENER_QUERY, configs.index(), |index, query| index.serve_listener_query(query));
     let index = configs.index().clone();
     handlers.register(KEY_QUERY, move |()| std::future::ready(Some(index.keyring().fingerprints())));
     let plugin_status = registry.plugin_status.clone();
     handlers.register(PLUGIN_VERSIONS, move |request: VersionsRequest| {
         std::future::ready(Some(plugin_status.versions(request.name.as_deref())))
     });
-    handlers.register(STATUS, move |()| {
-        let collector = collector.clone();
-        async move { Some(collector.report().await) }
-    });
+    handlers.register_with(STATUS, collector, |collector, ()| async move { Some(collector.report().await) });
     handlers
 }

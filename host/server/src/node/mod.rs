@@ -18,6 +18,7 @@ mod ready;
 mod registry;
 mod reload;
 mod renewals;
+mod rollout_target;
 mod secret_files;
 mod setup;
 mod validators;

@@ -2,8 +2,7 @@
 
 use super::LISTEN_BACKLOG;
 use super::error::StartError;
-use super::setup;
-use muster_base::member::PORT_OFFSET;
+use muster_core::cluster::PORT_OFFSET;
 use muster_settings::{GRPC_OFFSET, Settings};
 use std::io;
 use std::net::SocketAddr;
@@ -56,7 +55,7 @@ fn bind_others(
     };
     let cluster = || bind_at_offset("cluster.bind", settings.cluster.bind, http, PORT_OFFSET);
     let grpc = settings.grpc.enabled.then(grpc).transpose()?;
-    let cluster = setup::is_clustered(settings).then(cluster).transpose()?;
+    let cluster = settings.is_clustered().then(cluster).transpose()?;
     Ok((grpc, cluster))
 }
 

@@ -1,6 +1,7 @@
 //! Starts the registry: the naming loop, its executors and the member lookup.
 
 use super::error::StartError;
+use super::rollout_target::RolloutTarget;
 use super::setup::{self, LoadedPlugins, StartContext};
 use super::validators::{self, NodeValidators, StoredConfigs};
 use crate::http::LoaderApi;
@@ -11,20 +12,19 @@ use muster_config::ConfigService;
 use muster_config::grpc::ConfigGrpcService;
 use muster_core::cluster::NodeId;
 use muster_core::switches::Switches;
+use muster_dns::DnsResponder;
+use muster_lookup::{ActiveLookup, LookupAdmin, LookupHandle, LookupPreviewer};
 use muster_protocols::grpc::{GrpcRouteTable, GrpcServer};
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::InitialRows;
 use muster_registry::check_failures::CheckFailures;
-use muster_registry::dns::DnsResponder;
 use muster_registry::filters::{FilterBinder, PushFilters};
-use muster_registry::grants::PluginGrants;
 use muster_registry::lists::ListBuilder;
-use muster_registry::lookup::{ActiveLookup, LookupAdmin, LookupHandle, LookupPreviewer};
 use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingSender, PublishedServices, Pusher};
-use muster_registry::rollout_target::RolloutTarget;
 use muster_registry::udp::{UdpOptions, UdpPush};
 use muster_registry::{grpc, http, named_checks, opinions, probe};
 use muster_rollout::desired_state::DesiredPlugins;
+use muster_rollout::grants::PluginGrants;
 use muster_rollout::plugins::PluginsError;
 use muster_rollout::{PluginFiles, RolloutContext, RolloutHandle, VersionReporter};
 use muster_wasm::PluginHost;
@@ -42,11 +42,8 @@ pub(super) struct RegistryInputs {
 
 pub(super) struct RunningRegistry {
     pub(super) naming: NamingHandle,
-    pub(super) push: UdpPush,
     pub(super) dns: Option<Arc<DnsResponder>>,
-    pub(super) grpc: Arc<GrpcServer>,
     pub(super) plugins: PluginHost,
-    pub(super) grants: PluginGrants,
     pub(super) binder: FilterBinder,
     pub(super) rollouts: RolloutHandle,
     pub(super) rollout_context: RolloutContext,
@@ -108,7 +105,7 @@ pub(super) async fn start(
     let roster = MemberRoster::new(members.list(), Arc::clone(&context.status), clock.clone());
     let lookup = lookup_admin(context, &parts, lookup, &roster);
     let services = naming_api(context, &parts, &roster);
-    let loader = loader_api(context, &services);
+    let loader = Arc::new(LoaderApi { registry: services.clone(), grpc_enabled: settings.grpc.enabled });
     let activity = ActivityMonitor::start(
         &stages.work,
         services.clone(),
@@ -119,11 +116,8 @@ pub(super) async fn start(
     );
     Ok(RunningRegistry {
         naming: parts.naming,
-        push: parts.push,
         dns,
-        grpc: parts.server,
         plugins: parts.plugins,
-        grants: parts.grants,
         binder: parts.binder,
         rollouts: parts.rollouts,
         rollout_context,
@@ -148,7 +142,7 @@ async fn create_parts(
 ) -> Result<RegistryParts, StartError> {
     let StartContext { settings, clock, secrets, store, .. } = context;
     let filters = PushFilters::load(&plugins, secrets, &settings.filters, &settings.subscribers).await?;
-    filters.report_failures(context.status.plugin_failures.clone(), clock.clone());
+    filters.report_failures(context.plugin_failures.clone(), clock.clone());
     named_checks::validate(settings, &plugins, secrets).await?;
     let published = Arc::new(PublishedServices::new(settings.health.rules.clone()));
     let switches = Arc::<ArcSwap<Switches>>::default();
@@ -277,7 +271,7 @@ async fn start_tasks(
         trials: parts.rollouts.trials().clone(),
         targets: Arc::new(settings.health.targets.clone()),
     };
-    let failures = CheckFailures { failures: context.status.plugin_failures.clone(), clock: clock.clone() };
+    let failures = CheckFailures { failures: context.plugin_failures.clone(), clock: clock.clone() };
     probe::start(&stages.work, prober, failures, naming.clone(), probe_jobs);
     let retrying_binder = binder.clone();
     stages.work.spawn("filters", |stop| retrying_binder.retry_failed(stop));
@@ -294,13 +288,7 @@ fn lookup_admin(
     handle: LookupHandle,
     roster: &MemberRoster,
 ) -> Arc<LookupAdmin> {
-    let previewer = LookupPreviewer::new(
-        parts.plugins.clone(),
-        context.settings,
-        (&context.host, context.port),
-        parts.members.clone(),
-        context.links.is_some(),
-    );
+    let previewer = LookupPreviewer::new(setup::lookup_node(context, &parts.plugins), parts.members.clone());
     Arc::new(LookupAdmin { handle, previewer, members: roster.clone(), links: context.links.clone() })
 }
 
@@ -334,17 +322,6 @@ fn naming_api(
     })
 }
 
-fn loader_api(context: &StartContext<'_>, services: &http::NamingApi) -> Arc<LoaderApi> {
-    Arc::new(LoaderApi {
-        grpc: services.grpc.clone(),
-        grpc_enabled: context.settings.grpc.enabled,
-        peers: services.peers.clone(),
-        status: context.status.clone(),
-        machine: services.machine.clone(),
-        clock: context.clock.clone(),
-    })
-}
-
 fn dns_responder(context: &StartContext<'_>, parts: &RegistryParts) -> Option<Arc<DnsResponder>> {
     let StartContext { settings, status, clock, .. } = context;
     settings.dns.bind.map(|_| {
@@ -361,11 +338,7 @@ fn serve_grpc(
     context: &StartContext<'_>,
 ) {
     let listeners = ConfigGrpcService::new(configs.clone(), context.clock.clone());
-    let reminders = listeners.clone().remind_listeners();
-    context.stages.push.spawn("config-reminders", |stop| async move {
-        stop.run_until_cancelled(reminders).await;
-        Ok(())
-    });
+    context.stages.push.spawn_until_stopped("config-reminders", listeners.clone().remind_listeners());
     let mut table = GrpcRouteTable::new();
     services.register_routes(&mut table);
     listeners.register_handlers(&mut table);

@@ -11,10 +11,10 @@ use muster_config::{ConfigService, Keyring};
 use muster_events::hooks::{Hooks, PreparedHooks};
 use muster_protocols::tls::TlsTerminator;
 use muster_registry::filters::{FilterBinder, LocalFilters};
-use muster_registry::grants::PluginGrants;
 use muster_registry::named_checks;
 use muster_registry::naming::NamingError;
 use muster_rollout::RolloutContext;
+use muster_rollout::grants::PluginGrants;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{CurrentSettings, Settings, SettingsChanges, SettingsError};
 use std::sync::Arc;
@@ -58,12 +58,6 @@ struct PreparedSettings {
     filters: LocalFilters,
     hooks: PreparedHooks,
     keyring: Keyring,
-}
-
-impl std::fmt::Debug for SettingsReloader {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("SettingsReloader").finish_non_exhaustive()
-    }
 }
 
 impl SettingsReloader {

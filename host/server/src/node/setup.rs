@@ -15,6 +15,9 @@ use muster_cluster::{MemberLinks, MemberList, Psk};
 use muster_core::cluster::NodeId;
 use muster_core::name_rules::NameRules;
 use muster_core::naming::{Naming, NamingOptions};
+use muster_lookup::{
+    LookupHandle, LookupNode, LookupOptions, LookupSchedule, LookupTask, PluginSource, PluginSourceFactory,
+};
 use muster_protocols::http::{ApiCompatibility, HttpLimits};
 use muster_protocols::rate_limit::RateLimits;
 use muster_protocols::tls::{ReloadableTls, TlsConfig, TlsTerminator};
@@ -22,11 +25,9 @@ use muster_protocols::{grpc, http};
 use muster_raft::{InitialRows, OpenError, RaftOptions, Store};
 use muster_registry::http::ParamLimits;
 use muster_registry::last_known;
-use muster_registry::lookup::{
-    self, LookupHandle, LookupOptions, LookupSchedule, LookupTask, PluginSource, PluginSourceFactory,
-};
 use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingInbox};
 use muster_registry::udp::{UdpOptions, UdpPush};
+use muster_rollout::plugin_failures::PluginFailures;
 use muster_rollout::plugins::{self, PluginsError};
 use muster_rollout::{PluginSelection, PluginStore, RolloutHandle};
 use muster_settings::plugin_secrets::SecretStore;
@@ -37,14 +38,10 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-pub(super) fn is_clustered(settings: &Settings) -> bool {
-    settings.is_clustered()
-}
-
 /// Returns the keys shared by the members; `None` on a standalone node.
 pub fn member_key(settings: &Settings, secrets: &SecretStore) -> Result<Option<Psk>, StartError> {
     let cluster = &settings.cluster;
-    let Some(secret) = cluster.secret.as_ref().filter(|_| is_clustered(settings)) else { return Ok(None) };
+    let Some(secret) = cluster.secret.as_ref().filter(|_| settings.is_clustered()) else { return Ok(None) };
     let previous = cluster.previous_secret.as_ref().map(|previous| secrets.resolve_reference(previous));
     Ok(Some(Psk::new(&secrets.resolve_reference(secret)?, previous.transpose()?.as_ref())?))
 }
@@ -72,6 +69,7 @@ pub(super) struct StartContext<'a> {
     pub(super) data_dir: &'a DataDir,
     pub(super) clock: Clock,
     pub(super) status: Arc<NodeStatus>,
+    pub(super) plugin_failures: PluginFailures,
     pub(super) store: Store,
     pub(super) secrets: SecretStore,
     pub(super) access: AccessControl,
@@ -144,7 +142,7 @@ pub(super) fn access(
     };
     let access = AccessControl::new(accounts, store, clock, options);
     access.map_err(|source| StartError::File {
-        path: directory.join(muster_access::files::CLI_KEY_FILE),
+        path: directory.join(muster_api::signature::CLI_KEY_FILE),
         source,
     })
 }
@@ -266,7 +264,7 @@ fn source_address_for(destination: IpAddr) -> io::Result<IpAddr> {
 }
 
 pub(super) fn raft_options(settings: &Settings, data_dir: &DataDir, host: &str, port: u16) -> RaftOptions {
-    let clustered = is_clustered(settings);
+    let clustered = settings.is_clustered();
     // A member's id is generated once, or is the one that it had standalone. A standalone node uses the
     // configured id, else the stored one, which need not be 1 after a restore or recovery.
     let standalone_id = || settings.node.id.map(NonZeroU64::get).or_else(|| data_dir.is_new().then_some(1));
@@ -285,7 +283,7 @@ pub(super) fn raft_options(settings: &Settings, data_dir: &DataDir, host: &str, 
 pub(super) async fn load_plugins(settings: &Settings) -> Result<LoadedPlugins, StartError> {
     let host = PluginHost::new(plugins::host_options(settings)).map_err(PluginsError::from)?;
     let selection = PluginSelection::from_settings(settings)?;
-    let granted = lookup::LookupGrants::from_components(&selection.components, &settings.lookup.kind);
+    let granted = muster_lookup::LookupGrants::from_components(&selection.components, &settings.lookup.kind);
     let installed = selection.load(&host).await?;
     Ok(LoadedPlugins { host, granted, installed })
 }
@@ -293,7 +291,7 @@ pub(super) async fn load_plugins(settings: &Settings) -> Result<LoadedPlugins, S
 pub(super) struct LoadedPlugins {
     pub(super) host: PluginHost,
     /// The files and endpoints granted to the configured lookup.
-    pub(super) granted: lookup::LookupGrants,
+    pub(super) granted: muster_lookup::LookupGrants,
     /// The selected versions.
     pub(super) installed: PluginStore,
 }
@@ -341,36 +339,45 @@ pub(super) async fn start_last_known(
     started.map_err(StartError::LastKnown)
 }
 
+pub(super) fn lookup_node(context: &StartContext<'_>, plugins: &PluginHost) -> LookupNode {
+    let (file, address) = (context.settings.file.clone(), context.host.clone());
+    LookupNode {
+        host: plugins.clone(),
+        file,
+        address,
+        port: context.port,
+        clustered: context.links.is_some(),
+    }
+}
+
 /// Runs the first member lookup and spawns the periodic one.
 pub(super) async fn start_lookup(
     context: &StartContext<'_>,
     plugins: &PluginHost,
-    granted: lookup::LookupGrants,
+    granted: muster_lookup::LookupGrants,
     rollouts: RolloutHandle,
     members: MemberList,
-    active: lookup::ActiveLookup,
+    active: muster_lookup::ActiveLookup,
 ) -> Result<LookupHandle, StartError> {
     let StartContext { settings, stages, data_dir, secrets, host, port, links, .. } = context;
     let (port, clustered) = (*port, links.is_some());
     let source = PluginSource::new(plugins, secrets, settings, granted, host, port).await?;
     let factory = PluginSourceFactory::new(
-        plugins.clone(),
+        lookup_node(context, plugins),
         rollouts,
-        (active.clone(), &source),
+        active.clone(),
+        &source,
         secrets.clone(),
-        settings,
-        (host, port),
-        clustered,
     );
     let (schedule, cache_path) = (LookupSchedule::from(&settings.lookup), data_dir.file("members.json"));
-    let (plugin_failures, clock) = (context.status.plugin_failures.clone(), context.clock.clone());
+    let (plugin_failures, clock) = (context.plugin_failures.clone(), context.clock.clone());
     let options = LookupOptions { schedule, cache_path, clustered, plugin_failures, clock };
     let store = context.store.clone();
     let voters =
         move || store.status().members.iter().filter(|one| one.voter).map(|one| NodeId(one.id)).collect();
     let mut lookup =
         LookupTask::new(source, factory, options, members.clone()).with_rollouts(&active).with_voters(voters);
-    let next = lookup.initial_lookup().await.map_err(lookup::LookupError::from)?;
+    let next = lookup.initial_lookup().await.map_err(muster_lookup::LookupError::from)?;
     if !clustered && members.list().load().len() > 1 {
         return Err(StartError::NoClusterSecret { lookup: settings.lookup.kind.clone() });
     }

@@ -55,7 +55,7 @@ impl StaleSearch {
 
 fn search(index: &ConfigIndex, date: Millis) -> StaleConfigs {
     let stale_config = |key: ConfigKey| {
-        let dates = index.listeners_of(&key).into_iter().filter_map(|listener| listener.status?.stale_since);
+        let dates = index.listeners_of(&key).into_iter().filter_map(|listener| listener.status.stale_since);
         let dates: Vec<Millis> = dates.filter(|since| date.since(*since) > GRACE).collect();
         Some(StaleConfig { since: *dates.iter().min()?, listeners: dates.len() as u64, key })
     };

@@ -1,9 +1,9 @@
 //! Fuzzes the DNS interface: it never panics, and every response is well-formed and fits a datagram.
 
 use muster_core::Instance;
+use muster_dns::{Lookup, Outcome, Sources, Transport, Zone};
 use muster_fuzz::inputs::for_each_input;
 use muster_fuzz::mutation::{Mutation, apply};
-use muster_registry::dns::{Lookup, Outcome, Sources, Transport, Zone};
 use std::sync::Arc;
 
 /// An SRV query with EDNS and a cookie, and a plain A query.

@@ -4,11 +4,11 @@ use super::ConfigApplyArgs;
 use super::plan::Change;
 use crate::config::findings::{print_finding, print_findings};
 use crate::config::write::formal;
-use crate::{Failure, eprint_line};
+use crate::{Failure, output, warn};
+use muster_api::codes::CHANGE_TOO_LARGE;
 use muster_api::configs::{ChangeRequest, CheckChange, ConfigRelease, EditAction, EditReview, ListReleases};
 use muster_config::archive::DirectoryContents;
 use muster_config::http::MAX_CHECKED_EDITS;
-use muster_protocols::http::codes::CHANGE_TOO_LARGE;
 use std::collections::BTreeSet;
 
 /// The contents in one check are at most this large, or it has only one. So it fits the default `http.max-body`.
@@ -40,7 +40,7 @@ pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -
         rest = after;
         let review = match arguments.scope.server.call(&CheckChange(request(arguments, part))).await {
             Err(failure) if failure.error.is_unknown_route() => {
-                eprint_line("muster: warning: this node's release checks each change only when it is made");
+                warn("this node's release checks each change only when it is made");
                 return refuse(
                     rest.iter().chain(&*part).filter(|change| lacks_data_key(change)).count(),
                     total,
@@ -62,7 +62,7 @@ pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -
         }
     }
     if !may_write && arguments.dry_run {
-        eprint_line("muster: warning: you may not write all of these");
+        warn("you may not write all of these");
     }
     // The node refuses a proposal that is too large, which must not become several.
     refuse(refused, total).map(|()| is_atomic || arguments.propose.is_some())
@@ -72,12 +72,8 @@ fn refuse(refused: usize, total: usize) -> Result<(), Failure> {
     if refused == 0 {
         Ok(())
     } else {
-        Err(Failure::failed(format!("{refused} of {} would be refused", count(total))))
+        Err(Failure::failed(format!("{refused} of {} would be refused", output::count(total, "change"))))
     }
-}
-
-pub(super) fn count(changes: usize) -> String {
-    if changes == 1 { "1 change".into() } else { format!("{changes} changes") }
 }
 
 /// Reports a file that would replace a content which its publisher has encrypted, and returns whether it is one.
@@ -125,11 +121,7 @@ pub(super) fn proposed(proposal: &ConfigRelease) -> Vec<((String, String), Optio
 pub(super) async fn waiting_proposals(arguments: &ConfigApplyArgs) -> Result<Vec<ConfigRelease>, Failure> {
     let request =
         ListReleases { namespace_id: Some(arguments.scope.namespace.clone()), ..ListReleases::default() };
-    match arguments.scope.server.call(&request).await {
-        // A release without this route has no proposals.
-        Err(failure) if failure.error.is_unknown_route() => Ok(Vec::new()),
-        result => Ok(result?.data),
-    }
+    Ok(arguments.scope.server.call(&request).await?.data)
 }
 
 /// Returns the proposed edits in the directory's groups that differ from it, such as one that was reverted in Git. Each
@@ -141,8 +133,10 @@ pub(super) fn other_edits(waiting: &[ConfigRelease], files: &DirectoryContents) 
         for (name, md5) in proposed(proposal).into_iter().filter(|((group, _), _)| groups.contains(group)) {
             if files.items.get(&name).map(|(_, item)| muster_config::md5_of(&item.content).to_string()) != md5
             {
-                let advice =
-                    format!("review {id} by {author}, or end it with `muster config proposal reject`");
+                let arguments = muster_base::shell::select(&proposal.namespace_id, &name.0, &name.1);
+                let advice = format!(
+                    "review {id} by {author}, or end it with `muster config proposal reject {arguments} {id}`"
+                );
                 found.push((format!("{}/{}", name.0, name.1), advice));
             }
         }

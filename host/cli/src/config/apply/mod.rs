@@ -4,18 +4,18 @@ mod check;
 mod plan;
 mod prune;
 
-use super::ConfigScopeArgs;
+use super::ScopeArgs;
 use super::findings::print_finding;
 use super::write::{self, CommentArgs};
-use crate::output::{OutputArgs, announce_server, print_raw};
-use crate::{Failure, eprint_line, exit, namespace, print_line};
-use check::count;
+use crate::output::{OutputArgs, count, print_raw};
+use crate::{Failure, exit, print_line, warn};
+use muster_api::codes::UPGRADE_REQUIRED;
 use muster_api::configs::{
     ChangeRequest, ConfigRelease, ConfigTerms, ProposeConfig, SubmitChange, WriteConfig,
 };
 use muster_base::escape;
+use muster_command::namespaces;
 use muster_config::archive::{DirectoryContents, read_directory};
-use muster_protocols::http::codes::UPGRADE_REQUIRED;
 use plan::Change;
 use prune::PruneArgs;
 use serde_json::json;
@@ -26,7 +26,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigApplyArgs {
     #[command(flatten)]
-    pub(super) scope: ConfigScopeArgs,
+    pub(super) scope: ScopeArgs,
     /// Directory with a file GROUP/NAME for each configuration, such as an unpacked export
     #[arg(value_name = "DIR")]
     directory: PathBuf,
@@ -89,10 +89,10 @@ struct CheckedPlan {
 
 async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Result<CheckedPlan, Failure> {
     let ConfigApplyArgs { scope, prune, .. } = arguments;
-    if namespace::is_missing(&scope.server, &scope.namespace).await {
+    let id = &scope.namespace;
+    if namespaces::missing(&scope.server, id).await.is_some() {
         return Err(Failure::failed(format!(
-            "namespace {} does not exist: see `muster namespace list`, or `muster namespace create`",
-            scope.namespace
+            "apply needs an existing namespace: `muster namespace create {id}`"
         )));
     }
     let waiting = check::waiting_proposals(arguments).await?;
@@ -139,17 +139,12 @@ async fn send_all(
 /// Makes the changes together, or else up to the first that fails, and prints the status of each.
 async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), Failure> {
     let changes = &plan.changes;
-    let ConfigApplyArgs { scope, dry_run, propose, output, .. } = arguments;
+    let ConfigApplyArgs { dry_run, propose, output, .. } = arguments;
     let is_text = output.is_table();
-    if is_text {
-        announce_server(&scope.server.url);
-    }
     let is_sent = plan.is_atomic && !dry_run && !changes.is_empty();
     let together = if is_sent { send_all(arguments, plan).await } else { None };
     if together.is_none() && (is_sent || !plan.is_atomic) && changes.len() > 1 {
-        eprint_line(
-            "muster: warning: these changes are made one by one: they are too large, or a member is too old",
-        );
+        warn("these changes are made one by one: they are too large, or a member is too old");
     }
     let proposal = together.as_ref().and_then(|result| result.as_ref().ok()?.as_deref());
     let mut failure = together.as_ref().and_then(|result| Some(result.as_ref().err()?.to_string()));
@@ -191,7 +186,7 @@ async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), 
     }
     output
         .print(&json!({ "dryRun": dry_run, "changes": reports, "proposal": proposal, "error": failure }))?;
-    let (total, verb) = (count(changes.len()), if propose.is_some() { "proposed" } else { "made" });
+    let (total, verb) = (count(changes.len(), "change"), if propose.is_some() { "proposed" } else { "made" });
     if let Some(failure) = failure {
         let done = if together.is_some() {
             "the changes are made all or none".into()
@@ -204,9 +199,9 @@ async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), 
     }
     if is_text {
         print_line(&match () {
-            () if changes.is_empty() => "no changes".into(),
-            () if *dry_run => format!("{total} planned; run without --dry-run to apply"),
-            () => format!("{total} {verb}{}", proposal.map(|id| format!(" as {id}")).unwrap_or_default()),
+            () if changes.is_empty() => "There are no changes.".into(),
+            () if *dry_run => format!("{total} planned; run without --dry-run to apply."),
+            () => format!("{total} {verb}{}.", proposal.map(|id| format!(" as {id}")).unwrap_or_default()),
         });
     }
     Ok(())

@@ -1,15 +1,17 @@
 //! Manual health changes.
 
+use super::done;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
 use crate::http::forms;
+use muster_protocols::http::HttpResult;
 
 /// Sets the health of a persistent instance whose cluster is not checked (N151–N153).
 ///
 /// # Errors
 /// Bad parameters, or a cluster that is checked.
-pub(crate) async fn set(call: &Call<'_>) -> Result<(), ApiError> {
+pub(crate) async fn set(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     let (ip, port) = forms::address(call)?;
     let healthy = healthy(call)?;
@@ -23,7 +25,7 @@ pub(crate) async fn set(call: &Call<'_>) -> Result<(), ApiError> {
         return Err(ApiError::bad_request(codes::SERVER_ERROR, text));
     }
     call.app.naming.set_health(service, ip, port, healthy).await?;
-    Ok(())
+    Ok(done(call))
 }
 
 /// Returns `healthy`, or its 1.x synonym `valid`.

@@ -1,6 +1,7 @@
 //! Operations on instances: register, deregister, update, look up, list and heartbeat.
 
 use super::client;
+use super::done;
 use crate::filters::SubscriberInfo;
 use crate::http::agent::supports_udp_push;
 use crate::http::call::Call;
@@ -21,20 +22,21 @@ use muster_core::instance::{Instance, Overlay};
 use muster_core::naming::{Heartbeat, HeartbeatReply, ServiceSnapshot, Subscription};
 use muster_core::persist::MetadataEdit;
 use muster_core::validate;
+use muster_protocols::http::HttpResult;
 use serde::Serialize;
 use std::collections::HashSet;
 use std::sync::Arc;
 
 /// Registers the instance that the parameters describe.
-pub(crate) async fn register(call: &Call<'_>) -> Result<(), ApiError> {
+pub(crate) async fn register(call: &Call<'_>) -> HttpResult {
     let (service, instance) = forms::instance(call)?;
     validate::instance(&instance.cluster, &instance.metadata).map_err(invalid_instance)?;
     call.app.naming.register(call.client(), service, instance).await?;
-    Ok(())
+    Ok(done(call))
 }
 
 /// Fast path of [`register`]. Returns `None` if the registration would have to wait.
-pub(crate) fn try_register(call: &Call<'_>) -> Option<Result<(), ApiError>> {
+pub(crate) fn try_register(call: &Call<'_>) -> Option<HttpResult> {
     // Check this first, so that a persistent instance is not parsed twice.
     if forms::ephemeral(call) == Ok(false) {
         return None;
@@ -47,18 +49,25 @@ pub(crate) fn try_register(call: &Call<'_>) -> Option<Result<(), ApiError>> {
     if let Err(problem) = validate::instance(&instance.cluster, &instance.metadata) {
         return Some(Err(invalid_instance(problem)));
     }
-    Some(call.app.naming.try_register(&call.client(), &service, instance)?.map_err(ApiError::from))
+    Some(
+        call.app
+            .naming
+            .try_register(&call.client(), &service, instance)?
+            .map(|()| done(call))
+            .map_err(ApiError::from),
+    )
 }
 
 /// Removes an instance; succeeds if there is none (N063).
 ///
 /// # Errors
 /// Fails with 409 if there is nothing to remove but the registration of a connected gRPC client.
-pub(crate) async fn deregister(call: &Call<'_>) -> Result<(), ApiError> {
+pub(crate) async fn deregister(call: &Call<'_>) -> HttpResult {
     let (service, instance) = forms::instance(call)?;
     let Instance { ip, port, ephemeral, .. } = instance;
     if !ephemeral {
-        return Ok(call.app.naming.deregister_persistent(service, &ip, port).await?);
+        call.app.naming.deregister_persistent(service, &ip, port).await?;
+        return Ok(done(call));
     }
     let publishers = call.app.naming.step(move |naming, now| {
         let id = ClientId::address(&ip, port, true);
@@ -74,14 +83,14 @@ pub(crate) async fn deregister(call: &Call<'_>) -> Result<(), ApiError> {
             return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
         }
     }
-    Ok(())
+    Ok(done(call))
 }
 
 /// Replaces an instance's overlay.
 ///
 /// # Errors
 /// Fails for an unknown service (N067), and for a new persistent instance at a denied address.
-pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
+pub(crate) async fn update(call: &Call<'_>) -> HttpResult {
     let (service, instance) = forms::instance(call)?;
     let Some(published) = call.app.lists.current(&service)? else {
         let text =
@@ -105,7 +114,7 @@ pub(crate) async fn update(call: &Call<'_>) -> Result<(), ApiError> {
         ..Overlay::default()
     };
     call.app.naming.set_overlay(service, instance.metadata_id(), overlay).await?;
-    Ok(())
+    Ok(done(call))
 }
 
 /// Updates the given fields of an existing instance's overlay (N070–N073).

@@ -11,3 +11,12 @@ pub(crate) mod operator;
 pub(crate) mod push_state;
 pub(crate) mod service;
 pub(crate) mod subscribers;
+
+use super::call::Call;
+use super::reply::{self, HttpResponse};
+use super::router::ApiVersion;
+
+/// Returns the `ok` of a successful write, which is in an envelope after v1.
+fn done(call: &Call<'_>) -> HttpResponse {
+    if call.version == ApiVersion::V1 { reply::ok() } else { reply::data_ok() }
+}

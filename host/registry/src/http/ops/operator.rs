@@ -1,5 +1,6 @@
 //! Switches and statistics of the node.
 
+use super::done;
 use crate::http::call::Call;
 use crate::http::codes;
 use crate::http::error::ApiError;
@@ -11,6 +12,7 @@ use http::StatusCode;
 use muster_api::naming::{NamingMetricCounts, NamingMetrics, ResponsibleMember};
 use muster_core::access::{AccessRequirement, Action, ResourceKind};
 use muster_core::switches::Switches;
+use muster_protocols::http::HttpResult;
 use serde_json::{Value, json};
 use std::sync::Arc;
 
@@ -20,12 +22,12 @@ pub(crate) fn switches(call: &Call<'_>) -> Arc<Switches> {
 }
 
 /// Sets a switch; with `debug`, on this node only (N175–N181).
-pub(crate) async fn set_switch(call: &Call<'_>) -> Result<(), ApiError> {
+pub(crate) async fn set_switch(call: &Call<'_>) -> HttpResult {
     let required = |name| call.params.get(name).ok_or_else(|| ApiError::missing_in_framework(name));
     let (entry, value) = (required("entry")?, required("value")?);
     let is_local = call.params.get("debug").is_some_and(is_true);
     let set = call.app.naming.set_switch(entry.to_owned(), value.to_owned(), is_local).await;
-    set.map_err(|error| match (error, call.version) {
+    set.map(|()| done(call)).map_err(|error| match (error, call.version) {
         // Nacos reports this input error as a server error on v2 and v3 (N171).
         (WriteError::Switch(error), ApiVersion::V2 | ApiVersion::V3) => {
             ApiError::coded(StatusCode::INTERNAL_SERVER_ERROR, codes::SERVER_ERROR, error.to_string())

@@ -1,5 +1,6 @@
 //! Operations on services and service clusters.
 
+use super::done;
 use super::{checker, condition};
 use crate::http::NamingApi;
 use crate::http::call::Call;
@@ -17,22 +18,23 @@ use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
 use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP, ServiceMetadata};
+use muster_protocols::http::HttpResult;
 use muster_wasm::PluginHost;
 use std::sync::Arc;
 
 /// Creates a service (N127–N129).
-pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> Result<(), ApiError> {
+pub(crate) async fn create(call: &Call<'_>, form: ServiceForm) -> HttpResult {
     let (service, metadata) = split(form)?;
     call.app.naming.create_service(service, metadata).await?;
-    Ok(())
+    Ok(done(call))
 }
 
 /// Replaces a service's threshold, metadata and selector (N132, N133).
-pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> Result<(), ApiError> {
+pub(crate) async fn update(call: &Call<'_>, form: ServiceForm) -> HttpResult {
     let (service, metadata) = split(form)?;
     let _guard = condition::check(call, &service).await?;
     call.app.naming.update_service(service, metadata).await?;
-    Ok(())
+    Ok(done(call))
 }
 
 fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), ApiError> {
@@ -53,9 +55,9 @@ fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), ApiError> {
 }
 
 /// Removes an empty service (N130, N131).
-pub(crate) async fn delete(call: &Call<'_>, service: ServiceKey) -> Result<(), ApiError> {
+pub(crate) async fn delete(call: &Call<'_>, service: ServiceKey) -> HttpResult {
     call.app.naming.delete_service(service).await?;
-    Ok(())
+    Ok(done(call))
 }
 
 /// Returns a service, or the 400 error of `GET service` (N135).
@@ -167,7 +169,7 @@ pub(crate) fn decimal(number: f32) -> f64 {
 }
 
 /// Replaces the settings of a service cluster (N149, N150).
-pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
+pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     let cluster = call.params.required("clusterName")?;
     let check_port: u16 = call.params.required_number("checkPort")?;
@@ -185,7 +187,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> Result<(), ApiError> {
     let settings = ClusterSettings { check_port, use_instance_port, checker, metadata };
     let _guard = condition::check(call, &service).await?;
     call.app.naming.update_cluster(service, cluster.to_owned(), settings).await?;
-    Ok(())
+    Ok(done(call))
 }
 
 /// Parses and validates the parameter `metadata` of a service cluster.

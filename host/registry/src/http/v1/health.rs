@@ -10,8 +10,8 @@ use serde_json::json;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.read(ADMIN, ANY, "/v1/ns/health/server", RouteHandler::Immediate(server));
-    table.write(ADMIN, PUT, "/v1/ns/health", async_handler!(set));
-    table.write(ADMIN, PUT, "/v1/ns/health/instance", async_handler!(set));
+    table.write(ADMIN, PUT, "/v1/ns/health", async_handler!(ops::set));
+    table.write(ADMIN, PUT, "/v1/ns/health/instance", async_handler!(ops::set));
     table.read(
         ADMIN,
         GET,
@@ -24,9 +24,4 @@ fn server(call: &Call<'_>) -> HttpResult {
     let (services, port) = (call.app.published().len(), call.app.port);
     let msg = format!("Hello! I am Nacos-Naming and healthy! total services: {services}, local port:{port}");
     reply::json(&json!({ "msg": msg }))
-}
-
-async fn set(call: &Call<'_>) -> HttpResult {
-    ops::set(call).await?;
-    Ok(reply::ok())
 }

@@ -16,9 +16,9 @@ const LIST: ListParams = ListParams { clusters: "clusters", port: "udpPort", ip:
 
 pub(super) fn routes(table: &mut Table<'_>) {
     let path = "/v1/ns/instance";
-    table.write(CLIENT, POST, path, fast_path_handler!(try_register, register));
-    table.write(CLIENT, DELETE, path, async_handler!(deregister));
-    table.write(CLIENT, PUT, path, async_handler!(update));
+    table.write(CLIENT, POST, path, fast_path_handler!(ops::try_register, ops::register));
+    table.write(CLIENT, DELETE, path, async_handler!(ops::deregister));
+    table.write(CLIENT, PUT, path, async_handler!(ops::update));
     table.write(CLIENT, PATCH, path, async_handler!(patch));
     table.read(CLIENT, GET, path, RouteHandler::Immediate(detail));
     table.read(CLIENT, GET, "/v1/ns/instance/list", fast_path_handler!(try_list, list));
@@ -27,25 +27,6 @@ pub(super) fn routes(table: &mut Table<'_>) {
     table.write(ADMIN, PUT, batch, async_handler!(batch_metadata, BatchEdit::Put));
     table.write(ADMIN, DELETE, batch, async_handler!(batch_metadata, BatchEdit::Remove));
     table.read(ADMIN, ANY, "/v1/ns/instance/statuses", RouteHandler::Immediate(statuses));
-}
-
-async fn register(call: &Call<'_>) -> HttpResult {
-    ops::register(call).await?;
-    Ok(reply::ok())
-}
-
-fn try_register(call: &Call<'_>) -> Option<HttpResult> {
-    Some(ops::try_register(call)?.map(|()| reply::ok()))
-}
-
-async fn deregister(call: &Call<'_>) -> HttpResult {
-    ops::deregister(call).await?;
-    Ok(reply::ok())
-}
-
-async fn update(call: &Call<'_>) -> HttpResult {
-    ops::update(call).await?;
-    Ok(reply::ok())
 }
 
 async fn patch(call: &Call<'_>) -> HttpResult {

@@ -5,7 +5,7 @@ use crate::http::call::Call;
 use crate::http::ops::operator as ops;
 use crate::http::reply;
 use crate::http::router::{GET, HttpResult, PUT, RouteHandler, Table};
-use muster_base::member::MemberState;
+use muster_cluster::member::MemberState;
 use muster_core::access::ResourceKind;
 use muster_protocols::async_handler;
 use serde_json::json;
@@ -20,7 +20,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
             path("switches"),
             RouteHandler::Immediate(|call| reply::json(&*ops::switches(call))),
         );
-        table.write(ADMIN, PUT, path("switches"), async_handler!(set_switch));
+        table.write(ADMIN, PUT, path("switches"), async_handler!(ops::set_switch));
         table.public(CLIENT, GET, path("metrics"), async_handler!(metrics));
         table.read(ADMIN, GET, path("distro/client"), async_handler!(responsible));
         table.read(ADMIN, GET, path("distro/server"), async_handler!(responsible));
@@ -28,11 +28,6 @@ pub(super) fn routes(table: &mut Table<'_>) {
         table.read(ADMIN, GET, path("push/state"), RouteHandler::Immediate(push_state));
         table.read(ADMIN, GET, path("server/status"), RouteHandler::Immediate(|_| Ok(reply::ok())));
     }
-}
-
-async fn set_switch(call: &Call<'_>) -> HttpResult {
-    ops::set_switch(call).await?;
-    Ok(reply::ok())
 }
 
 async fn metrics(call: &Call<'_>) -> HttpResult {

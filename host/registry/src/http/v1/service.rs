@@ -35,24 +35,21 @@ pub(super) fn routes(table: &mut Table<'_>) {
         "/v1/ns/service/selector/types",
         RouteHandler::Immediate(|_| reply::rest(&["none", "label"])),
     );
-    table.write(ADMIN, PUT, "/v1/ns/cluster", async_handler!(update_cluster));
+    table.write(ADMIN, PUT, "/v1/ns/cluster", async_handler!(ops::update_cluster));
 }
 
 async fn create(call: &Call<'_>) -> HttpResult {
-    ops::create(call, forms::service_form(call, forms::service_in_framework(call)?)?).await?;
-    Ok(reply::ok())
+    ops::create(call, forms::service_form(call, forms::service_in_framework(call)?)?).await
 }
 
 async fn update(call: &Call<'_>) -> HttpResult {
     let service = forms::service(call)?;
     call.params.required("protectThreshold")?;
-    ops::update(call, forms::service_form(call, service)?).await?;
-    Ok(reply::ok())
+    ops::update(call, forms::service_form(call, service)?).await
 }
 
 async fn delete(call: &Call<'_>) -> HttpResult {
-    ops::delete(call, forms::service_in_framework(call)?).await?;
-    Ok(reply::ok())
+    ops::delete(call, forms::service_in_framework(call)?).await
 }
 
 #[derive(Serialize)]
@@ -139,9 +136,4 @@ async fn subscribers(call: &Call<'_>) -> Result<reply::HttpResponse, ApiError> {
     let views: Vec<_> =
         page.slice(&found).iter().map(|subscriber| SubscriberView::from(&*subscriber.subscription)).collect();
     reply::json(&Aggregated { value: SubscriberPage { subscribers: &views, count: found.len() }, missing })
-}
-
-async fn update_cluster(call: &Call<'_>) -> HttpResult {
-    ops::update_cluster(call).await?;
-    Ok(reply::ok())
 }

@@ -3,7 +3,7 @@
 use crate::http::call::Call;
 use crate::http::error::ApiError;
 use crate::http::ops::instance::BatchEdit;
-use crate::http::ops::{catalog, checker, client, instance, operator, service, subscribers};
+use crate::http::ops::{catalog, checker, client, health, instance, operator, service, subscribers};
 use crate::http::router::{HttpResult, RouteHandler, Table};
 use crate::http::views::{PageView, address_of};
 use crate::http::{forms, long_reply, reply, v2};
@@ -22,9 +22,9 @@ use muster_protocols::{async_handler, route};
 use std::sync::Arc;
 
 pub(super) fn routes(table: &mut Table<'_>) {
-    table.route::<api::RegisterInstance>(V3, async_handler!(v2::register));
-    table.route::<api::DeregisterInstance>(V3, async_handler!(v2::deregister));
-    table.route::<api::UpdateInstance>(V3, async_handler!(v2::update));
+    table.route::<api::RegisterInstance>(V3, async_handler!(instance::register));
+    table.route::<api::DeregisterInstance>(V3, async_handler!(instance::deregister));
+    table.route::<api::UpdateInstance>(V3, async_handler!(instance::update));
     table.route::<api::GetInstance>(V3, RouteHandler::Immediate(detail));
     table.route::<api::PatchInstance>(V3, async_handler!(patch));
     table.route::<api::ListInstances>(V3, RouteHandler::Immediate(list));
@@ -38,7 +38,7 @@ pub(super) fn routes(table: &mut Table<'_>) {
     table.route::<api::ListNacosServices>(V3, async_handler!(service_list));
     route!(table, V3, untyped api::ListNacosSubscribers => async subscribers);
     table.route::<api::ListSelectorTypes>(V3, RouteHandler::Immediate(|_| reply::data(&["none", "label"])));
-    table.route::<api::UpdateServiceCluster>(V3, async_handler!(update_cluster));
+    table.route::<api::UpdateServiceCluster>(V3, async_handler!(service::update_cluster));
 
     table.route::<api::ListClientIds>(V3, async_handler!(v2::client_list));
     route!(table, V3, untyped api::GetNacosClient => async client_detail);
@@ -48,11 +48,11 @@ pub(super) fn routes(table: &mut Table<'_>) {
     route!(table, V3, untyped api::ListSubscribingClients => async service_subscribers);
     route!(table, V3, untyped api::GetResponsibleMember => async operator::responsible_for_client);
 
-    table.route::<api::SetInstanceHealth>(V3, async_handler!(v2::set_health));
+    table.route::<api::SetInstanceHealth>(V3, async_handler!(health::set));
     table
         .route::<api::ListCheckers>(V3, RouteHandler::Immediate(|call| reply::data(&checker::all(call.app))));
     route!(table, V3, untyped api::GetSwitches => switches);
-    table.route::<api::SetSwitch>(V3, async_handler!(v2::set_switch));
+    table.route::<api::SetSwitch>(V3, async_handler!(operator::set_switch));
     route!(table, V3, untyped api::GetNamingMetrics => async operator::metrics_v3);
 }
 
@@ -112,11 +112,6 @@ async fn subscribers(call: &Call<'_>) -> Result<NacosSubscriberPage, ApiError> {
         page_items: page.slice(&found).iter().map(|entry| view(&entry.subscription)).collect(),
     };
     Ok(NacosSubscriberPage { page, missing_members: missing_members(missing) })
-}
-
-async fn update_cluster(call: &Call<'_>) -> HttpResult {
-    service::update_cluster(call).await?;
-    Ok(reply::data_ok())
 }
 
 async fn client_detail(call: &Call<'_>) -> Result<NacosClient, ApiError> {

@@ -7,7 +7,6 @@ use crate::http::forms;
 use crate::http::ops::instance::{self as ops, ensure_consistency};
 use crate::http::reply::{self, HttpResponse, ResponseBody};
 use crate::http::router::{DELETE, GET, HttpResult, POST, Table};
-use crate::http::v2;
 use bytes::Bytes;
 use http::StatusCode;
 use muster_protocols::{async_handler, fast_path_handler};
@@ -16,13 +15,13 @@ use serde_json::Value;
 pub(super) fn routes(table: &mut Table<'_>) {
     let path = "/v3/client/ns/instance";
     table.write(V3, POST, path, async_handler!(register_or_beat));
-    table.write(V3, DELETE, path, async_handler!(v2::deregister));
+    table.write(V3, DELETE, path, async_handler!(ops::deregister));
     table.read(V3, GET, "/v3/client/ns/instance/list", fast_path_handler!(try_list, list));
 }
 
 async fn register_or_beat(call: &Call<'_>) -> HttpResult {
     if !call.params.flag("heartBeat", call.bool_syntax())?.unwrap_or(false) {
-        return v2::register(call).await;
+        return ops::register(call).await;
     }
     if ops::light_beat(call, forms::service(call)?).await?.known {
         return Ok(reply::data_ok());

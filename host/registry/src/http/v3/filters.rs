@@ -1,7 +1,6 @@
 //! `/v3/admin/muster/plugins/filters`: lists and changes the bindings of push filters.
 
-use crate::filters::BindError;
-use crate::http::PluginApi;
+use crate::filters::{BindError, FilterBinder};
 use crate::http::error::ApiError;
 use crate::http::router::HttpRoutes;
 use muster_api::plugins::{
@@ -19,17 +18,17 @@ use muster_rollout::RolloutError;
 use muster_settings::{self as settings, FILTER_TIMEOUT};
 use serde_json::{Map, Value};
 
-pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, FilterBinder>) {
     route!(table, V3, ListFilterBindings => filters);
     route!(table, V3, BindFilter => async bind);
     route!(table, V3, UnbindFilter => async unbind);
 }
 
 fn filters(
-    call: &HttpCall<'_, PluginApi>,
+    call: &HttpCall<'_, FilterBinder>,
     _: ListFilterBindings,
 ) -> Result<Vec<PushFilterBinding>, ApiError> {
-    let mut bindings = call.app.binder.filters.active_bindings();
+    let mut bindings = call.app.filters.active_bindings();
     bindings.retain(|(filter, _)| call.may_read(ResourceRef::global(ResourceKind::Plugins, &filter.plugin)));
     let view = bindings.into_iter().map(|(filter, is_cluster_wide)| PushFilterBinding {
         plugin: filter.plugin,
@@ -45,7 +44,7 @@ fn filters(
 }
 
 async fn bind(
-    call: &HttpCall<'_, PluginApi>,
+    call: &HttpCall<'_, FilterBinder>,
     request: BindFilter,
 ) -> Result<Vec<PushFilterBinding>, ApiError> {
     let name = &request.binding.name;
@@ -63,7 +62,7 @@ async fn bind(
         on_fault: request.on_fault,
         timeout: Millis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)),
     };
-    call.app.binder.validate_binding(name, &bound).await?;
+    call.app.validate_binding(name, &bound).await?;
     if bound.has_patterns {
         ensure_patterns_are_supported(call).await?;
     }
@@ -72,7 +71,7 @@ async fn bind(
 
 /// A leader of release 0.4.0 would accept the binding and ignore its wildcards, so the members would filter differently.
 /// It does refuse this empty command of the same level.
-async fn ensure_patterns_are_supported(call: &HttpCall<'_, PluginApi>) -> Result<(), ApiError> {
+async fn ensure_patterns_are_supported(call: &HttpCall<'_, FilterBinder>) -> Result<(), ApiError> {
     match call.app.naming.propose_raw::<()>(Command::Reseal(Reseal::Audit(Vec::new()))).await {
         Err(ProposeError::Unstorable { .. }) => Err(ApiError::illegal(
             "a binding with * needs every member to be upgraded and running, so nothing was changed",
@@ -82,12 +81,12 @@ async fn ensure_patterns_are_supported(call: &HttpCall<'_, PluginApi>) -> Result
 }
 
 async fn unbind(
-    call: &HttpCall<'_, PluginApi>,
+    call: &HttpCall<'_, FilterBinder>,
     request: UnbindFilter,
 ) -> Result<Vec<PushFilterBinding>, ApiError> {
     let (name, scope) = (&request.binding.name, scope(&request.binding));
     call.authorize(ResourceRef::global(ResourceKind::Plugins, name))?;
-    let bindings = call.app.binder.desired.filter_bindings();
+    let bindings = call.app.desired.filter_bindings();
     if !bindings.iter().any(|(plugin, bound)| plugin == name && bound.scope == scope) {
         return Err(ApiError::illegal(format!(
             "{name} has no cluster-wide binding with exactly that scope; see `muster plugin filters`"
@@ -98,7 +97,7 @@ async fn unbind(
 
 /// Commits a change, and responds once it is effective on this node.
 async fn commit(
-    call: &HttpCall<'_, PluginApi>,
+    call: &HttpCall<'_, FilterBinder>,
     name: &str,
     action: PluginOp,
 ) -> Result<Vec<PushFilterBinding>, ApiError> {
@@ -108,7 +107,7 @@ async fn commit(
     // An empty step waits until the executor has applied the change. Failure means that the node is shutting
     // down.
     let _ = call.app.naming.step(|_, _| ()).await;
-    call.app.binder.sync_bindings().await;
+    call.app.sync_bindings().await;
     filters(call, ListFilterBindings {})
 }
 

@@ -1,6 +1,6 @@
 //! `/v3/admin/muster/plugins/labels`: lists and changes the subscriber labels that push filters receive.
 
-use crate::http::PluginApi;
+use crate::filters::FilterBinder;
 use crate::http::error::ApiError;
 use crate::http::router::HttpRoutes;
 use ipnet::IpNet;
@@ -21,15 +21,15 @@ const ALL_PLUGINS: ResourceRef<'static> = ResourceRef::global(ResourceKind::Plug
 const MAX_LABELS: usize = 32;
 const MAX_LABEL_CHARS: usize = 256;
 
-pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
+pub(super) fn routes(table: &mut HttpRoutes<'_, FilterBinder>) {
     route!(table, V3, ListSubscriberLabels => show);
     route!(table, V3, LabelSubscribers => async label);
     route!(table, V3, UnlabelSubscribers => async unlabel);
 }
 
-fn show(call: &HttpCall<'_, PluginApi>, _: ListSubscriberLabels) -> Result<Vec<NetworkLabels>, ApiError> {
+fn show(call: &HttpCall<'_, FilterBinder>, _: ListSubscriberLabels) -> Result<Vec<NetworkLabels>, ApiError> {
     call.authorize(ALL_PLUGINS)?;
-    let networks = call.app.binder.filters.networks();
+    let networks = call.app.filters.networks();
     let view = networks.iter().map(|network| NetworkLabels {
         network: network.cidr.to_string(),
         labels: network.labels.clone(),
@@ -39,7 +39,7 @@ fn show(call: &HttpCall<'_, PluginApi>, _: ListSubscriberLabels) -> Result<Vec<N
 }
 
 async fn label(
-    call: &HttpCall<'_, PluginApi>,
+    call: &HttpCall<'_, FilterBinder>,
     request: LabelSubscribers,
 ) -> Result<Vec<NetworkLabels>, ApiError> {
     let labels: BTreeMap<String, String> = serde_json::from_str(&request.labels)
@@ -58,7 +58,7 @@ async fn label(
 }
 
 async fn unlabel(
-    call: &HttpCall<'_, PluginApi>,
+    call: &HttpCall<'_, FilterBinder>,
     request: UnlabelSubscribers,
 ) -> Result<Vec<NetworkLabels>, ApiError> {
     commit(call, &request.network, None).await
@@ -66,7 +66,7 @@ async fn unlabel(
 
 /// Commits a change, and responds once it is effective on this node.
 async fn commit(
-    call: &HttpCall<'_, PluginApi>,
+    call: &HttpCall<'_, FilterBinder>,
     network: &str,
     labels: Option<BTreeMap<String, String>>,
 ) -> Result<Vec<NetworkLabels>, ApiError> {
@@ -90,7 +90,7 @@ async fn commit(
             // An empty step waits until the executor has applied the change. Failure means that the node is
             // shutting down.
             let _ = call.app.naming.step(|_, _| ()).await;
-            call.app.binder.sync_bindings().await;
+            call.app.sync_bindings().await;
             show(call, ListSubscriberLabels {})
         }
     }

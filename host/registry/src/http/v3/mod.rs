@@ -6,20 +6,18 @@ mod client;
 pub(super) mod clients;
 pub(super) mod explain;
 mod filters;
-mod grants;
 mod imported;
 mod labels;
 mod overrides;
-mod plugins;
 mod registrations;
 pub(super) mod seeds;
 mod service_state;
 mod services;
 mod test_check;
 
-use super::PluginApi;
 use super::error::ErrorFormat;
 use super::router::{ApiVersion, HttpRoutes, RouteFamily, Table};
+use crate::filters::FilterBinder;
 
 /// The v3 routes, which cannot be disabled.
 pub(super) const V3: RouteFamily = RouteFamily::new(ApiVersion::V3, ErrorFormat::Envelope);
@@ -40,10 +38,8 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     clients::routes(table);
 }
 
-/// Adds all routes of plugins.
-pub(crate) fn plugin_routes(table: &mut HttpRoutes<'_, PluginApi>) {
-    plugins::routes(table);
-    grants::routes(table);
+/// Registers the routes for filter bindings and subscriber labels.
+pub(crate) fn filter_routes(table: &mut HttpRoutes<'_, FilterBinder>) {
     filters::routes(table);
     labels::routes(table);
 }

@@ -53,8 +53,7 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
     }
     let check =
         call.app.published().check_rules().select(&key, &instance.cluster, snapshot.metadata.as_deref());
-    let is_checked =
-        if snapshot.ephemeral { check.covers_ephemeral() } else { !check.settings.checker.is_none() };
+    let is_checked = crate::http::survey::summary::is_probed(&snapshot, &check);
     let current = OptionFuture::from(is_checked.then(|| run(call, &key, &instance, check.settings)));
     let (result, current) = join(run(call, &key, &instance, settings), current).await;
     let (result, current) = (result?, current.transpose()?);

@@ -10,21 +10,22 @@ mod docs;
 mod nacos;
 mod text;
 
+use crate::log_dedup;
 use crate::status::{DurableStatus, StatusCollector};
 use crate::survey::agreement::AgreementMonitor;
 use http::StatusCode;
 use muster_api::members::DiskUsage;
-use muster_base::clock::Clock;
 use muster_base::histogram::DurationHistogram;
-use muster_base::log_dedup;
 use muster_base::machine::{self, LoadSampler, ProcessStats};
 use muster_base::status::{NodeStatus, ServerStatus};
-use muster_cluster::{LinkCounters, MemberLinks, MemberRoster};
+use muster_cluster::{LinkCounters, MemberLinks};
 use muster_config::ConfigService;
 use muster_core::naming::{DistroCounters, FactSamples, FactSeries, FactValue, NamingCounters};
 use muster_core::rollout::RolloutStage;
+use muster_dns::DnsResponder;
 use muster_events::HookStats;
 use muster_events::http::EventsApi;
+use muster_lookup::{LookupHandle, LookupProgress};
 use muster_protocols::async_handler;
 use muster_protocols::grpc::{self, GrpcCounters};
 use muster_protocols::http::error::{ApiError, ErrorFormat};
@@ -33,12 +34,11 @@ use muster_protocols::http::router::{
 };
 use muster_protocols::http::{HttpCall, reply};
 use muster_raft::Store;
-use muster_registry::dns::DnsResponder;
-use muster_registry::lookup::{LookupHandle, LookupProgress};
-use muster_registry::naming::{NamingHandle, PublishedServices};
-use muster_registry::udp::{PushCounters, UdpPush};
+use muster_registry::http::NamingApi;
+use muster_registry::naming::PublishedServices;
+use muster_registry::udp::PushCounters;
 use muster_rollout::{CandidateView, RolloutHandle, RolloutView};
-use muster_wasm::{PluginHost, PluginInfo, PluginState};
+use muster_wasm::{PluginInfo, PluginState};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,22 +57,16 @@ const NACOS_PATH: &str = "/actuator/prometheus";
 
 /// The sources of the metrics.
 pub(crate) struct MetricsApi {
-    pub(crate) status: Arc<NodeStatus>,
+    pub(crate) registry: Arc<NamingApi>,
     pub(crate) collector: StatusCollector,
     pub(crate) agreement: Arc<AgreementMonitor>,
     pub(crate) events: Arc<EventsApi>,
     pub(crate) store: Store,
-    pub(crate) naming: NamingHandle,
     pub(crate) configs: ConfigService,
-    pub(crate) members: MemberRoster,
     pub(crate) lookup: LookupHandle,
     pub(crate) links: Option<MemberLinks>,
-    pub(crate) pushes: UdpPush,
     pub(crate) dns: Option<Arc<DnsResponder>>,
-    pub(crate) grpc: Arc<grpc::GrpcServer>,
-    pub(crate) plugins: PluginHost,
     pub(crate) rollouts: RolloutHandle,
-    pub(crate) clock: Clock,
     /// Not shared with other routes, so that it measures from scrape to scrape.
     pub(crate) machine: Arc<LoadSampler>,
     pub(crate) daily: parking_lot::Mutex<DailyCounts>,
@@ -94,15 +88,16 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, MetricsApi>, is_public: bool) {
 async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     let mut scrape = Scrape::new(call.params.flag("former", call.bool_syntax())?.unwrap_or(true));
     let app = call.app;
+    let NamingApi { status, naming, members, pushes, grpc, plugins, clock, .. } = &*app.registry;
     let naming_counters =
-        app.naming.step(|naming, _| (naming.counters(), naming.distro_counters(), naming.fact_samples()));
-    let published = app.naming.published().clone();
+        naming.step(|naming, _| (naming.counters(), naming.distro_counters(), naming.fact_samples()));
+    let published = naming.published().clone();
     let measured = tokio::task::spawn_blocking(move || (machine::process(), HealthCounts::of(&published)));
     let (naming_counters, measured, durable) =
         tokio::join!(timeout(NAMING_TIMEOUT, naming_counters), measured, app.collector.durable());
     let (process, health) = measured.map_err(|error| ApiError::internal(&error))?;
     let naming_counters = naming_counters.ok().and_then(Result::ok);
-    write_node(&mut scrape, &app.status, &durable);
+    write_node(&mut scrape, status, &durable);
     for (port, not_after) in app.collector.certificates() {
         scrape.metric(&all::CERTIFICATE_EXPIRY).add(&[port], not_after.0 / 1_000);
     }
@@ -114,57 +109,53 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
             write_distro(&mut scrape, distro);
         }
     }
-    scrape.add_single(&all::LONGEST_STEP, app.naming.longest_step().as_secs_f64());
+    scrape.add_single(&all::LONGEST_STEP, naming.longest_step().as_secs_f64());
     scrape.add_single(&all::UNHEALTHY, health.unhealthy_instances);
     scrape.add_single(&all::SERVICES_DOWN, health.services_down);
-    write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), app.naming.check_lateness());
+    write_histogram(&mut scrape, (&all::LATENESS, &all::LATENESS_MS), naming.check_lateness());
     write_configs(&mut scrape, &app.configs);
     if let Some(migration) = app.configs.index().migration().current() {
-        scrape.add_single(&all::MIGRATION_LAG, migration.lag(app.clock.date()).0 as f64 / 1_000.0);
+        scrape.add_single(&all::MIGRATION_LAG, migration.lag(clock.date()).0 as f64 / 1_000.0);
         scrape.add_single(&all::MIGRATION_CONFLICTS, migration.report.conflict_count);
     }
     write_raft(&mut scrape, &durable);
     scrape.add_single(&all::RAFT_FSYNCS, muster_raft::fsyncs());
     scrape.add_single(&all::RAFT_QUARANTINED, app.store.quarantined());
     scrape.add_single(&all::RAFT_CORRUPT, u8::from(app.store.corruption().is_some()));
-    scrape.add_single(&all::MEMBERS, app.members.len());
+    scrape.add_single(&all::MEMBERS, members.len());
     write_lookup(&mut scrape, app.lookup.progress());
     if let Some(links) = &app.links {
         write_links(&mut scrape, &links.counters());
         agreement::write(&mut scrape, &app.agreement.latest());
     }
     write_http(&mut scrape, call.router);
-    write_udp(&mut scrape, &app.pushes.counters());
-    write_grpc(&mut scrape, &app.grpc.counters());
-    write_histogram(
-        &mut scrape,
-        (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS),
-        app.grpc.push_metrics().latency(),
-    );
+    write_udp(&mut scrape, &pushes.counters());
+    write_grpc(&mut scrape, &grpc.counters());
+    write_histogram(&mut scrape, (&all::GRPC_LATENCY, &all::GRPC_LATENCY_MS), grpc.push_metrics().latency());
     if let Some(dns) = &app.dns {
         write_dns(&mut scrape, dns);
     }
-    write_grpc_requests(&mut scrape, &app.grpc);
-    write_plugins(&mut scrape, &PluginSeries::collect(app.plugins.list(), &app.rollouts.views()));
+    write_grpc_requests(&mut scrape, grpc);
+    write_plugins(&mut scrape, &PluginSeries::collect(plugins.list(), &app.rollouts.views()));
     write_rollouts(&mut scrape, &app.rollouts);
     write_events(&mut scrape, &app.events);
     write_process(&mut scrape, &process);
     if call.path.starts_with(NACOS_PATH) {
-        let (machine, now) = (app.machine.clone(), app.clock.now());
+        let (machine, now) = (app.machine.clone(), clock.now());
         let load = tokio::task::spawn_blocking(move || machine.load(now)).await;
         let sources = nacos::Sources {
             load: load.map_err(|error| ApiError::internal(&error))?,
             naming: naming_counters.as_ref().map(|(counters, ..)| counters),
-            configs: app.status.data_loaded.failure().is_none().then(|| app.configs.index().len()),
+            configs: status.data_loaded.failure().is_none().then(|| app.configs.index().len()),
             listeners: app.configs.index().listener_counts(),
             durable: &durable,
             http: call.router.route_stats().collect(),
-            grpc: &app.grpc,
-            udp: app.pushes.counters(),
-            plugins: app.plugins.list(),
+            grpc,
+            udp: pushes.counters(),
+            plugins: plugins.list(),
         };
         let mut daily = app.daily.lock();
-        daily.advance(app.clock.date());
+        daily.advance(clock.date());
         nacos::write(&mut scrape, &sources, &mut daily);
     }
     Ok(reply::text(StatusCode::OK, scrape.finish().map_err(|error| ApiError::internal(&error))?))

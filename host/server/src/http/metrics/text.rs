@@ -1,7 +1,7 @@
 //! Collects the samples of one scrape for the Prometheus text encoder.
 
 use muster_base::histogram::DurationHistogram;
-use muster_base::request_stats::RequestTotals;
+use muster_protocols::request_stats::RequestTotals;
 use prometheus::TextEncoder;
 use prometheus::proto::{self, MetricFamily, MetricType};
 use std::time::Duration;

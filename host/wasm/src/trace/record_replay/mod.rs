@@ -4,8 +4,8 @@ use super::format::{TraceEnd, TraceStep};
 use super::issued_tokens::{self, SentData};
 use super::json::{TraceBytes, TraceValue};
 use crate::input::redaction::SecretRedactor;
-use parking_lot::{Mutex, MutexGuard};
-use rand::{RngCore, SeedableRng, rngs::StdRng};
+use parking_lot::Mutex;
+use rand::{Rng, SeedableRng, rngs::StdRng};
 use serde_json::{Value, json};
 use std::{cell::RefCell, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -162,7 +162,7 @@ impl TraceTape {
         call: &'static str,
         input: impl FnOnce(&InputEncoder<'_>) -> Value,
     ) -> wasmtime::Result<HostCallSource<T>> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let encoder = InputEncoder {
             secrets: &state.secrets,
             connections: &state.connections,
@@ -202,7 +202,7 @@ impl TraceTape {
     /// Records the result of the host call started as `pending`.
     pub(crate) fn end_step<T: TraceValue>(&self, pending: &PendingTraceStep, result: &T, took: Duration) {
         let Some(index) = pending.0 else { return };
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let output = redact(&state.secrets, result.write());
         if let Some(step) = state.steps.get_mut(index) {
             step.output = Some(output);
@@ -211,25 +211,25 @@ impl TraceTape {
     }
 
     pub(crate) fn next_connection_number(&self) -> u32 {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.opened += 1;
         state.opened - 1
     }
 
     /// Associates a resource handle with a connection number.
     pub(crate) fn bind(&self, handle: u32, number: u32) {
-        self.lock().connections.insert(handle, number);
+        self.0.lock().connections.insert(handle, number);
     }
 
     /// Returns the value of `wasi:random/insecure-seed`.
     pub(crate) fn seed(&self) -> u128 {
-        self.lock().seed
+        self.0.lock().seed
     }
 
     /// Returns the steps and the first divergence. With `check_unused`, steps that were never reached count
     /// as a divergence.
     pub(crate) fn finish(&self, check_unused: bool) -> (Vec<TraceStep>, Option<ReplayDivergence>) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let exact = matches!(state.mode, TapeMode::Replay | TapeMode::Script);
         if check_unused && exact && state.diverged.is_none() && state.position < state.steps.len() {
             let found = "end".to_owned();
@@ -241,32 +241,28 @@ impl TraceTape {
 
     /// Masks the tokens that a server may have issued for a secret.
     pub(crate) fn mask_tokens(&self, steps: &mut [TraceStep], end: &mut TraceEnd) {
-        issued_tokens::mask(&self.lock().sent, steps, end);
+        issued_tokens::mask(&self.0.lock().sent, steps, end);
     }
 
     /// Returns `text` with secrets redacted.
     pub(crate) fn redact_text(&self, text: &str) -> String {
-        self.lock().secrets.redact_text(text)
+        self.0.lock().secrets.redact_text(text)
     }
 
     /// Checks the guest's log or standard error output for secrets.
     pub(crate) fn scan_log(&self, text: &str) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.logged_secret |= state.secrets.occurs_in(text);
     }
 
     /// Returns whether a secret was written to the log or standard error.
     pub(crate) fn logged_secret(&self) -> bool {
-        self.lock().logged_secret
+        self.0.lock().logged_secret
     }
 
     /// Returns whether `text` contains a secret.
     pub(crate) fn contains_secret(&self, text: &str) -> bool {
-        self.lock().secrets.occurs_in(text)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, TapeState> {
-        self.0.lock()
+        self.0.lock().secrets.occurs_in(text)
     }
 }
 

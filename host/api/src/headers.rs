@@ -1,0 +1,7 @@
+//! Names of Muster's own response headers.
+
+/// Marks a response that may be out of date. Its value is the reason.
+pub const STALE_HEADER: &str = "muster-stale";
+
+/// Marks a response from which something was left out that a caller with credentials would get.
+pub const REDACTED_HEADER: &str = "muster-redacted";

@@ -1,0 +1,162 @@
+//! `/v3/admin/muster/plugins`: lists plugins and controls their rollouts.
+
+use super::PluginApi;
+use crate::{PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, VersionsRequest};
+use bytes::Bytes;
+use muster_api::plugins::{
+    AcceptPlugin, InstallPlugin, InstalledPlugin, ListPluginVersions, ListPlugins, MemberPlugins, Plugin,
+    PluginParams, PluginVersionList, PluginVersions, PromotePlugin, QuarantinePlugin, RollBackPlugin,
+};
+use muster_core::access::{ResourceKind, ResourceRef};
+use muster_core::plugin::PluginKind;
+use muster_protocols::http::{ApiError, HttpCall, HttpRoutes, V3};
+use muster_protocols::route;
+use muster_trust as trust;
+use std::time::Duration;
+
+/// Timeout of a request to another member.
+const MEMBER_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub(super) fn routes(table: &mut HttpRoutes<'_, PluginApi>) {
+    route!(table, V3, ListPlugins => plugins);
+    route!(table, V3, ListPluginVersions => async versions);
+    route!(table, V3, InstallPlugin => async install);
+    route!(table, V3, PromotePlugin => async promote);
+    route!(table, V3, AcceptPlugin => async accept);
+    route!(table, V3, RollBackPlugin => async roll_back);
+    route!(table, V3, QuarantinePlugin => async quarantine);
+}
+
+fn plugins(call: &HttpCall<'_, PluginApi>, _: ListPlugins) -> Result<Vec<Plugin>, ApiError> {
+    let mut infos = call.app.context.plugins.list();
+    infos.retain(|info| call.may_read(ResourceRef::global(ResourceKind::Plugins, &info.name)));
+    Ok(infos.iter().map(|info| call.app.plugin_status.plugin(info)).collect())
+}
+
+async fn versions(
+    call: &HttpCall<'_, PluginApi>,
+    request: ListPluginVersions,
+) -> Result<PluginVersionList, ApiError> {
+    let ListPluginVersions { name, scope } = request;
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, name.as_deref().unwrap_or("*")))?;
+    let local = call.app.plugin_status.versions(name.as_deref());
+    match scope.as_deref().unwrap_or("node") {
+        "node" => Ok(PluginVersionList::Node(local)),
+        "cluster" => Ok(PluginVersionList::Cluster(cluster_versions(call, name, local).await)),
+        other => Err(ApiError::illegal(format!("scope: must be node or cluster, is {other:?}"))),
+    }
+}
+
+/// Collects every member's versions, this node first.
+async fn cluster_versions(
+    call: &HttpCall<'_, PluginApi>,
+    name: Option<String>,
+    local: Vec<PluginVersions>,
+) -> Vec<MemberPlugins> {
+    let (members, request) = (call.app.members.members(|_| true), VersionsRequest { name });
+    let requests = members.iter().skip(1).map(async |member| {
+        let plugins = match call.app.context.links.as_ref().zip(member.id) {
+            Some((links, id)) => links.request(id, PLUGIN_VERSIONS, &request, MEMBER_TIMEOUT).await.ok(),
+            None => None,
+        };
+        MemberPlugins {
+            member: member.address.clone(),
+            state: Some(member.state.as_str().into()),
+            error: plugins.is_none().then(|| "unreachable or not responding".into()),
+            plugins,
+        }
+    });
+    let others = futures_util::future::join_all(requests).await;
+    let local_entry = MemberPlugins {
+        member: call.app.members.address().to_string(),
+        state: members.first().map(|member| member.state.as_str().into()),
+        plugins: Some(local),
+        error: None,
+    };
+    std::iter::once(local_entry).chain(others).collect()
+}
+
+async fn install(
+    call: &HttpCall<'_, PluginApi>,
+    request: InstallPlugin,
+) -> Result<InstalledPlugin, ApiError> {
+    if call.body.is_empty() {
+        return Err(ApiError::illegal(
+            "the body must be the component: POST it with Content-Type: application/wasm",
+        ));
+    }
+    // A blank signature file is not the same as none.
+    let signature = call.params.raw("signature").map(|text| Bytes::copy_from_slice(text.as_bytes()));
+    let files = trust::Package {
+        wasm: Bytes::copy_from_slice(call.body),
+        manifest: request.manifest.0.into(),
+        signature,
+    };
+    let package =
+        PluginPackage::new("API".into(), files).map_err(|error| ApiError::illegal(error.to_string()))?;
+    let identity = package.component.identity();
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
+    let digests = package.digests();
+    let install = RolloutRequest::Install { package: Box::new(package), approved: request.approve };
+    call.app.rollouts.submit(identity, install).await?;
+    Ok(InstalledPlugin { sha256: digests.component, manifest_sha256: digests.manifest })
+}
+
+async fn promote(call: &HttpCall<'_, PluginApi>, request: PromotePlugin) -> Result<String, ApiError> {
+    let to_active = match request.to.as_deref().unwrap_or("next") {
+        "next" => false,
+        "active" => true,
+        other => return Err(ApiError::illegal(format!("to: must be next or active, is {other:?}"))),
+    };
+    submit(call, request.plugin, RolloutRequest::Promote { to_active }).await
+}
+
+async fn accept(call: &HttpCall<'_, PluginApi>, request: AcceptPlugin) -> Result<String, ApiError> {
+    submit(call, request.plugin, RolloutRequest::Accept).await
+}
+
+async fn roll_back(call: &HttpCall<'_, PluginApi>, request: RollBackPlugin) -> Result<String, ApiError> {
+    submit(call, request.plugin, RolloutRequest::RollBack).await
+}
+
+async fn quarantine(call: &HttpCall<'_, PluginApi>, request: QuarantinePlugin) -> Result<String, ApiError> {
+    submit(call, request.plugin, RolloutRequest::SetDisabled(request.on.unwrap_or(true))).await
+}
+
+async fn submit(
+    call: &HttpCall<'_, PluginApi>,
+    plugin: PluginParams,
+    request: RolloutRequest,
+) -> Result<String, ApiError> {
+    let identity = plugin_id(call, plugin)?;
+    call.authorize(ResourceRef::global(ResourceKind::Plugins, &identity.1))?;
+    call.app.rollouts.submit(identity, request).await?;
+    Ok("ok".into())
+}
+
+/// Resolves a name and an optional kind to one plugin.
+fn plugin_id(call: &HttpCall<'_, PluginApi>, plugin: PluginParams) -> Result<(PluginKind, String), ApiError> {
+    let PluginParams { name, kind } = plugin;
+    let kind = kind.as_deref().map(|kind_name| {
+        let unknown = || {
+            ApiError::illegal(
+                "kind: must be health-check, member-lookup, push-filter, event-hook or config-validator",
+            )
+        };
+        PluginKind::from_world(kind_name).ok_or_else(unknown)
+    });
+    let kind = kind.transpose()?;
+    let loaded = call.app.context.plugins.list().into_iter().map(|info| (info.kind, info.name));
+    let views = call.app.rollouts.views();
+    let candidates = views.iter().map(|view| (view.kind, view.name.clone()));
+    let matches =
+        |identity: &(PluginKind, String)| identity.1 == name && kind.is_none_or(|kind| kind == identity.0);
+    let mut found: Vec<_> = loaded.chain(candidates).filter(matches).collect();
+    found.sort_unstable();
+    found.dedup();
+    match found.len() {
+        0 => Err(RolloutError::Unknown { name, kind }.into()),
+        1 => Ok(found.swap_remove(0)),
+        _ => Err(RolloutError::Ambiguous { name }.into()),
+    }
+}
