@@ -5,10 +5,11 @@ use super::check::{SECRET_MARKER, closing_target};
 use super::list::CandidateList;
 use super::{Failure, load_one};
 use muster_command::arguments::parse_plugin_settings;
+use muster_command::columns::with_header;
 use muster_command::output::OutputArgs;
-use muster_command::{exit, print_line, runtime};
+use muster_command::{exit, runtime};
 use muster_core::plugin::{PluginKind, Settings};
-use muster_wasm::{CheckCall, LiveCall, LookupCall, LookupFiles, LookupNames, PluginHost, PluginHostOptions};
+use muster_wasm::{CheckCall, LiveCall, LookupCall, PluginHost, PluginHostOptions};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,27 +47,19 @@ impl Measurement {
 pub(super) fn run(bench: &BenchArgs) -> Result<u8, Failure> {
     let overrides = parse_plugin_settings(&bench.settings)?;
     let (measurements, memory) = runtime()?.block_on(measure(bench, overrides))?;
-    if bench.output.is_structured() {
-        let line = |line: &Measurement| {
-            let us = |percent| line.quantile(percent).as_secs_f64() * 1e6;
-            json!({"what": line.label, "count": line.times.len(), "p50-us": us(50), "p99-us": us(99)})
-        };
-        let measurements: Vec<Value> = measurements.iter().map(line).collect();
-        print_line(&bench.output.format(&json!({"lines": measurements, "instance-memory": memory})));
-    } else {
-        print_line(&format!("{:<44} {:>7} {:>12} {:>12}", "", "count", "p50", "p99"));
-        for line in &measurements {
-            let show = |percent| format!("{:.1} us", line.quantile(percent).as_secs_f64() * 1e6);
-            print_line(&format!(
-                "{:<44} {:>7} {:>12} {:>12}",
-                line.label,
-                line.times.len(),
-                show(50),
-                show(99)
-            ));
-        }
-        print_line(&format!("{:<44} {:>7} KiB", "memory per instance", memory >> 10));
-    }
+    let micros = |line: &Measurement| [50, 99].map(|percent| line.quantile(percent).as_secs_f64() * 1e6);
+    let to_json = |line: &Measurement| {
+        let [p50, p99] = micros(line);
+        json!({"what": line.label, "count": line.times.len(), "p50-us": p50, "p99-us": p99})
+    };
+    let row = |line: &Measurement| {
+        let [p50, p99] = micros(line).map(|micros| format!("{micros:.1} us"));
+        vec![line.label.to_owned(), line.times.len().to_string(), p50, p99]
+    };
+    let table = with_header(&["MEASUREMENT", "COUNT", "P50", "P99"], measurements.iter().map(row));
+    let json =
+        json!({"lines": measurements.iter().map(to_json).collect::<Value>(), "instance-memory": memory});
+    bench.output.show(&json, &format!("{table}\n\nmemory per instance: {} KiB", memory >> 10))?;
     Ok(exit::OK)
 }
 
@@ -141,16 +134,7 @@ fn build_call(
             let instance = synthetic_target(&target.ip().to_string(), target.port());
             LiveCall::Check(CheckCall { target: instance, address: target, settings, deadline, trace: false })
         }
-        PluginKind::MemberLookup => LiveCall::Find(LookupCall {
-            node: this_node(),
-            settings,
-            cookie: None,
-            files: LookupFiles::default(),
-            endpoints: Vec::new(),
-            names: LookupNames::default(),
-            denial_hint: None,
-            deadline,
-        }),
+        PluginKind::MemberLookup => LiveCall::Find(LookupCall::new(this_node(), settings, deadline)),
         PluginKind::EventHook => {
             let settings = super::check::with_endpoints(loaded, &settings, target);
             LiveCall::Deliver(muster_wasm::HookCall {

@@ -5,8 +5,8 @@ use muster_core::config::ValidatorInput;
 use muster_core::plugin::{LookupResponse, Settings, Target};
 use muster_core::{Instance, ServiceKey};
 use muster_wasm::{
-    CheckCall, FilterCall, FilterSubscriber, HookCall, HookEvent, LookupCall, LookupFiles, LookupNames,
-    PluginError, PluginVersion, Recording, SimulatedReceiver, SnapshotCandidates, SubscriberReads, ThisNode,
+    CheckCall, FilterCall, FilterSubscriber, HookCall, HookEvent, LookupCall, PluginError, PluginVersion,
+    Recording, SimulatedReceiver, SnapshotCandidates, SubscriberReads, ThisNode,
 };
 use serde::{Deserialize, Serialize};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -137,16 +137,7 @@ async fn poll(
     round: u32,
 ) -> Option<Result<CallResult, PluginError>> {
     // A replay needs no grants.
-    let mut call = LookupCall {
-        node: node.clone(),
-        settings,
-        cookie: None,
-        files: LookupFiles::default(),
-        endpoints: Vec::new(),
-        names: LookupNames::default(),
-        denial_hint: None,
-        deadline: CALL_TIMEOUT,
-    };
+    let mut call = LookupCall::new(node.clone(), settings, CALL_TIMEOUT);
     let mut found = Vec::new();
     for responses in polls {
         match version.find_recorded(call.clone(), Some(responses), round).await?.0 {

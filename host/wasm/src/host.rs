@@ -1,9 +1,7 @@
 //! The plugin host: owns the guest runtime, and loads and lists plugins.
 
 use crate::error::{HostError, LoadError};
-use crate::kinds::event_hook::EventHook;
-use crate::kinds::health_check::HealthCheck;
-use crate::kinds::member_lookup::MemberLookup;
+use crate::kinds::health_check::{HealthCheck, VersionRef};
 use crate::kinds::push_filter::PushFilter;
 use crate::net::egress::{HostGrants, HostRule};
 use crate::policy::manifest::PluginManifest;
@@ -13,10 +11,8 @@ use crate::runtime::code_cache::CodeCache;
 use crate::runtime::engine::{self, EpochTicker};
 use crate::runtime::loader;
 use crate::runtime::plugin::{HostShared, IdleSlots, LoadedPlugin};
-use crate::runtime::registry::{
-    HostInner, PluginInfo, PluginRegistry, VersionRef, for_each_plugin, infos, names, slot,
-};
-use crate::sandbox::world::PluginWorld;
+use crate::runtime::registry::{self, HostInner, PluginInfo, PluginRegistry};
+use crate::sandbox::world::LinkedWorld;
 use crate::version::PluginVersion;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -112,11 +108,7 @@ impl PluginHost {
             shared: Arc::new(shared),
             cache: options.cache_dir.as_deref().and_then(open_cache),
             loading: Semaphore::new(MAX_CONCURRENT_LOADS),
-            checks: PluginRegistry::default(),
-            hooks: PluginRegistry::default(),
-            lookups: PluginRegistry::default(),
-            filters: PluginRegistry::default(),
-            validators: PluginRegistry::default(),
+            plugins: PluginRegistry::default(),
             validating: Arc::new(Semaphore::new(options.guest_threads.clamp(2, MAX_BLOCKING_THREADS / 2))),
             max_in_flight,
             handle,
@@ -158,12 +150,6 @@ impl PluginHost {
     fn activate_loaded(&self, version: &PluginVersion) -> PluginInfo {
         let info = version.info();
         drop(self.activate(version));
-        tracing::info!(
-            plugin = info.name,
-            version = info.version,
-            sha256 = info.inspection.sha256,
-            "plugin loaded"
-        );
         info
     }
 
@@ -186,44 +172,23 @@ impl PluginHost {
         manifest: PluginManifest,
         known: Option<Descriptor>,
     ) -> Result<PluginVersion, LoadError> {
-        let inner = Arc::clone(&self.0);
-        let loading = async move {
-            Ok::<_, LoadError>(match manifest.plugin.kind {
-                PluginKind::HealthCheck => {
-                    PluginVersion::check(inner.load(wasm, manifest, known).await?, inner)
-                }
-                PluginKind::MemberLookup => {
-                    PluginVersion::lookup(inner.load(wasm, manifest, known).await?, inner)
-                }
-                PluginKind::PushFilter => {
-                    PluginVersion::filter(inner.load(wasm, manifest, known).await?, inner)
-                }
-                PluginKind::EventHook => PluginVersion::hook(inner.load(wasm, manifest, known).await?, inner),
-                PluginKind::ConfigValidator => {
-                    PluginVersion::validator(inner.load(wasm, manifest, known).await?, inner)
-                }
-            })
-        };
+        let host = Arc::clone(&self.0);
+        let loading =
+            async move { Ok(PluginVersion { plugin: host.load(wasm, manifest, known).await?, host }) };
         self.0.handle.spawn(loading).await.map_err(|_| LoadError::Stopped)?
     }
 
     /// Makes `version` the active version. Returns the previous one, which finishes its in-flight calls and
     /// can be reactivated.
     pub fn activate(&self, version: &PluginVersion) -> Option<PluginVersion> {
-        version.register(&self.0)
+        Some(PluginVersion { plugin: self.0.plugins.register(&version.plugin)?, host: Arc::clone(&self.0) })
     }
 
     /// Returns the active version of a plugin.
     pub fn active(&self, kind: PluginKind, name: &str) -> Option<PluginVersion> {
-        let inner = Arc::clone(&self.0);
-        Some(match kind {
-            PluginKind::HealthCheck => PluginVersion::check(slot(&self.0.checks, name)?.current(), inner),
-            PluginKind::MemberLookup => PluginVersion::lookup(slot(&self.0.lookups, name)?.current(), inner),
-            PluginKind::PushFilter => PluginVersion::filter(slot(&self.0.filters, name)?.current(), inner),
-            PluginKind::EventHook => PluginVersion::hook(slot(&self.0.hooks, name)?.current(), inner),
-            PluginKind::ConfigValidator => {
-                PluginVersion::validator(slot(&self.0.validators, name)?.current(), inner)
-            }
+        Some(PluginVersion {
+            plugin: self.0.plugins.slot(kind, name)?.load_full(),
+            host: Arc::clone(&self.0),
         })
     }
 
@@ -240,43 +205,31 @@ impl PluginHost {
 
     /// Closes the pooled connections of health checks with their goodbye messages, and pools no more.
     pub fn close_connections(&self) {
-        for_each_plugin(&self.0.checks, |plugin| drop(plugin.retire()));
+        self.0.plugins.of_kind(PluginKind::HealthCheck).iter().for_each(|plugin| drop(plugin.retire()));
     }
 
     /// Lists all plugins, ordered by kind and name.
     pub fn list(&self) -> Vec<PluginInfo> {
-        self.0.list()
+        self.0.plugins.all().map(|plugin| registry::info(&plugin)).collect()
     }
 
     /// Returns the named health check.
     pub fn health_check(&self, name: &str) -> Option<HealthCheck> {
-        Some(HealthCheck::new(Arc::clone(&self.0), VersionRef::Active(slot(&self.0.checks, name)?)))
-    }
-
-    /// Returns the named member lookup.
-    pub fn member_lookup(&self, name: &str) -> Option<MemberLookup> {
-        Some(MemberLookup::new(Arc::clone(&self.0), slot(&self.0.lookups, name)?))
+        let slot = self.0.plugins.slot(PluginKind::HealthCheck, name)?;
+        Some(HealthCheck::new(Arc::clone(&self.0), VersionRef::Active(slot)))
     }
 
     /// Returns the named push filter.
     pub fn push_filter(&self, name: &str) -> Option<PushFilter> {
-        Some(PushFilter::new(Arc::clone(&self.0), slot(&self.0.filters, name)?))
-    }
-
-    /// Returns the named event hook.
-    pub fn event_hook(&self, name: &str) -> Option<EventHook> {
-        Some(EventHook::new(Arc::clone(&self.0), slot(&self.0.hooks, name)?))
+        Some(PushFilter {
+            host: Arc::clone(&self.0),
+            slot: self.0.plugins.slot(PluginKind::PushFilter, name)?,
+        })
     }
 
     /// Returns the sorted names of all plugins of one kind.
     pub fn names(&self, kind: PluginKind) -> Vec<String> {
-        match kind {
-            PluginKind::HealthCheck => names(&self.0.checks),
-            PluginKind::MemberLookup => names(&self.0.lookups),
-            PluginKind::PushFilter => names(&self.0.filters),
-            PluginKind::EventHook => names(&self.0.hooks),
-            PluginKind::ConfigValidator => names(&self.0.validators),
-        }
+        self.0.plugins.of_kind(kind).iter().map(|plugin| plugin.name.to_string()).collect()
     }
 
     /// Returns the guest runtime, for callers that schedule calls on it themselves (see `check_inline`).
@@ -287,34 +240,20 @@ impl PluginHost {
 }
 
 impl HostInner {
-    fn list(&self) -> Vec<PluginInfo> {
-        let mut all = infos(&self.checks);
-        all.extend(infos(&self.lookups));
-        all.extend(infos(&self.filters));
-        all.extend(infos(&self.hooks));
-        all.extend(infos(&self.validators));
-        all
-    }
-
     /// Verifies a component. Unless its descriptor is `known`, also compiles it and asks it for one.
-    async fn load<W: PluginWorld>(
+    async fn load(
         self: &Arc<Self>,
         wasm: Bytes,
         manifest: PluginManifest,
         known: Option<Descriptor>,
-    ) -> Result<Arc<LoadedPlugin<W>>, LoadError> {
+    ) -> Result<Arc<LoadedPlugin>, LoadError> {
         // The semaphore is never closed.
         let permit = self.loading.acquire().await;
         let inner = Arc::clone(self);
         let plugin = run_on_new_thread(move || {
             let inspection = loader::verify_component(&wasm, &manifest)?;
-            let compiler = inner.compiler::<W>(wasm, manifest.clone(), inspection.sha256.clone());
-            Ok(LoadedPlugin::<W>::new(
-                Arc::clone(&inner.shared),
-                manifest,
-                inspection,
-                LazyCode::new(compiler),
-            ))
+            let compiler = inner.compiler(wasm, manifest.clone(), inspection.sha256.clone());
+            Ok(LoadedPlugin::new(Arc::clone(&inner.shared), manifest, inspection, LazyCode::new(compiler)))
         })
         .await?;
         let descriptor = match known {
@@ -329,19 +268,19 @@ impl HostInner {
     }
 
     /// Returns the function that compiles a component.
-    fn compiler<W: PluginWorld>(
+    fn compiler(
         self: &Arc<Self>,
         wasm: Bytes,
         manifest: PluginManifest,
         digest: String,
-    ) -> Compiler<W::Pre> {
+    ) -> Compiler<LinkedWorld> {
         // The host owns its plugins.
         let host = Arc::downgrade(self);
         Box::new(move || {
             let host = host.upgrade().ok_or(LoadError::Stopped)?;
-            let code = loader::compile::<W>(&host.shared, host.cache.as_ref(), &wasm, &manifest, &digest)?;
+            let code = loader::compile(&host.shared, host.cache.as_ref(), &wasm, &manifest, &digest)?;
             if let Some(cache) = &host.cache {
-                let in_use = || host.list().into_iter().map(|info| info.inspection.sha256).collect();
+                let in_use = || host.plugins.all().map(|plugin| plugin.inspection.sha256.clone()).collect();
                 cache.evict(&host.shared.engine, in_use);
             }
             Ok(code)
@@ -375,9 +314,6 @@ async fn sweep(host: Weak<HostInner>) {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let Some(host) = host.upgrade() else { return };
         let now = Instant::now();
-        for_each_plugin(&host.checks, |plugin| plugin.sweep(now));
-        for_each_plugin(&host.lookups, |plugin| plugin.sweep(now));
-        for_each_plugin(&host.filters, |plugin| plugin.sweep(now));
-        for_each_plugin(&host.hooks, |plugin| plugin.sweep(now));
+        host.plugins.all().for_each(|plugin| plugin.sweep(now));
     }
 }

@@ -1,7 +1,7 @@
 //! The WebAssembly plugin host: loads, sandboxes and calls plugins. The only crate that uses wasmtime.
 //!
-//! [`PluginHost::load`] takes a component and its [`PluginManifest`]; [`HealthCheck`], [`MemberLookup`],
-//! [`PushFilter`] and [`EventHook`] call it, using the types of `muster_core::plugin`. Plugins are untrusted:
+//! [`PluginHost::load`] takes a component and its [`PluginManifest`]; [`PluginVersion`], [`HealthCheck`]
+//! and [`PushFilter`] call it, using the types of `muster_core::plugin`. Plugins are untrusted:
 //! they can access only what is granted, and their memory, CPU, time, traffic and output are limited. Any
 //! failure becomes a [`PluginError`], which says nothing about the target of the call.
 //!
@@ -49,9 +49,8 @@ pub use input::instance_list::SnapshotCandidates;
 pub use input::requests::{
     CheckCall, FilterCall, HookCall, HookEvent, LookupCall, LookupFiles, LookupNames, ThisNode,
 };
-pub use kinds::event_hook::{Delivery, EventHook};
+pub use kinds::event_hook::Delivery;
 pub use kinds::health_check::{CheckRun, HealthCheck};
-pub use kinds::member_lookup::MemberLookup;
 pub use kinds::push_filter::PushFilter;
 pub use kinds::simulated_receiver::{SimulatedDelivery, SimulatedReceiver};
 pub use muster_core::host_rule::{HostRule, InvalidHostRule, effective_hosts};

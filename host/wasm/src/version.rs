@@ -4,17 +4,16 @@ use crate::error::{FaultKind, PluginError};
 use crate::input::candidates::SubscriberReads;
 use crate::input::requests::{FilterCall, HookCall, LookupCall};
 use crate::kinds::event_hook::{self, Delivery};
-use crate::kinds::health_check::HealthCheck;
+use crate::kinds::health_check::{HealthCheck, VersionRef};
 use crate::kinds::simulated_receiver::{self, SimulatedDelivery, SimulatedReceiver};
 use crate::kinds::{config_validator, member_lookup, push_filter};
 use crate::policy::manifest::PluginManifest;
 use crate::runtime::plugin::LoadedPlugin;
-use crate::runtime::registry::{self, HostInner, PluginInfo, VersionRef};
+use crate::runtime::registry::{self, HostInner, PluginInfo};
 use crate::runtime::validation;
-use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld, ValidatorWorld};
 use futures_util::future::BoxFuture;
 use muster_core::config::{ValidatorFinding, ValidatorInput};
-use muster_core::plugin::{Descriptor, LookupResponse, Selection, SettingError, Settings};
+use muster_core::plugin::{Descriptor, LookupResponse, PluginKind, Selection, SettingError, Settings};
 use std::sync::Arc;
 
 type SelectResult = Result<(Selection, SubscriberReads), PluginError>;
@@ -22,92 +21,30 @@ type SelectResult = Result<(Selection, SubscriberReads), PluginError>;
 /// A compiled, callable plugin version, active or not. Cloning is cheap.
 #[derive(Clone)]
 pub struct PluginVersion {
-    pub(crate) plugin: AnyPlugin,
+    pub(crate) plugin: Arc<LoadedPlugin>,
     pub(crate) host: Arc<HostInner>,
-}
-
-#[derive(Clone)]
-pub(crate) enum AnyPlugin {
-    Check(Arc<LoadedPlugin<CheckWorld>>),
-    Lookup(Arc<LoadedPlugin<LookupWorld>>),
-    Filter(Arc<LoadedPlugin<FilterWorld>>),
-    Hook(Arc<LoadedPlugin<HookWorld>>),
-    Validator(Arc<LoadedPlugin<ValidatorWorld>>),
-}
-
-/// Evaluates an expression on the loaded plugin, whatever its kind.
-macro_rules! each {
-    ($of:expr, $plugin:ident => $what:expr) => {
-        match $of {
-            AnyPlugin::Check($plugin) => $what,
-            AnyPlugin::Lookup($plugin) => $what,
-            AnyPlugin::Filter($plugin) => $what,
-            AnyPlugin::Hook($plugin) => $what,
-            AnyPlugin::Validator($plugin) => $what,
-        }
-    };
 }
 
 impl std::fmt::Debug for PluginVersion {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let name = each!(&self.plugin, plugin => &plugin.name);
-        f.debug_struct("PluginVersion").field("name", name).finish_non_exhaustive()
+        f.debug_struct("PluginVersion").field("name", &self.plugin.name).finish_non_exhaustive()
     }
 }
 
 impl PluginVersion {
-    pub(crate) fn check(plugin: Arc<LoadedPlugin<CheckWorld>>, host: Arc<HostInner>) -> Self {
-        Self { plugin: AnyPlugin::Check(plugin), host }
-    }
-
-    pub(crate) fn lookup(plugin: Arc<LoadedPlugin<LookupWorld>>, host: Arc<HostInner>) -> Self {
-        Self { plugin: AnyPlugin::Lookup(plugin), host }
-    }
-
-    pub(crate) fn filter(plugin: Arc<LoadedPlugin<FilterWorld>>, host: Arc<HostInner>) -> Self {
-        Self { plugin: AnyPlugin::Filter(plugin), host }
-    }
-
-    pub(crate) fn hook(plugin: Arc<LoadedPlugin<HookWorld>>, host: Arc<HostInner>) -> Self {
-        Self { plugin: AnyPlugin::Hook(plugin), host }
-    }
-
-    pub(crate) fn validator(plugin: Arc<LoadedPlugin<ValidatorWorld>>, host: Arc<HostInner>) -> Self {
-        Self { plugin: AnyPlugin::Validator(plugin), host }
-    }
-
-    pub(crate) fn register(&self, host: &Arc<HostInner>) -> Option<Self> {
-        let plugin = match &self.plugin {
-            AnyPlugin::Check(plugin) => {
-                AnyPlugin::Check(registry::register(&host.checks, Arc::clone(plugin))?)
-            }
-            AnyPlugin::Lookup(plugin) => {
-                AnyPlugin::Lookup(registry::register(&host.lookups, Arc::clone(plugin))?)
-            }
-            AnyPlugin::Filter(plugin) => {
-                AnyPlugin::Filter(registry::register(&host.filters, Arc::clone(plugin))?)
-            }
-            AnyPlugin::Hook(plugin) => AnyPlugin::Hook(registry::register(&host.hooks, Arc::clone(plugin))?),
-            AnyPlugin::Validator(plugin) => {
-                AnyPlugin::Validator(registry::register(&host.validators, Arc::clone(plugin))?)
-            }
-        };
-        Some(Self { plugin, host: Arc::clone(host) })
-    }
-
     /// Returns its status and its metrics since it was compiled.
     pub fn info(&self) -> PluginInfo {
-        each!(&self.plugin, plugin => registry::info(plugin))
+        registry::info(&self.plugin)
     }
 
     /// Returns its manifest, with the requested grants and limits.
     pub fn manifest(&self) -> PluginManifest {
-        each!(&self.plugin, plugin => plugin.signed_manifest())
+        self.plugin.signed_manifest()
     }
 
     /// Returns its descriptor.
     pub fn descriptor(&self) -> Arc<Descriptor> {
-        each!(&self.plugin, plugin => Arc::clone(&plugin.descriptor))
+        Arc::clone(&self.plugin.descriptor)
     }
 
     /// Compiles this version, unless that has happened already. See [`crate::PluginHost::load_deferred`].
@@ -115,7 +52,7 @@ impl PluginVersion {
     /// # Errors
     /// Returns [`PluginError`] if compiling or linking failed.
     pub fn compile(&self) -> BoxFuture<'_, Result<(), PluginError>> {
-        Box::pin(async move { each!(&self.plugin, plugin => plugin.compile().await) })
+        Box::pin(self.plugin.compile())
     }
 
     /// Validates settings against the schema, then with the plugin. Secrets are masked.
@@ -126,21 +63,13 @@ impl PluginVersion {
         &'a self,
         settings: &'a Settings,
     ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(async move {
-            each!(&self.plugin, plugin => validation::validate(&self.host, Arc::clone(plugin), settings).await)
-        })
+        Box::pin(validation::validate(&self.host, Arc::clone(&self.plugin), settings))
     }
 
     /// Returns a handle pinned to this version, or `None` if it is not a health check.
     pub fn health_check(&self) -> Option<HealthCheck> {
-        match &self.plugin {
-            AnyPlugin::Check(plugin) => {
-                Some(HealthCheck::new(Arc::clone(&self.host), VersionRef::Pinned(Arc::clone(plugin))))
-            }
-            AnyPlugin::Lookup(_) | AnyPlugin::Filter(_) | AnyPlugin::Hook(_) | AnyPlugin::Validator(_) => {
-                None
-            }
-        }
+        let plugin = self.of_kind(PluginKind::HealthCheck).ok()?;
+        Some(HealthCheck::new(Arc::clone(&self.host), VersionRef::Pinned(plugin)))
     }
 
     /// Selects the instances that a subscriber receives from this version.
@@ -149,7 +78,7 @@ impl PluginVersion {
     /// Returns [`PluginError`] if the call failed, or this is not a filter.
     pub fn select(&self, call: FilterCall) -> BoxFuture<'_, SelectResult> {
         Box::pin(async move {
-            let AnyPlugin::Filter(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            let plugin = self.of_kind(PluginKind::PushFilter)?;
             self.run(async move { push_filter::select(&plugin, call).await }).await
         })
     }
@@ -160,18 +89,19 @@ impl PluginVersion {
     /// Returns [`PluginError`] if the call failed, or this is not a lookup.
     pub fn find_members(&self, call: LookupCall) -> BoxFuture<'_, Result<LookupResponse, PluginError>> {
         Box::pin(async move {
-            let AnyPlugin::Lookup(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            let plugin = self.of_kind(PluginKind::MemberLookup)?;
             self.run(async move { member_lookup::find(&plugin, call).await }).await
         })
     }
 
-    /// Like [`EventHook::deliver`](crate::EventHook::deliver), with this version.
+    /// Passes a batch of events to this version. An endpoint that misses the deadline gives [`Delivery::Retry`].
     ///
     /// # Errors
-    /// Returns [`PluginError`] if the call failed, or this is not a hook.
+    /// Returns [`PluginError`] if the call failed, or this is not a hook. The events may or may not have been
+    /// delivered.
     pub fn deliver(&self, call: HookCall) -> BoxFuture<'_, Result<Delivery, PluginError>> {
         Box::pin(async move {
-            let AnyPlugin::Hook(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            let plugin = self.of_kind(PluginKind::EventHook)?;
             self.run(async move { event_hook::deliver(&plugin, &call).await }).await
         })
     }
@@ -188,7 +118,7 @@ impl PluginVersion {
         reuse: bool,
     ) -> BoxFuture<'_, Result<SimulatedDelivery, PluginError>> {
         Box::pin(async move {
-            let AnyPlugin::Hook(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            let plugin = self.of_kind(PluginKind::EventHook)?;
             self.run(async move { simulated_receiver::deliver(&plugin, &call, receiver, reuse).await }).await
         })
     }
@@ -202,7 +132,7 @@ impl PluginVersion {
         input: ValidatorInput,
     ) -> BoxFuture<'_, Result<Vec<ValidatorFinding>, PluginError>> {
         Box::pin(async move {
-            let AnyPlugin::Validator(plugin) = self.plugin.clone() else { return Err(self.wrong_kind()) };
+            let plugin = self.of_kind(PluginKind::ConfigValidator)?;
             config_validator::inspect(Arc::clone(&self.host), plugin, input).await
         })
     }
@@ -215,23 +145,31 @@ impl PluginVersion {
         self.host.run(&self.descriptor().name, call).await?
     }
 
-    pub(crate) fn wrong_kind(&self) -> PluginError {
-        let message = format!("it is {}", self.manifest().plugin.kind.with_article());
-        PluginError::Fault { plugin: self.descriptor().name.clone(), kind: FaultKind::Unsupported, message }
+    /// Returns the plugin, or a fault if it is of another kind.
+    pub(crate) fn of_kind(&self, kind: PluginKind) -> Result<Arc<LoadedPlugin>, PluginError> {
+        if self.plugin.kind() == kind {
+            return Ok(Arc::clone(&self.plugin));
+        }
+        let message = format!("it is {}", self.plugin.kind().with_article());
+        Err(PluginError::Fault {
+            plugin: self.descriptor().name.clone(),
+            kind: FaultKind::Unsupported,
+            message,
+        })
     }
 
     /// Drops its idle instances, because it will not be called for now.
     pub fn retire(&self) {
-        each!(&self.plugin, plugin => drop(plugin.retire()));
+        drop(self.plugin.retire());
     }
 
     /// Returns whether an operator has disabled this version.
     pub fn is_disabled(&self) -> bool {
-        each!(&self.plugin, plugin => plugin.is_disabled())
+        self.plugin.is_disabled()
     }
 
     /// Disables or re-enables this version. While it is disabled, every call fails immediately.
     pub fn set_disabled(&self, disabled: bool) {
-        each!(&self.plugin, plugin => plugin.set_disabled(disabled));
+        self.plugin.set_disabled(disabled);
     }
 }

@@ -207,18 +207,18 @@ fn list(response: LookupResponse) -> (Vec<(String, Option<u16>)>, Vec<u8>) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn standalone_and_file_n304_n306() {
     let host = host().await;
-    let standalone = host.member_lookup("standalone").unwrap();
-    let (members, _) = list(standalone.find(lookup(&[], None)).await.unwrap());
+    let standalone = host.active(PluginKind::MemberLookup, "standalone").unwrap();
+    let (members, _) = list(standalone.find_members(lookup(&[], None)).await.unwrap());
     assert_eq!(members, [("10.0.0.1".to_owned(), Some(8848))]);
 
     let dir = tempfile::tempdir().unwrap();
     let conf = dir.path().join("cluster.conf");
     std::fs::write(&conf, "# us\n10.0.0.1\n10.0.0.2:8850\n").unwrap();
-    let file = host.member_lookup("file").unwrap();
+    let file = host.active(PluginKind::MemberLookup, "file").unwrap();
     let find = |cookie| {
         let names = vec!["cluster.conf".to_owned()];
         let files = LookupFiles { dir: dir.path().to_owned(), names };
-        file.find(LookupCall { files, ..lookup(&[], cookie) })
+        file.find_members(LookupCall { files, ..lookup(&[], cookie) })
     };
     let (members, cookie) = list(find(None).await.unwrap());
     assert_eq!(members, [("10.0.0.1".to_owned(), None), ("10.0.0.2".to_owned(), Some(8850))]);
@@ -238,9 +238,9 @@ async fn address_server_n309() {
         String::from_utf8(request).unwrap()
     });
     let url = format!("http://{address}/nacos/serverlist?v=1");
-    let lookup_plugin = host.member_lookup("address-server").unwrap();
+    let lookup_plugin = host.active(PluginKind::MemberLookup, "address-server").unwrap();
     assert_eq!(lookup_plugin.validate(&settings(&[("url", &url)])).await.unwrap(), []);
-    let (members, _) = list(lookup_plugin.find(lookup(&[("url", &url)], None)).await.unwrap());
+    let (members, _) = list(lookup_plugin.find_members(lookup(&[("url", &url)], None)).await.unwrap());
     assert_eq!(members.len(), 2);
     assert!(server.join().unwrap().starts_with("GET /nacos/serverlist?v=1 HTTP/1.1\r\n"));
 }

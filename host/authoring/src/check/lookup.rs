@@ -5,7 +5,7 @@ use super::{CheckOutcome, ConformanceReport, health, settings, skip_unless};
 use crate::Failure;
 use crate::call::{LoadedPlugin, this_node};
 use muster_core::plugin::Settings;
-use muster_wasm::{LiveCall, LookupCall, LookupFiles, LookupNames, TestCallReport, TraceEnd};
+use muster_wasm::{LiveCall, LookupCall, LookupFiles, TestCallReport, TraceEnd};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -71,16 +71,7 @@ fn build_call(
     }
     let files =
         LookupFiles { dir: PathBuf::from("/nowhere"), names: loaded.component.manifest.grants.files.clone() };
-    LookupCall {
-        node: this_node(),
-        settings: Arc::new(settings),
-        cookie,
-        files,
-        endpoints,
-        names: LookupNames::default(),
-        denial_hint: None,
-        deadline: DEADLINE,
-    }
+    LookupCall { cookie, files, endpoints, ..LookupCall::new(this_node(), Arc::new(settings), DEADLINE) }
 }
 
 fn check_bad_endpoint(result: &TestCallReport) -> CheckOutcome {

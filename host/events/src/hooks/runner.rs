@@ -4,7 +4,7 @@ use muster_core::plugin::{Descriptor, PluginKind};
 use muster_rollout::ActiveTrials;
 use muster_settings::HookSettings;
 use muster_settings::plugin_secrets::{SecretError, SecretStore};
-use muster_wasm::{Delivery, EventHook, HookCall, HookEvent, InvalidProxy, PluginError, PluginHost};
+use muster_wasm::{Delivery, HookCall, HookEvent, InvalidProxy, PluginError, PluginHost, PluginVersion};
 use std::sync::Arc;
 
 /// A hook that cannot be used.
@@ -104,10 +104,9 @@ impl HookRunner {
         &self,
         hook: &HookSettings,
         events: Arc<[HookEvent]>,
-    ) -> Result<(EventHook, HookCall), HookError> {
-        let plugin = self.plugins.event_hook(&hook.plugin).ok_or_else(|| {
-            let known = self.plugins.list().into_iter().filter(|info| info.kind == PluginKind::EventHook);
-            let known = known.map(|info| info.name).collect::<Vec<_>>().join(", ");
+    ) -> Result<(PluginVersion, HookCall), HookError> {
+        let plugin = self.plugins.active(PluginKind::EventHook, &hook.plugin).ok_or_else(|| {
+            let known = self.plugins.names(PluginKind::EventHook).join(", ");
             HookError::Missing { plugin: hook.plugin.clone(), known }
         })?;
         let call = self.call_for(&plugin.descriptor(), hook, events)?;

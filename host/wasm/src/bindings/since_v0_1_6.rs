@@ -47,6 +47,7 @@ pub mod member_lookup {
     wasmtime::component::bindgen!({
         path: "../../wit/since_v0.1.6",
         world: "muster:plugin/member-lookup",
+        additional_derives: [serde::Serialize, serde::Deserialize],
         imports: { default: async | trappable },
         exports: { default: async },
         ownership: Borrowing { duplicate_if_necessary: true },
@@ -64,6 +65,7 @@ pub mod push_filter {
     wasmtime::component::bindgen!({
         path: "../../wit/since_v0.1.6",
         world: "muster:plugin/push-filter",
+        additional_derives: [serde::Serialize, serde::Deserialize],
         imports: { default: trappable },
         exports: { default: async },
         ownership: Borrowing { duplicate_if_necessary: true },

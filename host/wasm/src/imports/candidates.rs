@@ -33,7 +33,6 @@ impl GuestState {
         let started = Instant::now();
         match self.call.begin_host_call::<Result<T, Never>>(call, |_| input())? {
             HostCallSource::Replayed(Ok(value)) => Ok(value),
-            HostCallSource::Replayed(Err(never)) => match never {},
             HostCallSource::Live(pending) => {
                 let value = value(self.filter_view()?)?;
                 self.call.end_host_call(&pending, started, || Ok::<_, Never>(value.clone()));
@@ -75,12 +74,7 @@ impl HostView for GuestState {
     }
 
     fn states(&mut self, _: Resource<View>) -> wasmtime::Result<Vec<u8>> {
-        self.read_view(
-            "candidates.states",
-            || Value::Null,
-            |view| Ok(StateFlags(view.candidates.states().to_vec())),
-        )
-        .map(|states| states.0)
+        self.read_view("candidates.states", || Value::Null, |view| Ok(view.candidates.states().to_vec()))
     }
 
     fn metadata(&mut self, _: Resource<View>, key: String) -> wasmtime::Result<WitColumn> {
@@ -113,52 +107,21 @@ fn instance(candidate: Candidate) -> Instance {
     }
 }
 
-/// Encoded in traces as a list of numbers rather than as bytes.
-#[derive(Clone)]
-struct StateFlags(Vec<u8>);
-
-impl TraceValue for StateFlags {
-    fn write(&self) -> Value {
-        self.0.iter().copied().collect()
-    }
-
-    fn read(value: &Value) -> Option<Self> {
-        serde_json::from_value(value.clone()).ok().map(Self)
-    }
-}
-
 impl HostSubscriber for GuestState {
     fn address(&mut self, _: Resource<Subscriber>) -> wasmtime::Result<String> {
-        self.read_view(
-            "subscriber.address",
-            || Value::Null,
-            |view| {
-                view.reads.address = Some(view.subscriber.address.clone());
-                Ok(view.subscriber.address.clone())
-            },
-        )
+        let read =
+            |view: &mut FilterView| Ok(view.reads.address.insert(view.subscriber.address.clone()).clone());
+        self.read_view("subscriber.address", || Value::Null, read)
     }
 
     fn app(&mut self, _: Resource<Subscriber>) -> wasmtime::Result<String> {
-        self.read_view(
-            "subscriber.app",
-            || Value::Null,
-            |view| {
-                view.reads.app = Some(view.subscriber.app.clone());
-                Ok(view.subscriber.app.clone())
-            },
-        )
+        let read = |view: &mut FilterView| Ok(view.reads.app.insert(view.subscriber.app.clone()).clone());
+        self.read_view("subscriber.app", || Value::Null, read)
     }
 
     fn agent(&mut self, _: Resource<Subscriber>) -> wasmtime::Result<String> {
-        self.read_view(
-            "subscriber.agent",
-            || Value::Null,
-            |view| {
-                view.reads.agent = Some(view.subscriber.agent.clone());
-                Ok(view.subscriber.agent.clone())
-            },
-        )
+        let read = |view: &mut FilterView| Ok(view.reads.agent.insert(view.subscriber.agent.clone()).clone());
+        self.read_view("subscriber.agent", || Value::Null, read)
     }
 
     fn label(&mut self, _: Resource<Subscriber>, key: String) -> wasmtime::Result<Option<String>> {

@@ -51,7 +51,6 @@ impl Host for GuestState {
         self.call.replay.mark_uncacheable();
         match self.call.begin_host_call::<Result<u32, Never>>("host.remaining-ms", |_| json!(null))? {
             HostCallSource::Replayed(Ok(remaining)) => Ok(remaining),
-            HostCallSource::Replayed(Err(never)) => match never {},
             HostCallSource::Live(pending) => {
                 let remaining = u32::try_from(self.call.remaining().as_millis()).unwrap_or(u32::MAX);
                 self.call.end_host_call(&pending, started, || Ok::<_, Never>(remaining));

@@ -2,7 +2,7 @@
 
 use crate::bindings::since_v0_1_6::names::{Host, NameError, Service};
 use crate::net::dns::{self, DnsError};
-use crate::net::tls::AbortOnDrop;
+use crate::net::task::on_task;
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 use crate::sanitize::one_line;
@@ -73,13 +73,7 @@ impl GuestState {
             Err(error) => Err(error),
             Ok((name, server)) => {
                 let limit = self.call.remaining() + Duration::from_secs(1);
-                // Use a separate task: parsing DNS messages needs more stack than a fiber has (pitfall 9).
-                #[allow(
-                    clippy::disallowed_methods,
-                    reason = "aborted with the guest call, which has a deadline"
-                )]
-                let task = AbortOnDrop(tokio::spawn(query(server, name)));
-                match self.call.wait(tokio::time::timeout(limit, task.join())).await {
+                match self.call.wait(tokio::time::timeout(limit, on_task(query(server, name)))).await {
                     Err(_) => Err(NameError::TimedOut),
                     Ok(None) => Err(NameError::Other("aborted".into())),
                     Ok(Some(result)) => result.map(|resolved| {

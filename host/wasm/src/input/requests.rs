@@ -89,6 +89,22 @@ pub struct LookupCall {
     pub deadline: Duration,
 }
 
+impl LookupCall {
+    /// Creates a first call that may read, fetch and resolve nothing.
+    pub fn new(node: ThisNode, settings: Arc<Settings>, deadline: Duration) -> Self {
+        Self {
+            node,
+            settings,
+            cookie: None,
+            files: LookupFiles::default(),
+            endpoints: Vec::new(),
+            names: LookupNames::default(),
+            denial_hint: None,
+            deadline,
+        }
+    }
+}
+
 /// Input of one push-filter call.
 #[derive(Clone)]
 pub struct FilterCall {

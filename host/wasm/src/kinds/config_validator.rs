@@ -4,15 +4,14 @@
 //! turn from a check or a filter. Its limit is measured in the CPU time of that thread, so that a busy machine
 //! refuses no publish that an idle one accepts.
 
-use crate::bindings::since_v0_1_6::config_validator::{self, exports::muster::plugin::validator as wit};
+use crate::bindings::since_v0_1_6::config_validator::exports::muster::plugin::validator as wit;
 use crate::error::PluginError;
-use crate::input::sealed_secrets::guest_settings;
 use crate::policy::call_scope::CallScope;
-use crate::runtime::call::{self, CallFailure, CallRequest, GuestError, GuestExport};
+use crate::runtime::call::{self, CallRequest, GuestError, GuestExport, GuestResult};
 use crate::runtime::plugin::{LoadedPlugin, OutOfCpu};
 use crate::runtime::registry::{HostInner, task_error};
 use crate::sandbox::guest_state::GuestState;
-use crate::sandbox::world::ValidatorWorld;
+use crate::sandbox::world::{Exports, WrongWorld};
 use crate::sanitize;
 use muster_core::config::{ValidatorFinding, ValidatorInput};
 use rustix::time::{ClockId, clock_gettime};
@@ -32,7 +31,7 @@ const TICKS_PER_CPU_MS: u32 = 20;
 
 pub(crate) async fn inspect(
     host: Arc<HostInner>,
-    plugin: Arc<LoadedPlugin<ValidatorWorld>>,
+    plugin: Arc<LoadedPlugin>,
     input: ValidatorInput,
 ) -> Result<Vec<ValidatorFinding>, PluginError> {
     plugin.compile().await?;
@@ -46,37 +45,29 @@ pub(crate) async fn inspect(
         let _permit = permit;
         let cpu = Some(plugin.manifest.cpu() * TICKS_PER_CPU_MS);
         let request = CallRequest { cpu, ..CallRequest::new(CallScope::Nothing, DEADLINE) };
-        host.handle
-            .block_on(call::call(&plugin, request, &InspectExport { input: &input, plugin: &plugin }))
-            .result
+        host.handle.block_on(call::call(&plugin, request, &input)).result
     });
-    task.await.map_err(|error| task_error(&name, &error))?.map_err(|failure| match failure {
-        CallFailure::Plugin(error) => error,
-        CallFailure::IoTimedOut | CallFailure::EndpointTimedOut => {
-            PluginError::Deadline { plugin: name.to_string(), after: DEADLINE }
-        }
-    })
+    task.await
+        .map_err(|error| task_error(&name, &error))?
+        .map_err(|failure| failure.without_io(&name, DEADLINE))
 }
 
 fn thread_cpu_time() -> Duration {
     clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
-struct InspectExport<'a> {
-    input: &'a ValidatorInput,
-    plugin: &'a LoadedPlugin<ValidatorWorld>,
-}
-
-impl GuestExport<ValidatorWorld> for InspectExport<'_> {
+impl GuestExport for ValidatorInput {
     type Output = Vec<ValidatorFinding>;
 
     async fn call(
         &self,
+        plugin: &LoadedPlugin,
         store: &mut Store<GuestState>,
-        exports: &config_validator::ConfigValidator,
-    ) -> wasmtime::Result<Result<Self::Output, GuestError>> {
-        let ValidatorInput { key, format, content, previous, rules, settings } = self.input;
-        let settings = guest_settings(&self.plugin.descriptor, &self.plugin.sealed, settings);
+        exports: &Exports,
+    ) -> GuestResult<Self::Output> {
+        let Exports::Validator(exports) = exports else { return Err(WrongWorld.into()) };
+        let ValidatorInput { key, format, content, previous, rules, settings } = self;
+        let settings = plugin.guest_settings(settings);
         let change = wit::Change {
             namespace: key.namespace(),
             group: key.group(),
@@ -86,7 +77,7 @@ impl GuestExport<ValidatorWorld> for InspectExport<'_> {
             previous: previous.as_deref(),
             rules: rules.as_deref(),
         };
-        let limit = thread_cpu_time() + self.plugin.manifest.cpu();
+        let limit = thread_cpu_time() + plugin.manifest.cpu();
         let mut running = Box::pin(exports.muster_plugin_validator().call_inspect(store, change, &settings));
         // The guest yields at every epoch.
         let result = poll_fn(|context| match running.as_mut().poll(context) {

@@ -1,21 +1,18 @@
 //! Calls event-hook plugins.
 
-use crate::bindings::since_v0_1_6::event_hook::{self, exports::muster::plugin::hook as wit};
+use crate::bindings::since_v0_1_6::event_hook::exports::muster::plugin::hook as wit;
 use crate::error::PluginError;
 use crate::input::redaction::SecretRedactor;
 use crate::input::requests::HookCall;
-use crate::input::sealed_secrets::guest_settings;
 use crate::policy::call_scope::{CallScope, endpoints};
-use crate::runtime::call::{self, CallFailure, CallReport, CallRequest, GuestError, GuestExport};
+use crate::runtime::call::{
+    self, CallFailure, CallReport, CallRequest, GuestError, GuestExport, GuestResult,
+};
 use crate::runtime::plugin::LoadedPlugin;
-use crate::runtime::registry::{HostInner, PluginSlot};
-use crate::runtime::validation;
 use crate::sandbox::guest_state::GuestState;
-use crate::sandbox::world::HookWorld;
+use crate::sandbox::world::{Exports, WrongWorld};
 use crate::sanitize;
 use crate::trace::TraceTape;
-use futures_util::future::BoxFuture;
-use muster_core::plugin::{Descriptor, SettingError, Settings};
 use std::sync::Arc;
 use std::time::Duration;
 use wasmtime::Store;
@@ -44,55 +41,11 @@ pub enum Delivery {
     },
 }
 
-/// Handle to a loaded event hook. Follows the active version.
-#[derive(Clone)]
-pub struct EventHook {
-    host: Arc<HostInner>,
-    slot: Arc<PluginSlot<HookWorld>>,
-}
-
-impl EventHook {
-    pub(crate) fn new(host: Arc<HostInner>, slot: Arc<PluginSlot<HookWorld>>) -> Self {
-        Self { host, slot }
-    }
-
-    /// Returns the plugin's descriptor.
-    pub fn descriptor(&self) -> Arc<Descriptor> {
-        Arc::clone(&self.slot.current().descriptor)
-    }
-
-    /// Validates settings against the schema, then with the plugin. Secrets are masked.
-    ///
-    /// # Errors
-    /// Returns [`PluginError`] if the plugin could not be called or failed.
-    pub fn validate<'a>(
-        &'a self,
-        settings: &'a Settings,
-    ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(async move { validation::validate(&self.host, self.slot.current(), settings).await })
-    }
-
-    /// Passes a batch of events to the hook. An endpoint that misses the deadline gives [`Delivery::Retry`].
-    ///
-    /// # Errors
-    /// Returns [`PluginError`] if the call failed. The events may or may not have been delivered.
-    pub fn deliver(&self, call: HookCall) -> BoxFuture<'_, Result<Delivery, PluginError>> {
-        Box::pin(async move {
-            let plugin = self.slot.current();
-            let name = Arc::clone(&plugin.name);
-            self.host.run(&name, async move { deliver(&plugin, &call).await }).await?
-        })
-    }
-}
-
-pub(crate) async fn deliver(
-    plugin: &LoadedPlugin<HookWorld>,
-    call: &HookCall,
-) -> Result<Delivery, PluginError> {
+pub(crate) async fn deliver(plugin: &LoadedPlugin, call: &HookCall) -> Result<Delivery, PluginError> {
     let report = invoke(plugin, call, None, false).await;
     let secrets = || plugin.descriptor.secrets().filter_map(|key| call.settings.get(key).cloned());
     let explain = |reason: &str| {
-        let reason = truncate(&SecretRedactor::new(secrets()).redact_text(reason));
+        let reason = sanitize::one_line(&SecretRedactor::new(secrets()).redact_text(reason), MAX_REASON_LEN);
         report.denial_hint.as_ref().map_or_else(|| reason.clone(), |hint| format!("{reason}; {hint}"))
     };
     match report.result {
@@ -107,13 +60,9 @@ pub(crate) async fn deliver(
     }
 }
 
-fn truncate(reason: &str) -> String {
-    sanitize::one_line(reason, MAX_REASON_LEN)
-}
-
 /// Runs a delivery, recorded or replayed if there is a tape. Reasons are returned as the guest wrote them.
 pub(crate) async fn invoke(
-    plugin: &LoadedPlugin<HookWorld>,
+    plugin: &LoadedPlugin,
     call: &HookCall,
     tape: Option<TraceTape>,
     reuse: bool,
@@ -128,24 +77,21 @@ pub(crate) async fn invoke(
         reuse,
         ..CallRequest::new(scope, call.deadline)
     };
-    call::call(plugin, request, &DeliverExport { call, plugin }).await
+    call::call(plugin, request, call).await
 }
 
-struct DeliverExport<'a> {
-    call: &'a HookCall,
-    plugin: &'a LoadedPlugin<HookWorld>,
-}
-
-impl GuestExport<HookWorld> for DeliverExport<'_> {
+impl GuestExport for HookCall {
     type Output = Delivery;
 
     async fn call(
         &self,
+        plugin: &LoadedPlugin,
         store: &mut Store<GuestState>,
-        exports: &event_hook::EventHook,
-    ) -> wasmtime::Result<Result<Delivery, GuestError>> {
-        let HookCall { events, settings, .. } = self.call;
-        let settings = guest_settings(&self.plugin.descriptor, &self.plugin.sealed, settings);
+        exports: &Exports,
+    ) -> GuestResult<Self::Output> {
+        let Exports::Hook(exports) = exports else { return Err(WrongWorld.into()) };
+        let HookCall { events, settings, .. } = self;
+        let settings = plugin.guest_settings(settings);
         let mut fields: Vec<Vec<(&str, &str)>> = Vec::new();
         for event in events.iter() {
             fields.push(event.fields.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect());

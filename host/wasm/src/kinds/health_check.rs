@@ -4,17 +4,17 @@ use crate::bindings::since_v0_1_6::health_check::exports::muster::plugin::checke
 use crate::bindings::since_v0_1_6::health_probe::exports::muster::plugin::prober;
 use crate::error::PluginError;
 use crate::input::requests::{CheckCall, CheckInput};
-use crate::input::sealed_secrets::guest_settings;
 use crate::policy::call_scope::{CallScope, GrantedEndpoints, endpoints};
-use crate::runtime::call::{self, CallFailure, CallReport, CallRequest, GuestError, GuestExport};
+use crate::runtime::call::{
+    self, CallFailure, CallReport, CallRequest, GuestError, GuestExport, GuestResult,
+};
 use crate::runtime::circuit_breaker::PluginCaller;
 use crate::runtime::plugin::LoadedPlugin;
-use crate::runtime::registry::{HostInner, VersionRef};
+use crate::runtime::registry::{HostInner, PluginSlot};
 use crate::runtime::validation;
-use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::guest_state::{CallState, GuestState, HostCall};
 use crate::sandbox::probe_replay::ProbeReplay;
-use crate::sandbox::world::{CheckExports, CheckWorld};
+use crate::sandbox::world::{Exports, WrongWorld};
 use crate::sanitize;
 use crate::trace::TraceTape;
 use futures_util::future::BoxFuture;
@@ -33,8 +33,26 @@ const MAX_FACTS: usize = 16;
 #[derive(Clone)]
 pub struct HealthCheck {
     host: Arc<HostInner>,
-    version: VersionRef<CheckWorld>,
+    version: VersionRef,
     is_test: bool,
+}
+
+/// The version that a handle calls.
+#[derive(Clone)]
+pub(crate) enum VersionRef {
+    /// Whichever is active.
+    Active(PluginSlot),
+    /// A fixed version.
+    Pinned(Arc<LoadedPlugin>),
+}
+
+impl VersionRef {
+    fn current(&self) -> Arc<LoadedPlugin> {
+        match self {
+            Self::Active(slot) => slot.load_full(),
+            Self::Pinned(plugin) => Arc::clone(plugin),
+        }
+    }
 }
 
 /// Result of one probe.
@@ -49,7 +67,7 @@ pub struct CheckRun {
 }
 
 impl HealthCheck {
-    pub(crate) fn new(host: Arc<HostInner>, version: VersionRef<CheckWorld>) -> Self {
+    pub(crate) fn new(host: Arc<HostInner>, version: VersionRef) -> Self {
         Self { host, version, is_test: false }
     }
 
@@ -87,7 +105,7 @@ impl HealthCheck {
         &'a self,
         settings: &'a Settings,
     ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(async move { validation::validate(&self.host, self.version.current(), settings).await })
+        Box::pin(validation::validate(&self.host, self.version.current(), settings))
     }
 
     /// Runs the check on the guest threads.
@@ -125,12 +143,7 @@ impl HealthCheck {
     }
 }
 
-async fn check(
-    plugin: &LoadedPlugin<CheckWorld>,
-    call: CheckCall,
-    use_cache: bool,
-    is_test: bool,
-) -> CheckRun {
+async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test: bool) -> CheckRun {
     if !plugin.code.is_compiled() && tokio::time::timeout(call.deadline, plugin.compile()).await.is_err() {
         let (plugin, text) = (plugin.name.to_string(), "the plugin is still being compiled".to_owned());
         let result = Err(PluginError::Overloaded { plugin, text });
@@ -138,14 +151,15 @@ async fn check(
     }
     // A traced call must execute the guest.
     let use_cache = use_cache && !call.trace;
-    let pooled = plugin.take_connection(&call);
+    let pooled = plugin.pool.take(&call);
     let mut has_pooled = pooled.is_some();
     let replay = if use_cache {
         plugin.replay_cache.lookup(&call.settings, has_pooled)
     } else {
         ProbeReplay::Disabled
     };
-    let mut report = invoke(plugin, &call, replay, pooled, None, false, is_test).await;
+    let first = CallRequest { replay, pooled, ..request(plugin, &call, is_test) };
+    let mut report = call::call(plugin, first, &call).await;
     if let (Some(update), Ok(verdict)) = (report.cache_update.take(), &report.result) {
         plugin.replay_cache.update(&call.settings, has_pooled, update, verdict);
     }
@@ -166,7 +180,7 @@ async fn check(
         }
         has_pooled = false;
         // Retry with the full deadline: the lost time is not the target's fault.
-        report = invoke(plugin, &call, ProbeReplay::Disabled, None, None, false, is_test).await;
+        report = call::call(plugin, request(plugin, &call, is_test), &call).await;
     }
     let result = match report.result {
         Ok(verdict) => Ok(verdict),
@@ -187,55 +201,41 @@ async fn check(
 
 /// Runs a recorded or replayed check.
 pub(crate) async fn call_with_tape(
-    plugin: &LoadedPlugin<CheckWorld>,
-    call: CheckCall,
+    plugin: &LoadedPlugin,
+    call: &CheckCall,
     tape: TraceTape,
     reuse: bool,
 ) -> CallReport<Verdict> {
-    invoke(plugin, &call, ProbeReplay::Disabled, None, Some(tape), reuse, false).await
+    call::call(plugin, CallRequest { tape: Some(tape), reuse, ..request(plugin, call, false) }, call).await
 }
 
-async fn invoke(
-    plugin: &LoadedPlugin<CheckWorld>,
-    call: &CheckCall,
-    replay: ProbeReplay,
-    pooled: Option<PooledConnection>,
-    tape: Option<TraceTape>,
-    reuse: bool,
-    is_test: bool,
-) -> CallReport<Verdict> {
+fn request(plugin: &LoadedPlugin, call: &CheckCall, is_test: bool) -> CallRequest {
     let caller = if is_test {
         PluginCaller::for_test(&call.settings)
     } else {
         PluginCaller::for_check(&call.target, &call.settings, &plugin.manifest.grants.privileged_settings)
     };
-    let request = CallRequest {
+    CallRequest {
         tenant: plugin.tenant(&call.target.namespace),
         caller,
         scope: CallScope::Target(call.address, extra_endpoints(plugin, &call.settings)),
         deadline: call.deadline,
-        cpu: None,
         settings: Some(Arc::clone(&call.settings)),
         secrets: plugin.sealed.for_call(&call.settings),
         trace: call.trace,
-        tape,
-        reuse,
-        replay,
-        pooled,
         check_input: Some(CheckInput {
             target: Arc::clone(&call.target),
             settings: Arc::clone(&call.settings),
             descriptor: Arc::clone(&plugin.descriptor),
             sealed: plugin.sealed.clone(),
         }),
-    };
-    let export = CheckExport { target: &call.target, settings: &call.settings, plugin };
-    call::call(plugin, request, &export).await
+        ..CallRequest::default()
+    }
 }
 
 /// Returns the URLs besides the target that the check may fetch, subject to host grants. `None` for most
 /// checks.
-fn extra_endpoints(plugin: &LoadedPlugin<CheckWorld>, settings: &Settings) -> Option<Arc<GrantedEndpoints>> {
+fn extra_endpoints(plugin: &LoadedPlugin, settings: &Settings) -> Option<Arc<GrantedEndpoints>> {
     let keys = &plugin.manifest.grants.fetch;
     let build = || endpoints(keys, keys, &plugin.descriptor.with_defaults(settings));
     (!keys.is_empty()).then(build)
@@ -273,27 +273,22 @@ pub(crate) fn timeout_verdict(took: Duration) -> Verdict {
     Verdict::from_host(Outcome::Failed, "timed-out", message)
 }
 
-struct CheckExport<'a> {
-    target: &'a Target,
-    settings: &'a Settings,
-    plugin: &'a LoadedPlugin<CheckWorld>,
-}
-
-impl GuestExport<CheckWorld> for CheckExport<'_> {
+impl GuestExport for CheckCall {
     type Output = Verdict;
 
     async fn call(
         &self,
+        plugin: &LoadedPlugin,
         store: &mut Store<GuestState>,
-        exports: &CheckExports,
-    ) -> wasmtime::Result<Result<Verdict, GuestError>> {
+        exports: &Exports,
+    ) -> GuestResult<Self::Output> {
         let result = match exports {
-            CheckExports::Prober(exports) => {
+            Exports::Prober(exports) => {
                 exports.muster_plugin_prober().call_probe(store).await?.map(Verdict::from)
             }
-            CheckExports::Checker(exports) => {
-                let settings = guest_settings(&self.plugin.descriptor, &self.plugin.sealed, self.settings);
-                let Target { address, port, namespace, group, service, cluster, metadata } = self.target;
+            Exports::Checker(exports) => {
+                let settings = plugin.guest_settings(&self.settings);
+                let Target { address, port, namespace, group, service, cluster, metadata } = &*self.target;
                 let metadata: Vec<_> =
                     metadata.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
                 let target = checker::Target {
@@ -307,6 +302,7 @@ impl GuestExport<CheckWorld> for CheckExport<'_> {
                 };
                 exports.muster_plugin_checker().call_check(store, target, &settings).await?.map(Verdict::from)
             }
+            _ => return Err(WrongWorld.into()),
         };
         Ok(result.map_err(GuestError::from))
     }

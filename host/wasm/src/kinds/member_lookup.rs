@@ -3,20 +3,18 @@
 use crate::bindings::since_v0_1_6::member_lookup::exports::muster::plugin::lookup as wit;
 use crate::error::PluginError;
 use crate::input::requests::{LookupCall, LookupFiles, LookupNames, ThisNode};
-use crate::input::sealed_secrets::guest_settings;
 use crate::policy::call_scope::{CallScope, GrantedFiles, GrantedNames, endpoints};
-use crate::runtime::call::{self, CallFailure, CallReport, CallRequest, GuestError, GuestExport};
+use crate::runtime::call::{
+    self, CallFailure, CallReport, CallRequest, GuestError, GuestExport, GuestResult,
+};
 use crate::runtime::plugin::LoadedPlugin;
-use crate::runtime::registry::{HostInner, PluginSlot};
-use crate::runtime::validation;
 use crate::sandbox::guest_state::GuestState;
-use crate::sandbox::world::LookupWorld;
+use crate::sandbox::world::{Exports, WrongWorld};
 use crate::sanitize;
 use crate::trace::TraceTape;
-use futures_util::future::BoxFuture;
 use muster_core::{
     Millis,
-    plugin::{Descriptor, FoundMember, LookupResponse, SettingError, Settings},
+    plugin::{FoundMember, LookupResponse},
 };
 use std::sync::Arc;
 use wasmtime::Store;
@@ -33,71 +31,18 @@ const MAX_TEXT_LEN: usize = 1024;
 /// Maximum number of metadata entries per member.
 const MAX_METADATA: usize = 64;
 
-/// Handle to a loaded member lookup. Follows the active version.
-#[derive(Clone)]
-pub struct MemberLookup {
-    host: Arc<HostInner>,
-    slot: Arc<PluginSlot<LookupWorld>>,
-}
-
-impl MemberLookup {
-    pub(crate) fn new(host: Arc<HostInner>, slot: Arc<PluginSlot<LookupWorld>>) -> Self {
-        Self { host, slot }
-    }
-
-    /// Returns the plugin's descriptor.
-    pub fn descriptor(&self) -> Arc<Descriptor> {
-        Arc::clone(&self.slot.current().descriptor)
-    }
-
-    /// Validates settings against the schema, then with the plugin. Secrets are masked.
-    ///
-    /// # Errors
-    /// Returns [`PluginError`] if the plugin could not be called or failed.
-    pub fn validate<'a>(
-        &'a self,
-        settings: &'a Settings,
-    ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(async move { validation::validate(&self.host, self.slot.current(), settings).await })
-    }
-
-    /// Looks up the members of the cluster.
-    ///
-    /// # Errors
-    /// Returns [`PluginError`] if the call failed. The member list then stays unchanged.
-    pub fn find(&self, call: LookupCall) -> BoxFuture<'_, Result<LookupResponse, PluginError>> {
-        Box::pin(async move {
-            let plugin = self.slot.current();
-            let name = Arc::clone(&plugin.name);
-            self.host.run(&name, async move { find(&plugin, call).await }).await?
-        })
-    }
-}
-
-pub(crate) async fn find(
-    plugin: &LoadedPlugin<LookupWorld>,
-    call: LookupCall,
-) -> Result<LookupResponse, PluginError> {
-    let report = invoke(plugin, call, None, false).await;
+pub(crate) async fn find(plugin: &LoadedPlugin, call: LookupCall) -> Result<LookupResponse, PluginError> {
+    let report = invoke(plugin, &call, None, false).await;
     report.result.map_err(|failure| match failure {
         CallFailure::Plugin(error) => error,
         CallFailure::IoTimedOut | CallFailure::EndpointTimedOut => plugin.endpoint_timed_out(report.took),
     })
 }
 
-/// Runs a recorded or replayed lookup.
-pub(crate) async fn call_with_tape(
-    plugin: &LoadedPlugin<LookupWorld>,
-    call: LookupCall,
-    tape: TraceTape,
-    reuse: bool,
-) -> CallReport<LookupResponse> {
-    invoke(plugin, call, Some(tape), reuse).await
-}
-
-async fn invoke(
-    plugin: &LoadedPlugin<LookupWorld>,
-    call: LookupCall,
+/// Runs a lookup, recorded or replayed if there is a tape.
+pub(crate) async fn invoke(
+    plugin: &LoadedPlugin,
+    call: &LookupCall,
     tape: Option<TraceTape>,
     reuse: bool,
 ) -> CallReport<LookupResponse> {
@@ -118,27 +63,22 @@ async fn invoke(
         reuse,
         ..CallRequest::new(CallScope::Lookup(dir, endpoints, names), call.deadline)
     };
-    let export = FindExport { node: &call.node, settings: &settings, cookie: call.cookie, plugin };
-    call::call(plugin, request, &export).await
+    call::call(plugin, request, call).await
 }
 
-struct FindExport<'a> {
-    node: &'a ThisNode,
-    settings: &'a Settings,
-    cookie: Option<Vec<u8>>,
-    plugin: &'a LoadedPlugin<LookupWorld>,
-}
-
-impl GuestExport<LookupWorld> for FindExport<'_> {
+impl GuestExport for LookupCall {
     type Output = LookupResponse;
 
     async fn call(
         &self,
+        plugin: &LoadedPlugin,
         store: &mut Store<GuestState>,
-        exports: &crate::bindings::since_v0_1_6::member_lookup::MemberLookup,
-    ) -> wasmtime::Result<Result<LookupResponse, GuestError>> {
-        let settings = guest_settings(&self.plugin.descriptor, &self.plugin.sealed, self.settings);
-        let ThisNode { address, port, standalone } = self.node;
+        exports: &Exports,
+    ) -> GuestResult<Self::Output> {
+        let Exports::Lookup(exports) = exports else { return Err(WrongWorld.into()) };
+        let settings = plugin.descriptor.with_defaults(&self.settings);
+        let settings = plugin.guest_settings(&settings);
+        let ThisNode { address, port, standalone } = &self.node;
         let node = wit::ThisNode { address, port: *port, standalone: *standalone };
         let lookup = exports.muster_plugin_lookup();
         let result = lookup.call_find(&mut *store, node, &settings, self.cookie.as_deref()).await?;

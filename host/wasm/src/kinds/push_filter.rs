@@ -4,16 +4,15 @@ use crate::bindings::since_v0_1_6::push_filter::exports::muster::plugin::filter 
 use crate::error::PluginError;
 use crate::input::candidates::{FilterView, SubscriberReads};
 use crate::input::requests::FilterCall;
-use crate::input::sealed_secrets::{SealedSecrets, guest_settings};
 use crate::policy::call_scope::CallScope;
 use crate::policy::manifest::OnFault;
-use crate::runtime::call::{self, CallFailure, CallReport, CallRequest, GuestError, GuestExport};
+use crate::runtime::call::{self, CallReport, CallRequest, GuestError, GuestExport, GuestResult};
 use crate::runtime::circuit_breaker::PluginCaller;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::{HostInner, PluginSlot};
 use crate::runtime::validation;
 use crate::sandbox::guest_state::GuestState;
-use crate::sandbox::world::FilterWorld;
+use crate::sandbox::world::{Exports, WrongWorld};
 use crate::trace::TraceTape;
 use futures_util::future::BoxFuture;
 use muster_core::{
@@ -26,29 +25,25 @@ use wasmtime::{Store, component::Resource};
 /// Handle to a loaded push filter. Follows the active version.
 #[derive(Clone)]
 pub struct PushFilter {
-    host: Arc<HostInner>,
-    slot: Arc<PluginSlot<FilterWorld>>,
+    pub(crate) host: Arc<HostInner>,
+    pub(crate) slot: PluginSlot,
 }
 
 impl PushFilter {
-    pub(crate) fn new(host: Arc<HostInner>, slot: Arc<PluginSlot<FilterWorld>>) -> Self {
-        Self { host, slot }
-    }
-
     /// Returns the plugin's descriptor.
     pub fn descriptor(&self) -> Arc<Descriptor> {
-        Arc::clone(&self.slot.current().descriptor)
+        Arc::clone(&self.slot.load_full().descriptor)
     }
 
     /// Returns what to push when the filter fails.
     pub fn on_fault(&self) -> OnFault {
-        self.slot.current().manifest.faults.on_fault
+        self.slot.load_full().manifest.faults.on_fault
     }
 
     /// Returns whether a selection may be reused for a subscriber for which [`SubscriberReads::matches`]
     /// holds.
     pub fn memoise(&self) -> bool {
-        self.slot.current().manifest.faults.memoise
+        self.slot.load_full().manifest.faults.memoise
     }
 
     /// Validates settings against the schema, then with the plugin. Secrets are masked.
@@ -59,7 +54,7 @@ impl PushFilter {
         &'a self,
         settings: &'a Settings,
     ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(async move { validation::validate(&self.host, self.slot.current(), settings).await })
+        Box::pin(validation::validate(&self.host, self.slot.load_full(), settings))
     }
 
     /// Selects the instances that the subscriber receives. Indices are strictly ascending and in range.
@@ -71,7 +66,7 @@ impl PushFilter {
         call: FilterCall,
     ) -> BoxFuture<'_, Result<(Selection, SubscriberReads), PluginError>> {
         Box::pin(async move {
-            let plugin = self.slot.current();
+            let plugin = self.slot.load_full();
             self.on_guest_threads(async move { select(&plugin, call).await }).await?
         })
     }
@@ -85,7 +80,7 @@ impl PushFilter {
         &self,
         task: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, PluginError> {
-        let name = Arc::clone(&self.slot.current().name);
+        let name = Arc::clone(&self.slot.load_full().name);
         self.host.run(&name, task).await
     }
 
@@ -97,57 +92,38 @@ impl PushFilter {
         &self,
         call: FilterCall,
     ) -> BoxFuture<'_, Result<(Selection, SubscriberReads), PluginError>> {
-        Box::pin(async move { select(&self.slot.current(), call).await })
+        Box::pin(async move { select(&self.slot.load_full(), call).await })
     }
 }
 
 pub(crate) async fn select(
-    plugin: &LoadedPlugin<FilterWorld>,
+    plugin: &LoadedPlugin,
     call: FilterCall,
 ) -> Result<(Selection, SubscriberReads), PluginError> {
     result_of(plugin, invoke(plugin, call, None, false).await)
 }
 
 pub(crate) fn result_of(
-    plugin: &LoadedPlugin<FilterWorld>,
+    plugin: &LoadedPlugin,
     report: CallReport<Selection>,
 ) -> Result<(Selection, SubscriberReads), PluginError> {
-    let plugin = || plugin.name.to_string();
-    match (report.result, report.scope) {
-        (Ok(selection), CallScope::Filter(view)) => Ok((selection, view.reads)),
-        (Ok(_), _) => {
-            Err(PluginError::InvalidOutput { plugin: plugin(), text: "the instance list is missing".into() })
-        }
-        (Err(CallFailure::Plugin(error)), _) => Err(error),
-        // A filter has no I/O to wait for.
-        (Err(CallFailure::IoTimedOut | CallFailure::EndpointTimedOut), _) => {
-            Err(PluginError::Deadline { plugin: plugin(), after: report.took })
-        }
-    }
+    let selection = report.result.map_err(|failure| failure.without_io(&plugin.name, report.took))?;
+    let CallScope::Filter(view) = report.scope else {
+        let text = "the instance list is missing".into();
+        return Err(PluginError::InvalidOutput { plugin: plugin.name.to_string(), text });
+    };
+    Ok((selection, view.reads))
 }
 
-/// Runs a recorded or replayed selection.
-pub(crate) async fn call_with_tape(
-    plugin: &LoadedPlugin<FilterWorld>,
-    call: FilterCall,
-    tape: TraceTape,
-    reuse: bool,
-) -> CallReport<Selection> {
-    invoke(plugin, call, Some(tape), reuse).await
-}
-
-async fn invoke(
-    plugin: &LoadedPlugin<FilterWorld>,
+/// Runs a selection, recorded or replayed if there is a tape.
+pub(crate) async fn invoke(
+    plugin: &LoadedPlugin,
     call: FilterCall,
     tape: Option<TraceTape>,
     reuse: bool,
 ) -> CallReport<Selection> {
-    let export = SelectExport {
-        service: &call.service,
-        settings: &call.settings,
-        descriptor: &plugin.descriptor,
-        count: call.candidates.count(),
-    };
+    let export =
+        SelectExport { service: &call.service, settings: &call.settings, count: call.candidates.count() };
     let view = FilterView {
         candidates: call.candidates,
         subscriber: call.subscriber,
@@ -170,21 +146,20 @@ async fn invoke(
 struct SelectExport<'a> {
     service: &'a ServiceKey,
     settings: &'a Settings,
-    descriptor: &'a Descriptor,
     count: u32,
 }
 
-impl GuestExport<FilterWorld> for SelectExport<'_> {
+impl GuestExport for SelectExport<'_> {
     type Output = Selection;
 
     async fn call(
         &self,
+        plugin: &LoadedPlugin,
         store: &mut Store<GuestState>,
-        exports: &crate::bindings::since_v0_1_6::push_filter::PushFilter,
-    ) -> wasmtime::Result<Result<Selection, GuestError>> {
-        // A filter's manifest cannot have sealed secrets.
-        let no_secrets = SealedSecrets::default();
-        let settings = guest_settings(self.descriptor, &no_secrets, self.settings);
+        exports: &Exports,
+    ) -> GuestResult<Self::Output> {
+        let Exports::Filter(exports) = exports else { return Err(WrongWorld.into()) };
+        let settings = plugin.guest_settings(self.settings);
         let service = wit::Service {
             namespace: self.service.namespace(),
             group: self.service.group(),

@@ -6,7 +6,6 @@ use crate::input::redaction::SecretRedactor;
 use crate::input::requests::HookCall;
 use crate::runtime::call::CallFailure;
 use crate::runtime::plugin::LoadedPlugin;
-use crate::sandbox::world::HookWorld;
 use crate::trace::{TraceTape, redact};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -43,7 +42,7 @@ pub struct SimulatedDelivery {
 }
 
 pub(crate) async fn deliver(
-    plugin: &LoadedPlugin<HookWorld>,
+    plugin: &LoadedPlugin,
     call: &HookCall,
     receiver: SimulatedReceiver,
     reuse: bool,

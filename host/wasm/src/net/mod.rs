@@ -7,4 +7,5 @@ pub(crate) mod egress;
 pub(crate) mod proxy;
 pub(crate) mod resolver;
 pub(crate) mod target;
+pub(crate) mod task;
 pub(crate) mod tls;

@@ -5,7 +5,7 @@
 //! nothing. Unresponsive names get at most half of the threads.
 
 use dns_lookup::{AddrInfoHints, LookupError, LookupErrorKind, SockType, getaddrinfo};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -60,19 +60,19 @@ pub async fn resolve(name: &str) -> ResolveResult {
 }
 
 fn start_lookup(name: &str) -> Result<ResolveReceiver, ResolveError> {
-    let (sender, receiver) = match lookups().begin(name)? {
+    let (sender, receiver) = match LOOKUPS.lock().begin(name)? {
         LookupStart::Existing(receiver) => return Ok(receiver),
         LookupStart::New(sender, receiver) => (sender, receiver),
     };
     let owned_name = name.to_owned();
     let work = move || {
         let found = look_up(&owned_name);
-        lookups().finish(&owned_name, &found);
+        LOOKUPS.lock().finish(&owned_name, &found);
         sender.send_replace(Some(found));
     };
     if let Err(error) = thread::Builder::new().name("resolver".into()).spawn(work) {
         let error = ResolveError::Unknown(format!("failed to spawn a resolver thread: {error}"));
-        lookups().finish(name, &Err(error.clone()));
+        LOOKUPS.lock().finish(name, &Err(error.clone()));
         return Err(error);
     }
     Ok(receiver)
@@ -118,10 +118,6 @@ impl PendingLookups {
     }
 }
 
-fn lookups() -> MutexGuard<'static, PendingLookups> {
-    LOOKUPS.lock()
-}
-
 fn look_up(name: &str) -> ResolveResult {
     // Request one socket type, or each address is returned three times.
     let hints = AddrInfoHints { socktype: SockType::Stream.into(), ..AddrInfoHints::default() };
@@ -145,7 +141,7 @@ mod tests {
     async fn names_are_resolved_by_the_system_resolver() {
         let found = resolve("localhost").await.unwrap();
         assert!(found.iter().all(IpAddr::is_loopback), "{found:?}");
-        assert!(!lookups().names.contains_key("localhost"), "the lookup has finished");
+        assert!(!LOOKUPS.lock().names.contains_key("localhost"), "the lookup has finished");
     }
 
     #[test]

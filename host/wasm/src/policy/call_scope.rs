@@ -8,8 +8,10 @@ use muster_core::plugin::Settings;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc};
 
 /// Resources that a call may access.
+#[derive(Default)]
 pub(crate) enum CallScope {
     /// For `describe`, `validate` and the time between calls.
+    #[default]
     Nothing,
     /// A health check: the target and the URLs that its manifest names.
     Target(SocketAddr, Option<Arc<GrantedEndpoints>>),

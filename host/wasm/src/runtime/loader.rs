@@ -11,7 +11,7 @@ use crate::runtime::descriptor;
 use crate::runtime::inspect::{self, inspect};
 use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use crate::sandbox::linker;
-use crate::sandbox::world::PluginWorld;
+use crate::sandbox::world::LinkedWorld;
 use crate::{ComponentInfo, LoadError, PluginManifest};
 use muster_core::plugin::{Descriptor, PluginKind};
 use wasmtime::component::Component;
@@ -47,13 +47,13 @@ pub(crate) fn verify_component(wasm: &[u8], manifest: &PluginManifest) -> Result
 
 /// Compiles the component, or loads it from the cache, and links it. Blocks for a long time: do not call on
 /// async threads.
-pub(crate) fn compile<W: PluginWorld>(
+pub(crate) fn compile(
     shared: &HostShared,
     cache: Option<&CodeCache>,
     wasm: &[u8],
     manifest: &PluginManifest,
     digest: &str,
-) -> Result<W::Pre, LoadError> {
+) -> Result<LinkedWorld, LoadError> {
     let fail = |error: wasmtime::Error| LoadError::Compile {
         plugin: manifest.plugin.name.clone(),
         text: crate::sanitize::one_line(&format!("{error:#}"), 512),
@@ -61,7 +61,7 @@ pub(crate) fn compile<W: PluginWorld>(
     let component = load_or_compile(shared, cache, wasm, digest).map_err(fail)?;
     linker::linker(&shared.engine, manifest)
         .and_then(|linker| linker.instantiate_pre(&component))
-        .and_then(W::prepare)
+        .and_then(|pre| LinkedWorld::new(manifest.plugin.kind, pre))
         .map_err(fail)
 }
 
@@ -88,7 +88,7 @@ fn load_or_compile(
 }
 
 /// Fetches and validates the plugin's descriptor.
-pub(crate) async fn describe<W: PluginWorld>(plugin: &LoadedPlugin<W>) -> Result<Descriptor, LoadError> {
+pub(crate) async fn describe(plugin: &LoadedPlugin) -> Result<Descriptor, LoadError> {
     let invalid = |text| LoadError::InvalidDescriptor { plugin: plugin.name.to_string(), text };
     let report = call::call(plugin, CallRequest::for_metadata(), &DescribeCall).await;
     let reported = match report.result {
@@ -102,11 +102,8 @@ pub(crate) async fn describe<W: PluginWorld>(plugin: &LoadedPlugin<W>) -> Result
 }
 
 /// Checks the manifest against the descriptor, and returns the complete plugin.
-pub(crate) fn finish<W: PluginWorld>(
-    plugin: LoadedPlugin<W>,
-    descriptor: Descriptor,
-) -> Result<LoadedPlugin<W>, LoadError> {
-    if let Some(key) = descriptor.secrets().next().filter(|_| W::KIND == PluginKind::ConfigValidator) {
+pub(crate) fn finish(plugin: LoadedPlugin, descriptor: Descriptor) -> Result<LoadedPlugin, LoadError> {
+    if let Some(key) = descriptor.secrets().next().filter(|_| plugin.kind() == PluginKind::ConfigValidator) {
         let text =
             format!("setting {key:?}: a validator cannot have secrets, because publishers read its messages");
         return Err(LoadError::InvalidDescriptor { plugin: plugin.name.to_string(), text });

@@ -1,7 +1,7 @@
 //! A loaded plugin version: its code, limits, idle instances, quarantine state and metrics.
 
 use crate::input::requests::CheckCall;
-use crate::input::sealed_secrets::SealedSecrets;
+use crate::input::sealed_secrets::{SealedSecrets, guest_settings};
 use crate::net::egress::{EgressPolicy, HostGrants};
 use crate::policy::call_scope::EgressContext;
 use crate::policy::manifest::{InstanceMode, ManifestLimits, PluginManifest};
@@ -13,10 +13,13 @@ use crate::runtime::metrics::PluginMeter;
 use crate::sandbox::connection_pool::{PooledConnection, ProbeConnectionPool};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::ProbeReplayCache;
-use crate::sandbox::world::PluginWorld;
+use crate::sandbox::world::{Exports, LinkedWorld};
 use crate::{FaultKind, PluginError};
-use muster_core::{Millis, plugin::Descriptor, plugin::PluginKind};
-use parking_lot::{Mutex, MutexGuard};
+use muster_core::{
+    Millis,
+    plugin::{Descriptor, PluginKind, Settings},
+};
+use parking_lot::Mutex;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
@@ -73,7 +76,7 @@ impl IdleSlots {
 }
 
 /// One version of one plugin.
-pub(crate) struct LoadedPlugin<W: PluginWorld> {
+pub(crate) struct LoadedPlugin {
     pub(crate) name: Arc<str>,
     /// The manifest with the effective limits.
     pub(crate) manifest: PluginManifest,
@@ -91,10 +94,10 @@ pub(crate) struct LoadedPlugin<W: PluginWorld> {
     pub(crate) sealed: SealedSecrets,
     pub(crate) replay_cache: ProbeReplayCache,
     /// Connections pooled by its probes.
-    pool: ProbeConnectionPool,
-    pub(crate) code: Arc<LazyCode<W::Pre>>,
+    pub(crate) pool: ProbeConnectionPool,
+    pub(crate) code: Arc<LazyCode<LinkedWorld>>,
     breakers: Mutex<CircuitBreakers>,
-    idle: Mutex<Vec<Box<GuestInstance<W>>>>,
+    idle: Mutex<Vec<Box<GuestInstance>>>,
     /// Replaced by another version; nothing is pooled any more.
     retired: AtomicBool,
     /// Disabled by an operator.
@@ -103,21 +106,21 @@ pub(crate) struct LoadedPlugin<W: PluginWorld> {
 }
 
 /// One instance. Always boxed because it is moved often.
-pub(crate) struct GuestInstance<W: PluginWorld> {
+pub(crate) struct GuestInstance {
     pub(crate) store: Store<GuestState>,
-    pub(crate) exports: W::Exports,
+    pub(crate) exports: Exports,
     calls: u32,
     idle_since: Instant,
     tenant: Option<Box<str>>,
 }
 
-impl<W: PluginWorld> LoadedPlugin<W> {
+impl LoadedPlugin {
     /// Creates a plugin with a placeholder descriptor.
     pub(crate) fn new(
         shared: Arc<HostShared>,
         mut manifest: PluginManifest,
         inspection: crate::ComponentInfo,
-        code: Arc<LazyCode<W::Pre>>,
+        code: Arc<LazyCode<LinkedWorld>>,
     ) -> Self {
         let requested = manifest.limits.clone();
         let caps = shared.limit_caps.get(&manifest.plugin.name).copied().unwrap_or_default();
@@ -158,6 +161,15 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         }
     }
 
+    pub(crate) const fn kind(&self) -> PluginKind {
+        self.manifest.plugin.kind
+    }
+
+    /// Returns the settings as the guest sees them.
+    pub(crate) fn guest_settings<'a>(&'a self, settings: &'a Settings) -> Vec<(&'a str, &'a str)> {
+        guest_settings(&self.descriptor, &self.sealed, settings)
+    }
+
     /// Returns the manifest as signed, with its requested limits.
     pub(crate) fn signed_manifest(&self) -> PluginManifest {
         PluginManifest { limits: self.requested_limits.clone(), ..self.manifest.clone() }
@@ -195,7 +207,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         &self,
         call: CallState,
         tenant: Option<Box<str>>,
-    ) -> wasmtime::Result<Box<GuestInstance<W>>> {
+    ) -> wasmtime::Result<Box<GuestInstance>> {
         let state = GuestState::new(
             Arc::clone(&self.name),
             &self.manifest,
@@ -212,13 +224,13 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         store.epoch_deadline_callback(|mut store| tick(&mut store.data_mut().call));
         store.set_epoch_deadline(1);
         store.data_mut().begin_call(call);
-        let exports = W::instantiate(self.code.get().await?, &mut store).await?;
+        let exports = self.code.get().await?.instantiate(&mut store).await?;
         Ok(Box::new(GuestInstance { store, exports, calls: 0, idle_since: self.shared.started, tenant }))
     }
 
     /// Takes the most recently used idle instance, if any.
-    pub(crate) fn take_idle(&self, tenant: Option<&str>) -> Option<Box<GuestInstance<W>>> {
-        let mut idle = self.idle();
+    pub(crate) fn take_idle(&self, tenant: Option<&str>) -> Option<Box<GuestInstance>> {
+        let mut idle = self.idle.lock();
         let index = idle.iter().rposition(|guest| guest.tenant.as_deref() == tenant)?;
         self.shared.idle.release(1);
         // Preserve the order: the most recently used instance is warm.
@@ -226,14 +238,14 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     }
 
     /// Pools an instance after a successful call, or discards it if it must not be reused.
-    pub(crate) fn release_instance(&self, mut guest: Box<GuestInstance<W>>, now: Instant) {
+    pub(crate) fn release_instance(&self, mut guest: Box<GuestInstance>, now: Instant) {
         let policy = &self.manifest.instances;
         guest.calls += 1;
         guest.idle_since = now;
         // WASI sockets could still be connected to the previous target.
         let is_single_use = policy.mode == InstanceMode::Fresh || self.manifest.grants.wasi_sockets;
         // A validator could show one publisher the content of another.
-        let is_single_use = is_single_use || W::KIND == PluginKind::ConfigValidator;
+        let is_single_use = is_single_use || self.kind() == PluginKind::ConfigValidator;
         let state = guest.store.data();
         let is_exhausted = guest.calls >= policy.calls
             || state.memory.is_over_half_full()
@@ -241,16 +253,11 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         if is_single_use || is_exhausted || self.retired.load(Ordering::Acquire) {
             return;
         }
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         let has_slot = idle.len() < policy.idle && self.shared.idle.try_acquire();
         if has_slot {
             idle.push(guest);
         }
-    }
-
-    /// Takes the pooled connection for this probe.
-    pub(crate) fn take_connection(&self, call: &CheckCall) -> Option<PooledConnection> {
-        self.pool.take(call)
     }
 
     /// Pools a connection for the next identical probe.
@@ -269,7 +276,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     /// Clears the replay cache and the connection pool, because the plugin is quarantined and must prove that
     /// it works, or is retired. Dropping the returned value closes connections, which can be slow.
     #[must_use]
-    pub(crate) fn clear_caches(&self) -> impl Sized + use<W> {
+    pub(crate) fn clear_caches(&self) -> impl Sized + use<> {
         self.replay_cache.clear();
         self.pool.clear()
     }
@@ -277,7 +284,7 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     /// Discards instances and connections that have been idle too long.
     pub(crate) fn sweep(&self, now: Instant) {
         self.pool.sweep(now);
-        let mut idle = self.idle();
+        let mut idle = self.idle.lock();
         let expired: Vec<_> = idle
             .extract_if(.., |guest| now.saturating_duration_since(guest.idle_since) >= IDLE_TIMEOUT)
             .collect();
@@ -290,9 +297,9 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     /// Retires this version: in-flight calls finish, and nothing more is pooled. Returns the pooled
     /// resources, which are slow to drop.
     #[must_use]
-    pub(crate) fn retire(&self) -> impl Sized + use<W> {
+    pub(crate) fn retire(&self) -> impl Sized + use<> {
         self.retired.store(true, Ordering::Release);
-        let instances = std::mem::take(&mut *self.idle());
+        let instances = std::mem::take(&mut *self.idle.lock());
         self.shared.idle.release(instances.len());
         (instances, self.clear_caches())
     }
@@ -311,16 +318,12 @@ impl<W: PluginWorld> LoadedPlugin<W> {
         self.disabled.load(Ordering::Acquire)
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<Box<GuestInstance<W>>>> {
-        self.idle.lock()
-    }
-
     /// Admits a call unless the plugin is disabled or quarantined, globally or for this caller.
     pub(crate) fn admit(&self, now: Instant, caller: PluginCaller) -> Result<AdmittedCall<'_>, PluginError> {
         if self.is_disabled() {
             return Err(PluginError::Disabled { plugin: self.name.to_string() });
         }
-        let admitted = self.breakers().admit(millis_since(self.shared.started, now), caller);
+        let admitted = self.breakers.lock().admit(millis_since(self.shared.started, now), caller);
         admitted
             .map(|()| AdmittedCall {
                 breakers: &self.breakers,
@@ -341,13 +344,10 @@ impl<W: PluginWorld> LoadedPlugin<W> {
     /// Returns the minimum remaining quarantine if the plugin serves no caller, or `None` if it serves one or
     /// has no recent faults.
     pub(crate) fn quarantined(&self) -> Option<Duration> {
-        self.breakers()
+        self.breakers
+            .lock()
             .quarantined(millis_since(self.shared.started, Instant::now()))
             .map(|remaining| Duration::from_millis(remaining.0))
-    }
-
-    fn breakers(&self) -> MutexGuard<'_, CircuitBreakers> {
-        self.breakers.lock()
     }
 }
 

@@ -5,7 +5,6 @@ use crate::runtime::code_cache::CodeCache;
 use crate::runtime::inspect::ComponentInfo;
 use crate::runtime::metrics::PluginCounters;
 use crate::runtime::plugin::{HostShared, LoadedPlugin};
-use crate::sandbox::world::{CheckWorld, FilterWorld, HookWorld, LookupWorld, PluginWorld, ValidatorWorld};
 use arc_swap::ArcSwap;
 use muster_core::plugin::{Descriptor, PluginKind};
 use parking_lot::RwLock;
@@ -21,11 +20,7 @@ pub(crate) struct HostInner {
     pub(crate) cache: Option<CodeCache>,
     /// Permits for concurrent loads.
     pub(crate) loading: Semaphore,
-    pub(crate) checks: PluginRegistry<CheckWorld>,
-    pub(crate) hooks: PluginRegistry<HookWorld>,
-    pub(crate) lookups: PluginRegistry<LookupWorld>,
-    pub(crate) filters: PluginRegistry<FilterWorld>,
-    pub(crate) validators: PluginRegistry<ValidatorWorld>,
+    pub(crate) plugins: PluginRegistry,
     /// Permits for calls of validators, each of which occupies a blocking thread.
     pub(crate) validating: Arc<Semaphore>,
     pub(crate) max_in_flight: usize,
@@ -34,42 +29,11 @@ pub(crate) struct HostInner {
 }
 
 /// Holds the active version of a plugin.
-pub(crate) struct PluginSlot<W: PluginWorld>(ArcSwap<LoadedPlugin<W>>);
+pub(crate) type PluginSlot = Arc<ArcSwap<LoadedPlugin>>;
 
-impl<W: PluginWorld> PluginSlot<W> {
-    /// Returns the active version.
-    pub(crate) fn current(&self) -> Arc<LoadedPlugin<W>> {
-        self.0.load_full()
-    }
-}
-
-/// The version that a handle calls.
-pub(crate) enum VersionRef<W: PluginWorld> {
-    /// Whichever is active.
-    Active(Arc<PluginSlot<W>>),
-    /// A fixed version.
-    Pinned(Arc<LoadedPlugin<W>>),
-}
-
-impl<W: PluginWorld> VersionRef<W> {
-    pub(crate) fn current(&self) -> Arc<LoadedPlugin<W>> {
-        match self {
-            Self::Active(slot) => slot.current(),
-            Self::Pinned(plugin) => Arc::clone(plugin),
-        }
-    }
-}
-
-impl<W: PluginWorld> Clone for VersionRef<W> {
-    fn clone(&self) -> Self {
-        match self {
-            Self::Active(slot) => Self::Active(Arc::clone(slot)),
-            Self::Pinned(plugin) => Self::Pinned(Arc::clone(plugin)),
-        }
-    }
-}
-
-pub(crate) type PluginRegistry<W> = RwLock<BTreeMap<String, Arc<PluginSlot<W>>>>;
+/// The slots of each kind, by name.
+#[derive(Default)]
+pub(crate) struct PluginRegistry([RwLock<BTreeMap<String, PluginSlot>>; PluginKind::ALL.len()]);
 
 impl Drop for HostInner {
     fn drop(&mut self) {
@@ -134,52 +98,42 @@ pub struct PluginInfo {
     pub counters: PluginCounters,
 }
 
-pub(crate) fn for_each_plugin<W: PluginWorld>(
-    registry: &PluginRegistry<W>,
-    mut visit: impl FnMut(&Arc<LoadedPlugin<W>>),
-) {
-    let plugins: Vec<_> = registry.read().values().map(|slot| slot.current()).collect();
-    plugins.iter().for_each(&mut visit);
-}
-
-/// Activates `plugin`. Returns the previous version, if different.
-pub(crate) fn register<W: PluginWorld>(
-    registry: &PluginRegistry<W>,
-    plugin: Arc<LoadedPlugin<W>>,
-) -> Option<Arc<LoadedPlugin<W>>> {
-    let mut slots = registry.write();
-    plugin.reactivate();
-    let Some(slot) = slots.get(&*plugin.name) else {
-        let name = plugin.name.to_string();
-        slots.insert(name, Arc::new(PluginSlot(ArcSwap::new(plugin))));
-        return None;
-    };
-    let previous = slot.0.swap(Arc::clone(&plugin));
-    if Arc::ptr_eq(&previous, &plugin) {
-        return None;
+impl PluginRegistry {
+    /// Activates `plugin`. Returns the previous version, if different.
+    pub(crate) fn register(&self, plugin: &Arc<LoadedPlugin>) -> Option<Arc<LoadedPlugin>> {
+        let mut slots = self.0[plugin.kind() as usize].write();
+        plugin.reactivate();
+        let Some(slot) = slots.get(&*plugin.name) else {
+            slots.insert(plugin.name.to_string(), Arc::new(ArcSwap::new(Arc::clone(plugin))));
+            return None;
+        };
+        let previous = slot.swap(Arc::clone(plugin));
+        if Arc::ptr_eq(&previous, plugin) {
+            return None;
+        }
+        let released = previous.retire();
+        drop(slots);
+        // Drop outside the lock, which every check takes.
+        drop(released);
+        Some(previous)
     }
-    let released = previous.retire();
-    drop(slots);
-    // Drop outside the lock, which every check takes.
-    drop(released);
-    Some(previous)
+
+    pub(crate) fn slot(&self, kind: PluginKind, name: &str) -> Option<PluginSlot> {
+        self.0[kind as usize].read().get(name).cloned()
+    }
+
+    /// Returns the active versions of one kind, ordered by name.
+    pub(crate) fn of_kind(&self, kind: PluginKind) -> Vec<Arc<LoadedPlugin>> {
+        self.0[kind as usize].read().values().map(|slot| slot.load_full()).collect()
+    }
+
+    /// Returns all active versions, ordered by kind and name.
+    pub(crate) fn all(&self) -> impl Iterator<Item = Arc<LoadedPlugin>> {
+        PluginKind::ALL.into_iter().flat_map(|kind| self.of_kind(kind))
+    }
 }
 
-pub(crate) fn slot<W: PluginWorld>(registry: &PluginRegistry<W>, name: &str) -> Option<Arc<PluginSlot<W>>> {
-    registry.read().get(name).cloned()
-}
-
-pub(crate) fn names<W: PluginWorld>(registry: &PluginRegistry<W>) -> Vec<String> {
-    registry.read().keys().cloned().collect()
-}
-
-pub(crate) fn infos<W: PluginWorld>(registry: &PluginRegistry<W>) -> Vec<PluginInfo> {
-    let mut all = Vec::new();
-    for_each_plugin(registry, |plugin| all.push(info(plugin)));
-    all
-}
-
-pub(crate) fn info<W: PluginWorld>(plugin: &LoadedPlugin<W>) -> PluginInfo {
+pub(crate) fn info(plugin: &LoadedPlugin) -> PluginInfo {
     let state = match plugin.quarantined() {
         _ if plugin.is_disabled() => PluginState::Disabled,
         None => PluginState::Ready,
@@ -187,7 +141,7 @@ pub(crate) fn info<W: PluginWorld>(plugin: &LoadedPlugin<W>) -> PluginInfo {
     };
     PluginInfo {
         name: plugin.name.to_string(),
-        kind: W::KIND,
+        kind: plugin.kind(),
         version: plugin.descriptor.version.clone(),
         inspection: plugin.inspection.clone(),
         descriptor: Arc::clone(&plugin.descriptor),

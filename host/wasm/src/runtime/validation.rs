@@ -2,12 +2,11 @@
 
 use crate::PluginError;
 use crate::input::sealed_secrets::{SealedSecrets, guest_settings};
-use crate::runtime::call::{self, CallFailure, CallRequest, ValidateCall};
+use crate::runtime::call::{self, CallRequest, ValidateCall};
 use crate::runtime::circuit_breaker::PluginCaller;
 use crate::runtime::descriptor;
 use crate::runtime::plugin::LoadedPlugin;
 use crate::runtime::registry::HostInner;
-use crate::sandbox::world::PluginWorld;
 use muster_core::plugin::{SettingError, Settings};
 use std::sync::Arc;
 
@@ -15,9 +14,9 @@ use std::sync::Arc;
 const SECRET_PLACEHOLDER: &str = "secret";
 
 /// Validates against the schema first. Only conforming settings are passed to the plugin.
-pub(crate) async fn validate<W: PluginWorld>(
+pub(crate) async fn validate(
     host: &HostInner,
-    plugin: Arc<LoadedPlugin<W>>,
+    plugin: Arc<LoadedPlugin>,
     settings: &Settings,
 ) -> Result<Vec<SettingError>, PluginError> {
     let problems = plugin.descriptor.validate(settings);
@@ -32,22 +31,12 @@ pub(crate) async fn validate<W: PluginWorld>(
     host.run(&name, async move { call_validate(&plugin, &settings).await }).await?
 }
 
-async fn call_validate<W: PluginWorld>(
-    plugin: &LoadedPlugin<W>,
-    settings: &Settings,
-) -> Result<Vec<SettingError>, PluginError> {
+async fn call_validate(plugin: &LoadedPlugin, settings: &Settings) -> Result<Vec<SettingError>, PluginError> {
     // Secrets are already masked.
     let no_secrets = SealedSecrets::default();
     let export = ValidateCall(guest_settings(&plugin.descriptor, &no_secrets, settings));
     let request =
         CallRequest { caller: PluginCaller::for_validation(settings), ..CallRequest::for_metadata() };
     let report = call::call(plugin, request, &export).await;
-    match report.result {
-        Ok(problems) => Ok(descriptor::problems(problems)),
-        Err(CallFailure::Plugin(error)) => Err(error),
-        // There is no I/O to wait for.
-        Err(CallFailure::IoTimedOut | CallFailure::EndpointTimedOut) => {
-            Err(PluginError::Deadline { plugin: plugin.name.to_string(), after: report.took })
-        }
-    }
+    report.result.map(descriptor::problems).map_err(|failure| failure.without_io(&plugin.name, report.took))
 }

@@ -4,7 +4,7 @@
 use crate::input::requests::CheckCall;
 use crate::net::connection::TargetConnection;
 use muster_core::plugin::{Settings, Target};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rustix::process::{Resource, getrlimit};
 use std::{
     collections::HashMap,
@@ -115,7 +115,7 @@ impl ProbeConnectionPool {
         if self.count.load(Ordering::Relaxed) == 0 {
             return None;
         }
-        let mut all = self.entries();
+        let mut all = self.entries.lock();
         let bucket = all.get_mut(&call.address)?;
         let index =
             bucket.iter().position(|entry| entry.target == call.target && entry.settings == call.settings)?;
@@ -134,7 +134,7 @@ impl ProbeConnectionPool {
         let Ok(permit) = FD_BUDGET.try_acquire() else { return };
         let (target, settings) = (Arc::clone(&call.target), Arc::clone(&call.settings));
         self.count.fetch_add(1, Ordering::Relaxed);
-        self.entries().entry(call.address).or_default().push(PoolEntry {
+        self.entries.lock().entry(call.address).or_default().push(PoolEntry {
             target,
             settings,
             connection: pooled,
@@ -154,7 +154,7 @@ impl ProbeConnectionPool {
         *last_sweep = now;
         drop(last_sweep);
         let mut expired = Vec::new();
-        self.entries().retain(|_, bucket| {
+        self.entries.lock().retain(|_, bucket| {
             expired.extend(bucket.extract_if(.., |entry| entry.is_expired(now)));
             !bucket.is_empty()
         });
@@ -164,13 +164,9 @@ impl ProbeConnectionPool {
     /// Empties the pool. Dropping the returned value closes the connections, which can be slow.
     #[must_use]
     pub(crate) fn clear(&self) -> impl Sized + use<> {
-        let all = std::mem::take(&mut *self.entries());
+        let all = std::mem::take(&mut *self.entries.lock());
         self.count.fetch_sub(all.values().map(Vec::len).sum(), Ordering::Relaxed);
         all
-    }
-
-    fn entries(&self) -> MutexGuard<'_, HashMap<SocketAddr, Vec<PoolEntry>>> {
-        self.entries.lock()
     }
 }
 
@@ -229,10 +225,10 @@ mod tests {
         let (call, pooled, server) = pair().await;
         pool.put(&call, pooled);
         pool.sweep(Instant::now() + SWEEP_INTERVAL);
-        assert_eq!(pool.entries().len(), 1);
+        assert_eq!(pool.entries.lock().len(), 1);
         pool.sweep(Instant::now() + MAX_IDLE);
         assert_eq!(read_all(server).await, "bye");
-        assert!(pool.entries().is_empty());
+        assert!(pool.entries.lock().is_empty());
     }
 
     #[tokio::test]

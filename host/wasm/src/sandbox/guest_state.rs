@@ -81,7 +81,7 @@ impl GuestState {
             endpoint_keys: manifest.grants.fetch.clone(),
             memory,
             stderr,
-            call: CallState::between_calls(),
+            call: CallState::without_budget(Instant::now()),
             sockets,
             egress,
             logged_denials: BTreeSet::new(),
@@ -265,36 +265,25 @@ impl CallState {
         trace: bool,
         tape: Option<TraceTape>,
     ) -> Self {
+        let limits = &manifest.limits;
         Self {
             scope,
-            deadline,
-            connections: manifest.limits.connections,
-            open_connections: 0,
-            traffic: manifest.limits.traffic,
+            connections: limits.connections,
+            traffic: limits.traffic,
             log_lines: MAX_LOG_LINES,
             ticks: u32::try_from(manifest.cpu().as_millis()).unwrap_or(u32::MAX),
-            waiting: false,
-            on_endpoint: false,
-            skip_next_tick: false,
-            yielded_at: None,
             trace: trace.then(Vec::new),
             tape,
-            denial: None,
-            settings: None,
-            secrets: None,
-            check_input: None,
-            limits: (manifest.limits.connections, manifest.limits.traffic),
-            replay: ProbeReplay::Disabled,
-            pooled: None,
-            lacks_ipv6: false,
-            peer_certificate: None,
+            limits: (limits.connections, limits.traffic),
+            ..Self::without_budget(deadline)
         }
     }
 
-    fn between_calls() -> Self {
+    /// Returns the state between calls.
+    fn without_budget(deadline: Instant) -> Self {
         Self {
             scope: CallScope::Nothing,
-            deadline: Instant::now(),
+            deadline,
             connections: 0,
             open_connections: 0,
             traffic: 0,

@@ -1,7 +1,7 @@
 //! Captures the first kilobytes that a call writes to standard error or logs as an error, for the message of
 //! a trap.
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{
     io,
     pin::Pin,
@@ -26,12 +26,12 @@ pub(crate) struct StderrCapture(Arc<Mutex<Vec<u8>>>);
 
 impl StderrCapture {
     pub(crate) fn clear(&self) {
-        self.lock().clear();
+        self.0.lock().clear();
     }
 
     /// Returns all captured output.
     pub(crate) fn contents(&self) -> String {
-        String::from_utf8_lossy(&self.lock()).into_owned()
+        String::from_utf8_lossy(&self.0.lock()).into_owned()
     }
 
     /// Returns the output on one line, shortened if long.
@@ -46,13 +46,9 @@ impl StderrCapture {
     }
 
     pub(crate) fn append(&self, bytes: &[u8]) {
-        let mut buffer = self.lock();
+        let mut buffer = self.0.lock();
         let remaining = MAX_CAPTURED_BYTES.saturating_sub(buffer.len());
         buffer.extend_from_slice(&bytes[..bytes.len().min(remaining)]);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.0.lock()
     }
 }
 

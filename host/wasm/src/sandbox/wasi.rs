@@ -10,7 +10,7 @@ use crate::policy::manifest::PluginManifest;
 use crate::sandbox::stderr::StderrCapture;
 use crate::trace::{TraceTape, install_taped_sources};
 use muster_core::plugin::PluginKind;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 use wasmtime_wasi::{WasiCtx, WasiCtxBuilder, random::Deterministic, sockets::SocketAddrUse};
 
@@ -101,21 +101,17 @@ impl SocketPolicy {
     /// Resets the state at the start or end of a call. Returns the first denial since the last reset.
     pub(crate) fn reset(&self, target: Option<SocketAddr>, connections: u32) -> Option<SocketDenial> {
         let new = SocketState { target, remaining: connections, ..SocketState::default() };
-        std::mem::replace(&mut *self.state(), new).denied
+        std::mem::replace(&mut *self.state.lock(), new).denied
     }
 
     /// Returns the peers that the call has connected to so far.
     pub(crate) fn dialled(&self) -> DialledPeers {
-        self.state().dialled
+        self.state.lock().dialled
     }
 
     /// Returns the number of connections that the call may still open.
     pub(crate) fn remaining(&self) -> u32 {
-        self.state().remaining
-    }
-
-    fn state(&self) -> MutexGuard<'_, SocketState> {
-        self.state.lock()
+        self.state.lock().remaining
     }
 
     /// Wasmtime checks the implicit bind first (pitfall 2). The wildcard address with port 0 is harmless.
@@ -130,12 +126,12 @@ impl SocketPolicy {
             SocketAddrUse::TcpConnect => return self.allows_connect(address),
             _ => "wasi-sockets cannot bind or listen",
         };
-        self.state().denied.get_or_insert(SocketDenial::Forbidden(reason));
+        self.state.lock().denied.get_or_insert(SocketDenial::Forbidden(reason));
         false
     }
 
     fn allows_connect(&self, address: SocketAddr) -> bool {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let decision = match state.target {
             None => return false,
             Some(target) if target == address => Ok(()),

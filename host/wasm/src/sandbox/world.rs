@@ -1,4 +1,4 @@
-//! One trait for all worlds, so that loading, pooling and limits are implemented once.
+//! The worlds that a plugin can implement, so that loading, pooling and limits are implemented once.
 
 use crate::bindings::since_v0_1_6::{
     config_validator, event_hook, health_check, health_probe, member_lookup, push_filter, types,
@@ -7,143 +7,86 @@ use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::PluginKind;
 use wasmtime::{Store, component::InstancePre};
 
-/// A plugin kind, as seen by wasmtime.
-pub(crate) trait PluginWorld: Sized + Send + Sync + 'static {
-    const KIND: PluginKind;
-    /// Linked and type-checked, ready to instantiate.
-    type Pre: Send + Sync + 'static;
-    /// The exports of one instance.
-    type Exports: Send + Sync + 'static;
-
-    fn prepare(pre: InstancePre<GuestState>) -> wasmtime::Result<Self::Pre>;
-
-    fn instantiate(
-        pre: &Self::Pre,
-        store: &mut Store<GuestState>,
-    ) -> impl Future<Output = wasmtime::Result<Self::Exports>> + Send;
-
-    fn describe(
-        exports: &Self::Exports,
-        store: &mut Store<GuestState>,
-    ) -> impl Future<Output = wasmtime::Result<types::Descriptor>> + Send;
-
-    fn validate(
-        exports: &Self::Exports,
-        store: &mut Store<GuestState>,
-        settings: &[(&str, &str)],
-    ) -> impl Future<Output = wasmtime::Result<Vec<types::Problem>>> + Send;
-}
-
-macro_rules! world {
-    ($(#[$doc:meta])* $name:ident, $kind:ident, $bindings:ident :: $exports:ident, $pre:ident) => {
-        $(#[$doc])*
-        pub(crate) enum $name {}
-
-        impl PluginWorld for $name {
-            const KIND: PluginKind = PluginKind::$kind;
-            type Pre = $bindings::$pre<GuestState>;
-            type Exports = $bindings::$exports;
-
-            fn prepare(pre: InstancePre<GuestState>) -> wasmtime::Result<Self::Pre> {
-                $bindings::$pre::new(pre)
-            }
-
-            async fn instantiate(
-                pre: &Self::Pre,
-                store: &mut Store<GuestState>,
-            ) -> wasmtime::Result<Self::Exports> {
-                pre.instantiate_async(store).await
-            }
-
-            async fn describe(
-                exports: &Self::Exports,
-                store: &mut Store<GuestState>,
-            ) -> wasmtime::Result<types::Descriptor> {
-                exports.muster_plugin_about().call_describe(store).await
-            }
-
-            async fn validate(
-                exports: &Self::Exports,
-                store: &mut Store<GuestState>,
-                settings: &[(&str, &str)],
-            ) -> wasmtime::Result<Vec<types::Problem>> {
-                exports.muster_plugin_about().call_validate(store, settings).await
-            }
-        }
-    };
-}
-
-/// Health checks. They have two worlds; in the older one, all input is passed as arguments.
-pub(crate) enum CheckWorld {}
-
-pub(crate) enum CheckPre {
+/// A component that is linked and type-checked, ready to instantiate.
+pub(crate) enum LinkedWorld {
+    /// The older world of health checks, in which all input is passed as arguments.
     Checker(health_check::HealthCheckPre<GuestState>),
     Prober(health_probe::HealthProbePre<GuestState>),
+    Lookup(member_lookup::MemberLookupPre<GuestState>),
+    Filter(push_filter::PushFilterPre<GuestState>),
+    Hook(event_hook::EventHookPre<GuestState>),
+    Validator(config_validator::ConfigValidatorPre<GuestState>),
 }
 
-pub(crate) enum CheckExports {
+/// The exports of one instance.
+pub(crate) enum Exports {
     Checker(health_check::HealthCheck),
     Prober(health_probe::HealthProbe),
+    Lookup(member_lookup::MemberLookup),
+    Filter(push_filter::PushFilter),
+    Hook(event_hook::EventHook),
+    Validator(config_validator::ConfigValidator),
 }
 
-impl PluginWorld for CheckWorld {
-    const KIND: PluginKind = PluginKind::HealthCheck;
-    type Pre = CheckPre;
-    type Exports = CheckExports;
+/// A function of one world was called on an instance of another. Callers check the kind first.
+#[derive(Debug, thiserror::Error)]
+#[error("the plugin is of another kind")]
+pub(crate) struct WrongWorld;
 
-    fn prepare(pre: InstancePre<GuestState>) -> wasmtime::Result<CheckPre> {
-        match health_probe::HealthProbePre::new(pre.clone()) {
-            Ok(pre) => Ok(CheckPre::Prober(pre)),
-            Err(_) => health_check::HealthCheckPre::new(pre).map(CheckPre::Checker),
+impl LinkedWorld {
+    pub(crate) fn new(kind: PluginKind, pre: InstancePre<GuestState>) -> wasmtime::Result<Self> {
+        match kind {
+            PluginKind::HealthCheck => health_probe::HealthProbePre::new(pre.clone())
+                .map(Self::Prober)
+                .or_else(|_| health_check::HealthCheckPre::new(pre).map(Self::Checker)),
+            PluginKind::MemberLookup => member_lookup::MemberLookupPre::new(pre).map(Self::Lookup),
+            PluginKind::PushFilter => push_filter::PushFilterPre::new(pre).map(Self::Filter),
+            PluginKind::EventHook => event_hook::EventHookPre::new(pre).map(Self::Hook),
+            PluginKind::ConfigValidator => {
+                config_validator::ConfigValidatorPre::new(pre).map(Self::Validator)
+            }
         }
     }
 
-    async fn instantiate(pre: &CheckPre, store: &mut Store<GuestState>) -> wasmtime::Result<CheckExports> {
-        Ok(match pre {
-            CheckPre::Checker(pre) => CheckExports::Checker(pre.instantiate_async(store).await?),
-            CheckPre::Prober(pre) => CheckExports::Prober(pre.instantiate_async(store).await?),
-        })
+    pub(crate) async fn instantiate(&self, store: &mut Store<GuestState>) -> wasmtime::Result<Exports> {
+        match self {
+            Self::Checker(pre) => pre.instantiate_async(store).await.map(Exports::Checker),
+            Self::Prober(pre) => pre.instantiate_async(store).await.map(Exports::Prober),
+            Self::Lookup(pre) => pre.instantiate_async(store).await.map(Exports::Lookup),
+            Self::Filter(pre) => pre.instantiate_async(store).await.map(Exports::Filter),
+            Self::Hook(pre) => pre.instantiate_async(store).await.map(Exports::Hook),
+            Self::Validator(pre) => pre.instantiate_async(store).await.map(Exports::Validator),
+        }
     }
+}
 
-    async fn describe(
-        exports: &CheckExports,
+impl Exports {
+    pub(crate) async fn describe(
+        &self,
         store: &mut Store<GuestState>,
     ) -> wasmtime::Result<types::Descriptor> {
-        match exports {
-            CheckExports::Checker(exports) => exports.muster_plugin_about().call_describe(store).await,
-            CheckExports::Prober(exports) => exports.muster_plugin_about().call_describe(store).await,
+        match self {
+            Self::Checker(world) => world.muster_plugin_about().call_describe(store).await,
+            Self::Prober(world) => world.muster_plugin_about().call_describe(store).await,
+            Self::Lookup(world) => world.muster_plugin_about().call_describe(store).await,
+            Self::Filter(world) => world.muster_plugin_about().call_describe(store).await,
+            Self::Hook(world) => world.muster_plugin_about().call_describe(store).await,
+            Self::Validator(world) => world.muster_plugin_about().call_describe(store).await,
         }
     }
 
-    async fn validate(
-        exports: &CheckExports,
+    pub(crate) async fn validate(
+        &self,
         store: &mut Store<GuestState>,
         settings: &[(&str, &str)],
     ) -> wasmtime::Result<Vec<types::Problem>> {
-        match exports {
-            CheckExports::Checker(exports) => {
-                exports.muster_plugin_about().call_validate(store, settings).await
-            }
-            CheckExports::Prober(exports) => {
-                exports.muster_plugin_about().call_validate(store, settings).await
-            }
+        match self {
+            Self::Checker(world) => world.muster_plugin_about().call_validate(store, settings).await,
+            Self::Prober(world) => world.muster_plugin_about().call_validate(store, settings).await,
+            Self::Lookup(world) => world.muster_plugin_about().call_validate(store, settings).await,
+            Self::Filter(world) => world.muster_plugin_about().call_validate(store, settings).await,
+            Self::Hook(world) => world.muster_plugin_about().call_validate(store, settings).await,
+            Self::Validator(world) => world.muster_plugin_about().call_validate(store, settings).await,
         }
     }
-}
-
-world! {
-    /// Member lookups.
-    LookupWorld, MemberLookup, member_lookup::MemberLookup, MemberLookupPre
-}
-world! {
-    /// Push filters.
-    FilterWorld, PushFilter, push_filter::PushFilter, PushFilterPre
-}
-world! {
-    /// Event hooks.
-    HookWorld, EventHook, event_hook::EventHook, EventHookPre
-}
-world! {
-    /// Configuration validators.
-    ValidatorWorld, ConfigValidator, config_validator::ConfigValidator, ConfigValidatorPre
 }

@@ -64,7 +64,7 @@ macro_rules! impl_serde_value {
     ($($type:ty),+) => {
         $(impl TraceValue for $type {
             fn write(&self) -> Value {
-                // Cannot fail for numbers, strings and lists of them.
+                // Cannot fail for numbers, strings, and lists and records of them.
                 serde_json::to_value(self).unwrap_or_default()
             }
 
@@ -75,7 +75,8 @@ macro_rules! impl_serde_value {
     };
 }
 
-impl_serde_value!(u32, u64, String, Option<String>, Vec<String>, Vec<u16>, Vec<u32>, Vec<f64>);
+impl_serde_value!(u32, u64, String, Option<String>, Vec<String>, Vec<u8>, Vec<u16>, Vec<f64>);
+impl_serde_value!(Vec<Service>, Column, Option<Instance>);
 
 /// Bytes, encoded as text if printable and as base64 otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -163,32 +164,6 @@ impl_error_value! {
         "other" = Other
 }
 
-impl TraceValue for Vec<Service> {
-    fn write(&self) -> Value {
-        let service = |record: &Service| {
-            json!({
-                "target": record.target, "port": record.port, "priority": record.priority, "weight": record.weight,
-                "addresses": record.addresses,
-            })
-        };
-        self.iter().map(service).collect()
-    }
-
-    fn read(value: &Value) -> Option<Self> {
-        let service = |value: &Value| {
-            let number = |key: &str| u16::try_from(value.get(key)?.as_u64()?).ok();
-            Some(Service {
-                target: value.get("target")?.as_str()?.to_owned(),
-                port: number("port")?,
-                priority: number("priority")?,
-                weight: number("weight")?,
-                addresses: TraceValue::read(value.get("addresses")?)?,
-            })
-        };
-        value.as_array()?.iter().map(service).collect()
-    }
-}
-
 impl TraceValue for Response {
     fn write(&self) -> Value {
         let body = TraceBytes(self.body.clone()).write();
@@ -242,43 +217,6 @@ impl TraceValue for Content {
     fn read(value: &Value) -> Option<Self> {
         let stamp = value.get("stamp")?.as_str()?.to_owned();
         Some(Self { bytes: TraceBytes::read(value.get("bytes")?)?.0, stamp })
-    }
-}
-
-impl TraceValue for Column {
-    fn write(&self) -> Value {
-        json!({"values": self.values, "codes": self.codes})
-    }
-
-    fn read(value: &Value) -> Option<Self> {
-        Some(Self { values: Vec::read(value.get("values")?)?, codes: Vec::read(value.get("codes")?)? })
-    }
-}
-
-impl TraceValue for Option<Instance> {
-    fn write(&self) -> Value {
-        let Some(instance) = self else { return Value::Null };
-        json!({
-            "id": instance.id, "address": instance.address, "port": instance.port, "cluster": instance.cluster,
-            "weight": instance.weight, "state": instance.state, "metadata": instance.metadata,
-        })
-    }
-
-    fn read(value: &Value) -> Option<Self> {
-        if value.is_null() {
-            return Some(None);
-        }
-        let text = |key: &str| value.get(key)?.as_str().map(str::to_owned);
-        let number = |key: &str| value.get(key)?.as_u64();
-        Some(Some(Instance {
-            id: text("id")?,
-            address: text("address")?,
-            port: u16::try_from(number("port")?).ok()?,
-            cluster: text("cluster")?,
-            weight: value.get("weight")?.as_f64()?,
-            state: u8::try_from(number("state")?).ok()?,
-            metadata: serde_json::from_value(value.get("metadata")?.clone()).ok()?,
-        }))
     }
 }
 

@@ -23,12 +23,9 @@ fn via_tape<T: TraceValue>(
         Ok(HostCallSource::Live(pending)) => {
             let result = Ok::<_, Never>(live());
             tape.end_step(&pending, &result, started.elapsed());
-            match result {
-                Ok(result) => result,
-                Err(never) => match never {},
-            }
+            let Ok(result) = result;
+            result
         }
-        Ok(HostCallSource::Replayed(Err(never))) => match never {},
         Err(_) => fallback,
     }
 }

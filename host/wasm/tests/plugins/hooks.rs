@@ -27,7 +27,7 @@ pub async fn delivers_and_classifies_failures(fixture: &HostFixture, component: 
     assert!(error.to_string().contains("fetch = ["), "{error}");
     manifest.grants.fetch = vec!["url".into()];
     fixture.host.load(component, manifest).await.unwrap();
-    let hook = fixture.host.event_hook("guest").unwrap();
+    let hook = fixture.host.active(PluginKind::EventHook, "guest").unwrap();
 
     let (receiver, requests) = serve_http(200).await;
     assert_eq!(hook.deliver(hook_call(receiver)).await.unwrap(), Delivery::Delivered);

@@ -2,7 +2,7 @@
 
 use crate::support::*;
 use muster_wasm::{
-    LookupCall, LookupFiles, LookupNames, LookupResponse, MemberLookup, PluginKind, Settings, ThisNode,
+    LookupCall, LookupFiles, LookupNames, LookupResponse, PluginKind, PluginVersion, Settings, ThisNode,
 };
 use std::{os::unix::fs::symlink, sync::Arc, time::Duration};
 
@@ -19,13 +19,13 @@ fn lookup_call(mode: &str) -> LookupCall {
     }
 }
 
-async fn lookup(fixture: &HostFixture, guest: &str, fetch: &[&str], files: &[&str]) -> MemberLookup {
+async fn lookup(fixture: &HostFixture, guest: &str, fetch: &[&str], files: &[&str]) -> PluginVersion {
     let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
     let mut manifest = manifest_for("guest", PluginKind::MemberLookup);
     manifest.grants.fetch = owned(fetch);
     manifest.grants.files = owned(files);
     fixture.load(guest, manifest).await.unwrap();
-    fixture.host.member_lookup("guest").unwrap()
+    fixture.host.active(PluginKind::MemberLookup, "guest").unwrap()
 }
 
 pub async fn huge_cookie(fixture: &HostFixture) {
@@ -35,17 +35,19 @@ pub async fn huge_cookie(fixture: &HostFixture) {
         ("members", "plugin.output-too-large"),
         ("address", "plugin.wrong-answer"),
     ] {
-        let error = lookup.find(lookup_call(mode)).await.unwrap_err();
+        let error = lookup.find_members(lookup_call(mode)).await.unwrap_err();
         assert_eq!(error.code(), code, "{mode}: {error}");
     }
     let LookupResponse::Changed { members, cookie, next, .. } =
-        lookup.find(lookup_call("fits")).await.unwrap()
+        lookup.find_members(lookup_call("fits")).await.unwrap()
     else {
         panic!("nothing changed");
     };
     assert_eq!((members.len(), cookie.len(), next.0), (1, 4096, 1000), "the minimum interval is one second");
     let with_cookie = LookupCall { cookie: Some(vec![0; 7200]), ..lookup_call("cookie") };
-    let LookupResponse::Unchanged(next) = lookup.find(with_cookie).await.unwrap() else { panic!("changed") };
+    let LookupResponse::Unchanged(next) = lookup.find_members(with_cookie).await.unwrap() else {
+        panic!("changed")
+    };
     assert_eq!(next.0, 3_600_000, "the maximum interval is one hour");
 }
 
@@ -56,7 +58,7 @@ pub async fn names_members(fixture: &HostFixture) {
         fixture.host.prepare(component(guest).await, manifest).await.unwrap()
     };
     let other = prepared("names_members:others").await;
-    lookup.find(lookup_call("")).await.unwrap();
+    lookup.find_members(lookup_call("")).await.unwrap();
     for (version, expected) in [(other, &["127.0.0.77"][..]), (prepared("names_members:nobody").await, &[])] {
         let result = version.find_members(lookup_call("")).await.unwrap();
         let LookupResponse::Changed { members, .. } = result else { panic!("nothing changed") };
@@ -86,7 +88,7 @@ pub async fn reads_around(fixture: &HostFixture) {
         names: LookupNames::default(),
         ..lookup_call("")
     };
-    let LookupResponse::Changed { members, next, .. } = lookup.find(call).await.unwrap() else {
+    let LookupResponse::Changed { members, next, .. } = lookup.find_members(call).await.unwrap() else {
         panic!("unchanged")
     };
     assert_eq!(next.0, 3_600_000);
@@ -120,7 +122,7 @@ async fn endpoint_timeout_is_not_a_plugin_fault() {
         deadline: Duration::from_millis(300),
         ..lookup_call("")
     };
-    assert_eq!(lookup.find(call).await.unwrap_err().code(), "plugin.endpoint-timed-out");
+    assert_eq!(lookup.find_members(call).await.unwrap_err().code(), "plugin.endpoint-timed-out");
     fixture.assert_still_serves().await;
 }
 
@@ -131,7 +133,7 @@ async fn unavailable_source_does_not_quarantine_the_lookup() {
     let mut manifest = manifest_for("file", PluginKind::MemberLookup);
     manifest.grants.files = vec!["cluster.conf".into()];
     fixture.host.load(bytes::Bytes::from_static(component), manifest).await.unwrap();
-    let lookup = fixture.host.member_lookup("file").unwrap();
+    let lookup = fixture.host.active(PluginKind::MemberLookup, "file").unwrap();
     let dir = tempfile::tempdir().unwrap();
     let call = || LookupCall {
         files: LookupFiles { dir: dir.path().into(), names: vec!["cluster.conf".into()] },
@@ -139,10 +141,10 @@ async fn unavailable_source_does_not_quarantine_the_lookup() {
         ..lookup_call("")
     };
     for _ in 0..30 {
-        assert_eq!(lookup.find(call()).await.unwrap_err().code(), "plugin.fault.internal");
+        assert_eq!(lookup.find_members(call()).await.unwrap_err().code(), "plugin.fault.internal");
     }
     std::fs::write(dir.path().join("cluster.conf"), "10.0.0.1").unwrap();
-    assert!(matches!(lookup.find(call()).await.unwrap(), LookupResponse::Changed { .. }));
+    assert!(matches!(lookup.find_members(call()).await.unwrap(), LookupResponse::Changed { .. }));
 }
 
 pub async fn inactive_version_needs_the_same_grants(fixture: &HostFixture) {

@@ -110,7 +110,8 @@ fn lookup_call(settings: Settings) -> LookupCall {
 }
 
 async fn addresses(fixture: &HostFixture, name: &str, call: LookupCall) -> Vec<String> {
-    let response = fixture.host.member_lookup(name).unwrap().find(call).await.unwrap();
+    let response =
+        fixture.host.active(PluginKind::MemberLookup, name).unwrap().find_members(call).await.unwrap();
     let LookupResponse::Changed { members, .. } = response else { panic!("no list") };
     members.into_iter().map(|member| member.address).collect()
 }
@@ -147,7 +148,13 @@ async fn lookups_since_0_1_1_load_and_resolve_their_name() {
             names: LookupNames { keys: Vec::new(), server },
             ..lookup_call([("name".to_owned(), "m.example".to_owned())].into())
         };
-        let error = fixture.host.member_lookup("dns").unwrap().find(denied).await.unwrap_err();
+        let error = fixture
+            .host
+            .active(PluginKind::MemberLookup, "dns")
+            .unwrap()
+            .find_members(denied)
+            .await
+            .unwrap_err();
         assert!(error.to_string().contains("does not grant"), "{version}: {error}");
         fixture.assert_still_serves().await;
     }

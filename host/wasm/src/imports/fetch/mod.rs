@@ -12,7 +12,8 @@ mod transport;
 use crate::bindings::since_v0_1_6::fetch::{FetchError, Host, Request, Response, SecureError};
 use crate::bindings::since_v0_1_6::tls::Certificate;
 use crate::input::sealed_secrets::{self, CallSecrets};
-use crate::net::tls::{AbortOnDrop, GuestTlsOptions, TlsHandshake};
+use crate::net::task::on_task;
+use crate::net::tls::{GuestTlsOptions, TlsHandshake};
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::{FetchResult, PrefixCall, PrefixReply, ResponseDetail, is_same_request};
@@ -251,9 +252,7 @@ impl CallState {
         deadline: Option<Instant>,
         future: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, FetchError> {
-        #[allow(clippy::disallowed_methods, reason = "aborted with the guest call, which has a deadline")]
-        let task = AbortOnDrop(tokio::spawn(future));
-        let result = self.wait(with_deadline(deadline, task.join())).await?;
+        let result = self.wait(with_deadline(deadline, on_task(future))).await?;
         result.ok_or_else(|| FetchError::Other("aborted".into()))
     }
 

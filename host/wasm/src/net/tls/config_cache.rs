@@ -4,7 +4,7 @@
 use super::{GuestTlsOptions, pem, setting_value};
 use muster_client::verifier;
 use muster_core::plugin::{SettingError, Settings};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rustls::{ClientConfig, Error, crypto::ring};
 use std::{borrow::Cow, collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
@@ -88,7 +88,7 @@ impl TlsConfigCache {
     ) -> Result<Arc<ClientConfig>, SettingError> {
         let cache_key = TlsConfigKey::new(options, settings);
         let is_expired = |entry: &CachedTlsConfig| now.saturating_duration_since(entry.created) >= CONFIG_TTL;
-        if let Some(entry) = self.entries().iter().rfind(|entry| entry.key == cache_key)
+        if let Some(entry) = self.0.lock().iter().rfind(|entry| entry.key == cache_key)
             && !is_expired(entry)
         {
             return Ok(Arc::clone(&entry.config));
@@ -96,17 +96,13 @@ impl TlsConfigCache {
         let config = Arc::new(config(&cache_key, options)?);
         let entry =
             CachedTlsConfig { key: cache_key.into_owned(), config: Arc::clone(&config), created: now };
-        let mut all = self.entries();
+        let mut all = self.0.lock();
         all.retain(|entry| !is_expired(entry));
         if all.len() >= MAX_CONFIGS {
             all.pop_front();
         }
         all.push_back(entry);
         Ok(config)
-    }
-
-    fn entries(&self) -> MutexGuard<'_, VecDeque<CachedTlsConfig>> {
-        self.0.lock()
     }
 }
 
@@ -168,7 +164,7 @@ mod tests {
             config_for(&n.to_string());
         }
         assert!(!Arc::ptr_eq(&first, &config_for("h2")));
-        assert_eq!(configs.entries().len(), MAX_CONFIGS);
+        assert_eq!(configs.0.lock().len(), MAX_CONFIGS);
     }
 
     #[test]
@@ -179,7 +175,7 @@ mod tests {
         let first = get(Duration::ZERO);
         assert!(Arc::ptr_eq(&first, &get(CONFIG_TTL / 2)));
         assert!(!Arc::ptr_eq(&first, &get(CONFIG_TTL)));
-        assert_eq!(configs.entries().len(), 1);
+        assert_eq!(configs.0.lock().len(), 1);
     }
 
     #[test]

@@ -5,12 +5,13 @@ mod config_cache;
 mod errors;
 mod pem;
 
+use super::task::on_task;
 use config_cache::CONFIGS;
 use muster_core::plugin::{SettingError, Settings};
 use rustls::{ClientConfig, pki_types::ServerName};
 use serde_json::{Value, json};
 use std::{io, sync::Arc};
-use tokio::{net::TcpStream, task::JoinHandle};
+use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 
 /// A guest's options for a handshake. Certificates and keys are referenced by setting key.
@@ -105,9 +106,9 @@ impl TlsHandshake {
     /// See [`TlsHandshake::connect`].
     pub(crate) async fn connect_on_task(&self, stream: TcpStream) -> Result<TlsStream<TcpStream>, String> {
         let handshake = self.clone();
-        #[allow(clippy::disallowed_methods, reason = "aborted with the guest call, which has a deadline")]
-        let task = AbortOnDrop(tokio::spawn(async move { handshake.connect(stream).await }));
-        task.join().await.unwrap_or_else(|| Err("the handshake was aborted".to_owned()))
+        on_task(async move { handshake.connect(stream).await })
+            .await
+            .unwrap_or_else(|| Err("the handshake was aborted".to_owned()))
     }
 }
 
@@ -126,20 +127,4 @@ fn setting_value<'a>(settings: &'a Settings, key: &str) -> &'a str {
 /// Returns whether the error comes from TLS rather than the transport.
 pub(crate) fn is_tls_error(error: &io::Error) -> bool {
     errors::cause(error).is_some()
-}
-
-/// A task that is aborted when this handle is dropped.
-pub(crate) struct AbortOnDrop<T>(pub(crate) JoinHandle<T>);
-
-impl<T> AbortOnDrop<T> {
-    /// Returns the task's output, or `None` if it was aborted or panicked.
-    pub(crate) async fn join(mut self) -> Option<T> {
-        (&mut self.0).await.ok()
-    }
-}
-
-impl<T> Drop for AbortOnDrop<T> {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
 }

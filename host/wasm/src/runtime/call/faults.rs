@@ -6,11 +6,10 @@ use crate::bindings::since_v0_1_6::types;
 use crate::error::FaultKind;
 use crate::policy::denial::AccessDenial;
 use crate::runtime::plugin::{LoadedPlugin, OutOfCpu};
-use crate::sandbox::world::PluginWorld;
 use crate::{PluginError, sanitize};
 use wasmtime::PoolConcurrencyLimitError;
 
-pub(super) fn overloaded<W: PluginWorld>(plugin: &LoadedPlugin<W>, text: &str) -> PluginError {
+pub(super) fn overloaded(plugin: &LoadedPlugin, text: &str) -> PluginError {
     PluginError::Overloaded { plugin: plugin.name.to_string(), text: text.to_owned() }
 }
 
@@ -28,15 +27,12 @@ pub(super) fn attribute_to_denial(denial: &AccessDenial, failure: CallFailure) -
 }
 
 /// Returns the error for a target that responded too late for the guest to evaluate the response.
-pub(super) fn late_response_error<W: PluginWorld>(plugin: &LoadedPlugin<W>) -> PluginError {
+pub(super) fn late_response_error(plugin: &LoadedPlugin) -> PluginError {
     overloaded(plugin, "too little time was left after the target responded")
 }
 
 /// Classifies a failure to instantiate the guest.
-pub(super) fn instantiation_error<W: PluginWorld>(
-    plugin: &LoadedPlugin<W>,
-    error: wasmtime::Error,
-) -> PluginError {
+pub(super) fn instantiation_error(plugin: &LoadedPlugin, error: wasmtime::Error) -> PluginError {
     if error.is::<PoolConcurrencyLimitError>() {
         return overloaded(plugin, "the instance pool is exhausted");
     }
@@ -48,11 +44,7 @@ pub(super) fn instantiation_error<W: PluginWorld>(
 }
 
 /// Classifies a call aborted by the guest or by a host function.
-pub(super) fn trap_error<W: PluginWorld>(
-    plugin: &LoadedPlugin<W>,
-    error: wasmtime::Error,
-    stderr: String,
-) -> PluginError {
+pub(super) fn trap_error(plugin: &LoadedPlugin, error: wasmtime::Error, stderr: String) -> PluginError {
     let name = plugin.name.to_string();
     if error.is::<OutOfCpu>() {
         return PluginError::Cpu { plugin: name, limit: plugin.manifest.cpu() };
@@ -65,7 +57,7 @@ pub(super) fn trap_error<W: PluginWorld>(
     PluginError::Trap { plugin: name, text: sanitize::one_line(&text, 512) }
 }
 
-pub(super) fn guest_error<W: PluginWorld>(plugin: &LoadedPlugin<W>, error: GuestError) -> PluginError {
+pub(super) fn guest_error(plugin: &LoadedPlugin, error: GuestError) -> PluginError {
     let plugin = plugin.name.to_string();
     let fault = |kind, message: String| PluginError::Fault {
         plugin: plugin.clone(),

@@ -6,7 +6,7 @@ mod request;
 
 pub use report::CallCost;
 pub(crate) use report::{CallFailure, CallReport};
-pub(crate) use request::{CallRequest, DescribeCall, GuestError, GuestExport, ValidateCall};
+pub(crate) use request::{CallRequest, DescribeCall, GuestError, GuestExport, GuestResult, ValidateCall};
 
 use super::circuit_breaker::CallOutcome;
 use super::plugin::{GuestInstance, LoadedPlugin};
@@ -16,7 +16,6 @@ use crate::imports::probe_prefix;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
 use crate::sandbox::probe_replay::{PrefixMismatch, ProbeReplay};
 use crate::sandbox::wasi::{DialledPeers, SocketPolicy};
-use crate::sandbox::world::PluginWorld;
 use crate::trace::RecordedTimeout;
 use faults::{
     attribute_to_denial, guest_error, instantiation_error, late_response_error, overloaded, trap_error,
@@ -30,8 +29,8 @@ use tokio::time::{Instant, timeout_at};
 const TAPE_TENANT: &str = "on a tape";
 
 /// Executes a call and records its outcome. Must run on the guest runtime.
-pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
-    plugin: &LoadedPlugin<W>,
+pub(crate) async fn call<E: GuestExport>(
+    plugin: &LoadedPlugin,
     request: CallRequest,
     export: &E,
 ) -> CallReport<E::Output> {
@@ -46,7 +45,11 @@ pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
     }
     let arrived = Instant::now();
     if request.tape.is_some() {
-        return call_uncounted(plugin, request, arrived, export).await;
+        // The usual limits apply to a recorded or replayed call, but its outcome is not counted.
+        return match acquire_permits(plugin, arrived, request.deadline).await {
+            Ok((_permits, started)) => call_with_limits(plugin, request, started, export).await,
+            Err(error) => CallReport::not_started(error),
+        };
     }
     let admitted = match plugin.admit(arrived, request.caller) {
         Ok(admitted) => admitted,
@@ -72,7 +75,7 @@ pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
         }
         Err(CallFailure::Plugin(error)) => {
             plugin.meter.record_failure(error, report.took);
-            let outcome = if error.counts_toward_quarantine(W::KIND) {
+            let outcome = if error.counts_toward_quarantine(plugin.kind()) {
                 CallOutcome::Fault
             } else {
                 CallOutcome::Neutral
@@ -86,23 +89,9 @@ pub(crate) async fn call<W: PluginWorld, E: GuestExport<W>>(
     report
 }
 
-/// Executes a recorded or replayed call. The usual limits apply, but the outcome is not counted.
-async fn call_uncounted<W: PluginWorld, E: GuestExport<W>>(
-    plugin: &LoadedPlugin<W>,
-    request: CallRequest,
-    arrived: Instant,
-    export: &E,
-) -> CallReport<E::Output> {
-    let (_permits, started) = match acquire_permits(plugin, arrived, request.deadline).await {
-        Ok(acquired) => acquired,
-        Err(error) => return CallReport::not_started(error),
-    };
-    call_with_limits(plugin, request, started, export).await
-}
-
 /// Acquires a per-plugin and a global permit. Returns them with the time of acquisition.
-async fn acquire_permits<W: PluginWorld>(
-    plugin: &LoadedPlugin<W>,
+async fn acquire_permits(
+    plugin: &LoadedPlugin,
     arrived: Instant,
     timeout: Duration,
 ) -> Result<([SemaphorePermit<'_>; 2], Instant), PluginError> {
@@ -126,8 +115,8 @@ async fn acquire_permit(semaphore: &Semaphore, expires_at: Instant) -> Option<Se
     timeout_at(expires_at, semaphore.acquire()).await.ok()?.ok()
 }
 
-async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
-    plugin: &LoadedPlugin<W>,
+async fn call_with_limits<E: GuestExport>(
+    plugin: &LoadedPlugin,
     request: CallRequest,
     started: Instant,
     export: &E,
@@ -186,7 +175,7 @@ async fn call_with_limits<W: PluginWorld, E: GuestExport<W>>(
     // A timeout of another endpoint says nothing about the check's target.
     let timeout_failure =
         || if on_endpoint { CallFailure::EndpointTimedOut } else { CallFailure::IoTimedOut };
-    let stderr = |guest: &GuestInstance<W>| guest.store.data().stderr.summary();
+    let stderr = |guest: &GuestInstance| guest.store.data().stderr.summary();
     let replay_mismatch = matches!(&call_result, Ok(Err(error)) if error.is::<PrefixMismatch>());
     let result = match call_result {
         Ok(Ok(Ok(output))) => Ok(output),
@@ -252,11 +241,7 @@ async fn measure_busy_time<F: Future>(mut running: std::pin::Pin<Box<F>>, busy: 
 
 /// Classifies the timeout of a guest that was waiting on WASI sockets. Returns `None` if it was not waiting
 /// for a known peer.
-fn socket_timeout<W: PluginWorld>(
-    guest: &GuestInstance<W>,
-    busy: BusyTime,
-    took: Duration,
-) -> Option<CallFailure> {
+fn socket_timeout(guest: &GuestInstance, busy: BusyTime, took: Duration) -> Option<CallFailure> {
     let state = guest.store.data();
     match state.sockets.as_ref().filter(|_| busy.was_waiting(state.call.yielded_at, took))?.dialled() {
         DialledPeers::None => None,
@@ -266,7 +251,7 @@ fn socket_timeout<W: PluginWorld>(
 }
 
 /// Returns the resources used by the call.
-fn cost<W: PluginWorld>(plugin: &LoadedPlugin<W>, guest: &GuestInstance<W>) -> CallCost {
+fn cost(plugin: &LoadedPlugin, guest: &GuestInstance) -> CallCost {
     let (state, limits) = (guest.store.data(), &plugin.manifest.limits);
     CallCost {
         cpu_time: Duration::ZERO,
@@ -280,13 +265,13 @@ fn cost<W: PluginWorld>(plugin: &LoadedPlugin<W>, guest: &GuestInstance<W>) -> C
     }
 }
 
-async fn run<W: PluginWorld, E: GuestExport<W>>(
-    plugin: &LoadedPlugin<W>,
-    slot: &mut Option<Box<GuestInstance<W>>>,
+async fn run<E: GuestExport>(
+    plugin: &LoadedPlugin,
+    slot: &mut Option<Box<GuestInstance>>,
     call: CallState,
     tenant: Option<Box<str>>,
     export: &E,
-) -> wasmtime::Result<Result<E::Output, GuestError>> {
+) -> GuestResult<E::Output> {
     let guest = match slot {
         Some(guest) => {
             guest.store.data_mut().begin_call(call);
@@ -296,5 +281,5 @@ async fn run<W: PluginWorld, E: GuestExport<W>>(
         }
         None => slot.insert(plugin.instantiate(call, tenant).await?),
     };
-    export.call(&mut guest.store, &guest.exports).await
+    export.call(plugin, &mut guest.store, &guest.exports).await
 }

@@ -68,3 +68,15 @@ impl<A> CallReport<A> {
         Self::without_guest(Err(CallFailure::Plugin(error)), Duration::ZERO)
     }
 }
+
+impl CallFailure {
+    /// Returns the error of a call that has no I/O to wait for.
+    pub(crate) fn without_io(self, plugin: &str, after: Duration) -> PluginError {
+        match self {
+            Self::Plugin(error) => error,
+            Self::IoTimedOut | Self::EndpointTimedOut => {
+                PluginError::Deadline { plugin: plugin.to_owned(), after }
+            }
+        }
+    }
+}

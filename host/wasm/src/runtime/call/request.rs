@@ -5,24 +5,29 @@ use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::CallSecrets;
 use crate::policy::call_scope::CallScope;
 use crate::runtime::circuit_breaker::PluginCaller;
+use crate::runtime::plugin::LoadedPlugin;
 use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::sandbox::probe_replay::ProbeReplay;
-use crate::sandbox::world::PluginWorld;
+use crate::sandbox::world::Exports;
 use crate::trace::TraceTape;
 use muster_core::plugin::Settings;
 use std::sync::Arc;
 use std::time::Duration;
 use wasmtime::Store;
 
+/// The outer error is a trap; the inner one comes from a guest that returned.
+pub(crate) type GuestResult<T> = wasmtime::Result<Result<T, GuestError>>;
+
 /// An exported function with its arguments.
-pub(crate) trait GuestExport<W: PluginWorld>: Sync {
+pub(crate) trait GuestExport: Sync {
     type Output: Send;
     fn call(
         &self,
+        plugin: &LoadedPlugin,
         store: &mut Store<GuestState>,
-        exports: &W::Exports,
-    ) -> impl Future<Output = wasmtime::Result<Result<Self::Output, GuestError>>> + Send;
+        exports: &Exports,
+    ) -> impl Future<Output = GuestResult<Self::Output>> + Send;
 
     /// Returns the cached output of an earlier call that saw the same response, and pools the connection if
     /// that call did.
@@ -48,6 +53,7 @@ impl From<types::Fault> for GuestError {
 }
 
 /// Access scope and limits of a call.
+#[derive(Default)]
 pub(crate) struct CallRequest {
     pub(crate) tenant: Option<Box<str>>,
     /// The caller to which faults are attributed.
@@ -77,21 +83,7 @@ pub(crate) struct CallRequest {
 impl CallRequest {
     /// Creates a request with only a scope and a deadline: no settings, secrets, trace or pooled connection.
     pub(crate) fn new(scope: CallScope, deadline: Duration) -> Self {
-        Self {
-            tenant: None,
-            caller: PluginCaller::default(),
-            scope,
-            deadline,
-            cpu: None,
-            settings: None,
-            secrets: None,
-            trace: false,
-            tape: None,
-            reuse: false,
-            replay: ProbeReplay::Disabled,
-            pooled: None,
-            check_input: None,
-        }
+        Self { scope, deadline, ..Self::default() }
     }
 
     /// Creates a request for `describe` and `validate`: no external access, and more time than a probe gets
@@ -107,27 +99,29 @@ impl CallRequest {
 /// `about.describe`
 pub(crate) struct DescribeCall;
 
-impl<W: PluginWorld> GuestExport<W> for DescribeCall {
+impl GuestExport for DescribeCall {
     type Output = types::Descriptor;
     async fn call(
         &self,
+        _: &LoadedPlugin,
         store: &mut Store<GuestState>,
-        exports: &W::Exports,
-    ) -> wasmtime::Result<Result<types::Descriptor, GuestError>> {
-        Ok(Ok(W::describe(exports, store).await?))
+        exports: &Exports,
+    ) -> GuestResult<Self::Output> {
+        Ok(Ok(exports.describe(store).await?))
     }
 }
 
 /// `about.validate`
 pub(crate) struct ValidateCall<'a>(pub(crate) Vec<(&'a str, &'a str)>);
 
-impl<W: PluginWorld> GuestExport<W> for ValidateCall<'_> {
+impl GuestExport for ValidateCall<'_> {
     type Output = Vec<types::Problem>;
     async fn call(
         &self,
+        _: &LoadedPlugin,
         store: &mut Store<GuestState>,
-        exports: &W::Exports,
-    ) -> wasmtime::Result<Result<Vec<types::Problem>, GuestError>> {
-        Ok(Ok(W::validate(exports, store, &self.0).await?))
+        exports: &Exports,
+    ) -> GuestResult<Self::Output> {
+        Ok(Ok(exports.validate(store, &self.0).await?))
     }
 }

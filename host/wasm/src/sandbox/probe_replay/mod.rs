@@ -16,7 +16,7 @@ use crate::net::connection::TargetConnection;
 use crate::net::tls::GuestTlsOptions;
 use crate::sandbox::connection_pool::PooledConnection;
 use muster_core::plugin::{Settings, Verdict};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::{
     collections::{HashMap, VecDeque},
     sync::{
@@ -255,7 +255,7 @@ impl ProbeReplay {
         else {
             return None;
         };
-        let verdicts = entry.verdicts();
+        let verdicts = entry.verdicts.lock();
         let (_, CachedVerdict { verdict, goodbye }) =
             verdicts.iter().find(|(entry, _)| entry == target_response)?;
         let pooled =
@@ -344,10 +344,6 @@ impl ReplayEntry {
     pub(crate) fn prefix(&self) -> (bool, &[PrefixCall]) {
         (self.prefix.on_pooled, &self.prefix.calls)
     }
-
-    fn verdicts(&self) -> MutexGuard<'_, VecDeque<(TargetResponse, CachedVerdict)>> {
-        self.verdicts.lock()
-    }
 }
 
 /// Cached prefixes and verdicts of one plugin version, keyed by settings.
@@ -371,7 +367,7 @@ impl ProbeReplayCache {
         if !self.is_pure.load(Ordering::Relaxed) {
             return ProbeReplay::Disabled;
         }
-        match self.entries().get(settings).and_then(|pair| pair[usize::from(has_pooled)].as_ref()) {
+        match self.entries.lock().get(settings).and_then(|pair| pair[usize::from(has_pooled)].as_ref()) {
             Some(entry) => ProbeReplay::Cached(Arc::clone(entry)),
             None => ProbeReplay::Recording(PrefixRecorder::default()),
         }
@@ -387,7 +383,7 @@ impl ProbeReplayCache {
     ) {
         match update {
             ReplayCacheUpdate::Prefix(prefix) => {
-                let mut all = self.entries();
+                let mut all = self.entries.lock();
                 if all.len() >= MAX_ENTRIES && !all.contains_key(settings) {
                     all.clear();
                 }
@@ -396,7 +392,7 @@ impl ProbeReplayCache {
                 pair[usize::from(has_pooled)].get_or_insert_with(new);
             }
             ReplayCacheUpdate::Verdict(entry, target_response, goodbye) => {
-                let mut verdicts = entry.verdicts();
+                let mut verdicts = entry.verdicts.lock();
                 // A concurrent probe may have added the same response.
                 if text_len(verdict) > MAX_CACHED_RESPONSE_BYTES
                     || verdicts.iter().any(|(entry, _)| *entry == target_response)
@@ -413,17 +409,13 @@ impl ProbeReplayCache {
 
     /// Clears the cache, because the plugin is quarantined and must prove that it works, or is retired.
     pub(crate) fn clear(&self) {
-        self.entries().clear();
+        self.entries.lock().clear();
     }
 
     /// Disables the cache after a mismatch. Returns whether it was enabled.
     pub(crate) fn disable(&self) -> bool {
         self.clear();
         self.is_pure.swap(false, Ordering::Relaxed)
-    }
-
-    fn entries(&self) -> MutexGuard<'_, HashMap<Arc<Settings>, ReplayEntryPair>> {
-        self.entries.lock()
     }
 }
 
