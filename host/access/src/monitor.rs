@@ -9,7 +9,7 @@ use muster_core::Millis;
 use muster_core::access::{LOCKOUT_RETENTION, Lockout, LockoutEntry, LockoutTable, Principal};
 use muster_core::audit::AuditActor;
 use muster_raft::AuditContext;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -43,10 +43,6 @@ pub(crate) struct LoginMonitor {
     receiver: tokio::sync::Mutex<mpsc::Receiver<UnverifiedLogin>>,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
-}
-
 /// Truncates a user name to [`MAX_NAME_CHARS`].
 pub(crate) fn truncate_name(name: &str) -> &str {
     name.char_indices().nth(MAX_NAME_CHARS).map_or(name, |(end, _)| &name[..end])
@@ -74,18 +70,18 @@ impl LoginMonitor {
         let slot = &self.recent[usize::try_from(client % RECENT_SLOTS).unwrap_or_default()];
         if slot.load(Ordering::Relaxed) != stamp {
             slot.store(stamp, Ordering::Relaxed);
-            lock(&self.lockouts).insert(now, address, agent, reason);
+            self.lockouts.lock().insert(now, address, agent, reason);
         }
     }
 
     pub(crate) fn login_failed(&self, now: Millis, name: &str, address: IpAddr) {
         let (name, address) = (truncate_name(name), address.to_canonical());
-        lock(&self.failures).add(name, address);
-        lock(&self.lockouts).insert(now, address, "", &Lockout::FailedLogin(name.into()));
+        self.failures.lock().add(name, address);
+        self.lockouts.lock().insert(now, address, "", &Lockout::FailedLogin(name.into()));
     }
 
     pub(crate) fn login_succeeded(&self, name: &str, address: IpAddr) {
-        lock(&self.lockouts).login_succeeded(address.to_canonical(), name);
+        self.lockouts.lock().login_succeeded(address.to_canonical(), name);
     }
 
     pub(crate) fn verify_later(&self, now: Millis, name: &str, password: &str, address: IpAddr) {
@@ -117,9 +113,9 @@ impl AccessControl {
         loop {
             let is_stopping = stop.run_until_cancelled(tokio::time::sleep(TICK_INTERVAL)).await.is_none();
             let now = inner.clock.now();
-            lock(&inner.monitor.lockouts).expire(now);
+            inner.monitor.lockouts.lock().expire(now);
             let summary = {
-                let mut failures = lock(&inner.monitor.failures);
+                let mut failures = inner.monitor.failures.lock();
                 (is_stopping || failures.is_due(now)).then(|| failures.take_summary(now)).flatten()
             };
             if let Some(summary) = summary {
@@ -144,7 +140,7 @@ impl AccessControl {
     pub fn status(&self) -> AccessStatus {
         let (monitor, now) = (&self.0.monitor, self.0.clock.now());
         let (mut entries, is_incomplete) = {
-            let table = lock(&monitor.lockouts);
+            let table = monitor.lockouts.lock();
             (table.entries(), table.is_incomplete())
         };
         entries.retain(|entry| !self.is_now_granted(&entry.reason));

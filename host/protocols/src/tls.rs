@@ -61,7 +61,6 @@ pub enum TlsError {
         /// The file.
         path: PathBuf,
         /// The cause.
-        #[source]
         source: io::Error,
     },
     /// The file contains no certificate.
@@ -114,7 +113,6 @@ pub enum TlsError {
         /// The certificate file.
         certificate: PathBuf,
         /// The cause.
-        #[source]
         source: Box<rustls::Error>,
     },
 }

@@ -27,7 +27,6 @@ use muster_protocols::http::router::{
 use muster_protocols::http::{V3, codes, page, reply, respond};
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 const V1: RouteFamily = RouteFamily::new(ApiVersion::V1, ErrorFormat::Text);
 /// Lifetime in seconds of the token for a failed login. SDKs log in again only when it expires, so it bounds
@@ -79,10 +78,6 @@ fn encode<R: Route>(call: &Call<'_>, response: &R::Response) -> HttpResult {
     if call.version == ApiVersion::V1 { reply::json(response) } else { respond::<R>(response) }
 }
 
-pub(super) fn client_ip(call: &Call<'_>) -> IpAddr {
-    call.client().parse().unwrap_or(call.peer.ip())
-}
-
 fn token_reply(token: &LoginToken) -> HttpResult {
     let mut reply = respond::<LogIn>(token)?;
     let bearer = HeaderValue::try_from(format!("Bearer {}", token.access_token));
@@ -95,7 +90,7 @@ fn token_reply(token: &LoginToken) -> HttpResult {
 async fn login(call: &Call<'_>) -> HttpResult {
     let name = call.params.credential("username").map(str::trim).unwrap_or_default();
     let password = call.params.credential("password").unwrap_or_default();
-    let error = match call.app.authenticate_password(name, password, client_ip(call)).await {
+    let error = match call.app.authenticate_password(name, password, call.client_ip()).await {
         Ok(subject) => return token_reply_for(call, &subject).await,
         Err(error) => error,
     };
@@ -116,7 +111,7 @@ async fn login(call: &Call<'_>) -> HttpResult {
 
 /// Responds with a new token.
 pub(super) async fn token_reply_for(call: &Call<'_>, subject: &Subject) -> HttpResult {
-    let (access_token, token_ttl) = call.app.issue_token(subject, client_ip(call)).await?;
+    let (access_token, token_ttl) = call.app.issue_token(subject, call.client_ip()).await?;
     token_reply(&LoginToken {
         access_token,
         token_ttl,
@@ -215,7 +210,7 @@ async fn set_password(call: &Call<'_>) -> HttpResult {
 async fn change_password(call: &Call<'_>) -> HttpResult {
     let name = call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
     let (old, new) = (password(call, "oldPassword")?, password(call, "newPassword")?);
-    match call.app.authenticate_password(name, old, client_ip(call)).await.map_err(|error| error.denial()) {
+    match call.app.authenticate_password(name, old, call.client_ip()).await.map_err(|error| error.denial()) {
         Ok(_) => {}
         Err(denied @ (AccessDenied::LoginThrottled(_) | AccessDenied::ProviderUnavailable)) => {
             return Err(denied.into());

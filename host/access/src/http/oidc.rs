@@ -3,7 +3,7 @@
 //! No member keeps a login's state, so each request may reach another. The state travels in a signed cookie, and the
 //! result for the CLI in a signed code, which is useless without the verifier that the CLI keeps.
 
-use super::nacos::{client_ip, token_reply_for};
+use super::nacos::token_reply_for;
 use super::{AccessControl, Call, page};
 use crate::AccessError;
 use crate::providers::{AuthorizationSecrets, OidcClient, ProviderError, quote, s256};
@@ -181,7 +181,7 @@ async fn log_in(call: &Call<'_>, oidc: &OidcClient, pending: PendingLogin) -> Re
     };
     let date = call.app.0.clock.date();
     let person = oidc.gate.call(oidc.redeem(&code.0, &pending.secrets, date)).await?;
-    let subject = call.app.log_in(&person, date, client_ip(call))?;
+    let subject = call.app.log_in(&person, date, call.client_ip())?;
     request_trace::record_user(Some(&person.account));
     if let (Some(challenge), Subject::External(identity, _)) = (pending.challenge, &subject) {
         let code = sign(call.app, &LoginCode { identity: identity.clone(), challenge }).await?;

@@ -1,6 +1,5 @@
 //! `/v3/auth/session`: logs a browser in and out, and describes what the caller may do.
 
-use super::nacos::client_ip;
 use super::{AccessControl, Call};
 use http::header::{CACHE_CONTROL, HeaderValue, SET_COOKIE};
 use muster_api::access::{
@@ -29,7 +28,7 @@ async fn log_in(call: &Call<'_>) -> HttpResult {
     }
     let name = call.params.credential("username").map(str::trim).unwrap_or_default();
     let password = call.params.credential("password").unwrap_or_default();
-    let user = call.app.authenticate_password(name, password, client_ip(call)).await?;
+    let user = call.app.authenticate_password(name, password, call.client_ip()).await?;
     let (token, seconds) = call.app.start_session(&user).await?;
     let owner = call.app.authenticate_token(&token)?;
     let mut reply = describe(call, &call.app.principal(owner.account, Some(owner.login)))?;

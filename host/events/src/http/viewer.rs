@@ -29,7 +29,7 @@ impl Viewer {
         // The route's own permission may have been granted without what a local caller may do in addition.
         let principal =
             Principal { anonymous: authenticator.anonymous_access(is_local), ..call.principal.clone() };
-        let address = call.client().parse().unwrap_or(call.peer.ip());
+        let address = call.client_ip();
         let mut viewer = Self {
             principal,
             address,

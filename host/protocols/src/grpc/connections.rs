@@ -5,7 +5,7 @@ use super::connection::Connection;
 use crate::by_address::{ConnectionTicket, ConnectionsByAddress};
 use arcstr::ArcStr;
 use dashmap::DashMap;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::sync::Arc;
 
 #[derive(Debug, Default)]
@@ -30,7 +30,7 @@ impl ConnectionRegistry {
         connection: &Arc<Connection>,
         options: &GrpcOptions,
     ) -> Option<ConnectionTicket> {
-        let (mut by_ip, address) = (self.by_ip(), connection.remote.ip());
+        let (mut by_ip, address) = (self.by_ip.lock(), connection.remote.ip());
         if by_ip.count(address) >= options.max_connections_per_client {
             return None;
         }
@@ -49,11 +49,7 @@ impl ConnectionRegistry {
 
     pub(super) fn remove(&self, connection: &Connection, ticket: ConnectionTicket) {
         self.by_id.remove(&connection.id);
-        self.by_ip().remove(ticket);
-    }
-
-    fn by_ip(&self) -> MutexGuard<'_, ConnectionsByAddress<Arc<Connection>>> {
-        self.by_ip.lock()
+        self.by_ip.lock().remove(ticket);
     }
 
     pub(super) fn all(&self) -> Vec<Arc<Connection>> {
@@ -87,6 +83,6 @@ mod tests {
         for (connection, ticket) in [(a, ticket_a), (b, ticket_b), (d, ticket_d), (e, ticket_e)] {
             registry.remove(&connection, ticket);
         }
-        assert_eq!((registry.len(), registry.by_ip().len()), (0, 0));
+        assert_eq!((registry.len(), registry.by_ip.lock().len()), (0, 0));
     }
 }

@@ -6,7 +6,7 @@
 //! even if they come from that same address.
 
 use crate::by_address::{ConnectionTicket, ConnectionsByAddress};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -40,17 +40,13 @@ impl Default for ConnectionActivity {
 impl ConnectionActivity {
     /// Records that a request begins or ends.
     pub(super) fn touch(&self) {
-        *lock(&self.last_used) = Instant::now();
+        *self.last_used.lock() = Instant::now();
     }
 
     fn is_idle(&self, now: Instant) -> bool {
         self.in_flight.load(Ordering::Relaxed) == 0
-            && now.duration_since(*lock(&self.last_used)) >= IDLE_AFTER
+            && now.duration_since(*self.last_used.lock()) >= IDLE_AFTER
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock()
 }
 
 type Pool = Arc<Mutex<ConnectionsByAddress<Arc<ConnectionActivity>>>>;
@@ -75,7 +71,7 @@ pub(super) struct AdmissionPermit {
 
 impl Drop for AdmissionPermit {
     fn drop(&mut self) {
-        lock(&self.pool).remove(self.ticket);
+        self.pool.lock().remove(self.ticket);
     }
 }
 
@@ -86,10 +82,10 @@ impl ConnectionAdmission {
 
     /// Admits a connection from `address`, evicting another one if necessary.
     pub(super) fn admit(&mut self, address: IpAddr, now: Instant) -> AdmissionPermit {
-        let is_full = lock(&self.regular).len() >= self.limit;
+        let is_full = self.regular.lock().len() >= self.limit;
         let is_reserve = is_full && !self.try_evict(address, now);
         let pool = if is_reserve { &self.reserve } else { &self.regular };
-        let mut connections = lock(pool);
+        let mut connections = pool.lock();
         if is_reserve && connections.len() >= self.reserve_limit {
             let oldest = connections.heaviest().next().map(|(ticket, _)| ticket);
             evict(&mut connections, oldest);
@@ -108,7 +104,7 @@ impl ConnectionAdmission {
                 "http.max-connections is reached; closing connections of the address that has the most"
             );
         }
-        let mut connections = lock(&self.regular);
+        let mut connections = self.regular.lock();
         let idle = connections.heaviest().find(|(_, activity)| activity.is_idle(now));
         let victim =
             idle.or_else(|| connections.heaviest().next().filter(|_| connections.is_below_share(address)));
@@ -144,7 +140,7 @@ mod tests {
         let permits = [2, 1, 1, 1].map(|host| admit(&mut admission, host));
         permits[1].activity.in_flight.fetch_add(1, Ordering::Relaxed);
         let later = Instant::now() + IDLE_AFTER;
-        *lock(&permits[2].activity.last_used) = later;
+        *permits[2].activity.last_used.lock() = later;
         assert!(!admission.admit([10, 0, 0, 1].into(), later).is_reserve);
         assert_eq!(evicted(&permits), [3]);
     }
@@ -165,6 +161,6 @@ mod tests {
         assert_eq!(permits.iter().position(|permit| permit.is_reserve), Some(5_000));
         assert_eq!(evicted(&permits), [5_000, 5_001]);
         drop(permits);
-        assert_eq!(lock(&admission.regular).len() + lock(&admission.reserve).len(), 0);
+        assert_eq!(admission.regular.lock().len() + admission.reserve.lock().len(), 0);
     }
 }

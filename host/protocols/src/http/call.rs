@@ -118,12 +118,7 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the caller lacks the permission.
     pub async fn require(&self, requirement: AccessRequirement) -> Result<(), ApiError> {
-        let authorization = AuthorizationHeader::with_session(
-            self.head,
-            requirement,
-            self.allows_foreign_origins,
-            &**self.authenticator,
-        )?;
+        let authorization = self.authorization(requirement)?;
         let credentials =
             authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let preview = |lockout: Option<_>| {
@@ -148,18 +143,22 @@ impl HttpRequest<'_> {
     /// # Errors
     /// Returns 403 if the request may be forged.
     pub async fn identify(&self) -> Result<Principal, ApiError> {
-        let authorization = AuthorizationHeader::with_session(
-            self.head,
-            self.requirement,
-            self.allows_foreign_origins,
-            &**self.authenticator,
-        )?;
+        let authorization = self.authorization(self.requirement)?;
         let credentials =
             authorization.credentials((self.head, &self.params, self.body), || self.client_ip());
         let anonymous = |_| Principal::anonymous(self.authenticator.anonymous_access(self.is_local()));
         let principal = self.authenticator.authenticate(credentials).await.unwrap_or_else(anonymous);
         request_trace::record_user(principal.name());
         Ok(principal)
+    }
+
+    fn authorization(&self, requirement: AccessRequirement) -> Result<AuthorizationHeader<'_>, AccessDenied> {
+        AuthorizationHeader::with_session(
+            self.head,
+            requirement,
+            self.allows_foreign_origins,
+            &**self.authenticator,
+        )
     }
 
     /// Returns the token in the session cookie.
@@ -206,10 +205,6 @@ impl HttpRequest<'_> {
         move |resource| authenticator.may_receive(login.as_deref(), address, resource)
     }
 
-    fn client_ip(&self) -> IpAddr {
-        self.client().parse().unwrap_or(self.peer.ip())
-    }
-
     /// Returns whether the caller may read `resource`, for filtering lists.
     pub fn may_read<'p>(&self, resource: impl Into<ResourceRef<'p>>) -> bool {
         self.principal.allows(Action::Read, &resource.into())
@@ -225,9 +220,14 @@ impl HttpRequest<'_> {
         header_text(&self.head.headers, name)
     }
 
-    /// Returns the client's address; see [`client_address`].
-    pub fn client(&self) -> String {
+    /// Returns the client's address: the last hop that is not a trusted proxy.
+    pub fn client_ip(&self) -> IpAddr {
         client_address(&self.head.headers, self.peer.ip(), self.proxies)
+    }
+
+    /// Returns the client's address as text.
+    pub fn client(&self) -> String {
+        self.client_ip().to_string()
     }
 
     /// Returns whether a program on this machine sent the request itself: not a proxy, a web page or a plugin.

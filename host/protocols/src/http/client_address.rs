@@ -13,7 +13,7 @@ const REAL_IP: HeaderName = HeaderName::from_static("x-real-ip");
 ///
 /// Each proxy appends the address of its peer to `X-Forwarded-For`, so the header is read from the right. Everything to the left
 /// of the first untrusted or malformed entry was written by the client. `X-Real-IP` is used if there is no such header.
-pub fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &TargetAllowList) -> String {
+pub(super) fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &TargetAllowList) -> IpAddr {
     let name = if headers.contains_key(FORWARDED_FOR) { FORWARDED_FOR } else { REAL_IP };
     let lines = headers.get_all(name).into_iter().rev();
     let peer = peer.to_canonical();
@@ -28,7 +28,7 @@ pub fn client_address(headers: &HeaderMap, peer: IpAddr, proxies: &TargetAllowLi
         let Some(hop) = parse_address(entry) else { break };
         client = hop;
     }
-    client.to_string()
+    client
 }
 
 /// Parses an address with or without brackets and a port.
@@ -75,7 +75,7 @@ mod tests {
         let line = |(name, value): &(&'static str, &[u8])| {
             (HeaderName::from_static(name), HeaderValue::from_bytes(value).unwrap())
         };
-        client_address(&lines.iter().map(line).collect(), peer.parse().unwrap(), proxies)
+        client_address(&lines.iter().map(line).collect(), peer.parse().unwrap(), proxies).to_string()
     }
 
     #[test]

@@ -117,7 +117,9 @@ struct RoutedRequest<'a> {
 impl HttpFrontend {
     /// Starts the trace of a request. The other methods run in its scope.
     pub(super) fn start_trace(&self, peer: SocketAddr, headers: &HeaderMap) -> RequestTrace {
-        RequestTrace::start(request_id::from_request(headers), || self.resolve_client(peer, headers))
+        RequestTrace::start(request_id::from_request(headers), || {
+            client_address(headers, peer.ip(), &self.settings.proxies)
+        })
     }
 
     /// Handles a request synchronously if possible, and records its outcome. This fast path avoids moving a
@@ -271,6 +273,18 @@ impl HttpFrontend {
         self.filters.iter().for_each(|filter| filter.on_error(request, error));
     }
 
+    fn authorization<'a>(&self, routed: RoutedRequest<'a>) -> Result<AuthorizationHeader<'a>, AccessDenied> {
+        let RoutedRequest { route, head, .. } = routed;
+        let allows_foreign_origins = self.settings.allows_foreign_origins;
+        AuthorizationHeader::with_session(
+            head,
+            route.requirement,
+            allows_foreign_origins,
+            &*self.authenticator,
+        )
+        .map(|header| header.with_login_params(route.family.has_login_params))
+    }
+
     /// Authorizes the route unless a password must be verified. The handler authorizes individual resources.
     fn try_authorize(
         &self,
@@ -280,16 +294,10 @@ impl HttpFrontend {
         if routed.route.requirement == AccessRequirement::Public {
             return Some(Ok(Principal::anonymous(self.authenticator.anonymous_access(false))));
         }
-        let authorization = match AuthorizationHeader::with_session(
-            routed.head,
-            routed.route.requirement,
-            self.settings.allows_foreign_origins,
-            &*self.authenticator,
-        ) {
+        let authorization = match self.authorization(routed) {
             Ok(authorization) => authorization,
             Err(denied) => return Some(Err(denied.into())),
         };
-        let authorization = authorization.with_login_params(routed.route.family.has_login_params);
         let from = || self.client_ip(routed);
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);
@@ -314,13 +322,7 @@ impl HttpFrontend {
         routed: RoutedRequest<'_>,
         input: (&Params<'_>, &[u8]),
     ) -> Result<Principal, ApiError> {
-        let authorization = AuthorizationHeader::with_session(
-            routed.head,
-            routed.route.requirement,
-            self.settings.allows_foreign_origins,
-            &*self.authenticator,
-        )?;
-        let authorization = authorization.with_login_params(routed.route.family.has_login_params);
+        let authorization = self.authorization(routed)?;
         let from = || self.client_ip(routed);
         let credentials = authorization.credentials((routed.head, input.0, input.1), from);
         let is_local_request = || is_local(routed.head, routed.peer);
@@ -345,11 +347,7 @@ impl HttpFrontend {
     }
 
     fn client_ip(&self, routed: RoutedRequest<'_>) -> IpAddr {
-        self.resolve_client(routed.peer, &routed.head.headers)
-    }
-
-    fn resolve_client(&self, peer: SocketAddr, headers: &HeaderMap) -> IpAddr {
-        client_address(headers, peer.ip(), &self.settings.proxies).parse().unwrap_or(peer.ip())
+        client_address(&routed.head.headers, routed.peer.ip(), &self.settings.proxies)
     }
 
     /// Logs `error`, and renders it for the client.

@@ -14,7 +14,7 @@ use arcstr::ArcStr;
 use muster_core::Millis;
 use muster_core::access::{self, Lockout};
 use outbox::Outbox;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use session::ConnectionSession;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -254,13 +254,9 @@ impl Connection {
         self.session.login_ended()
     }
 
-    fn outbox(&self) -> MutexGuard<'_, Outbox> {
-        self.outbox.lock()
-    }
-
     /// Queues a message, or closes the connection if the queue is full.
     pub(super) fn send(&self, now: Millis, message: QueuedMessage) {
-        if !self.outbox().send(now, message) {
+        if !self.outbox.lock().send(now, message) {
             tracing::warn!(
                 connection = &*self.id,
                 "closing connection: the client is not reading its messages"
@@ -282,12 +278,12 @@ impl Connection {
     /// Queues a push, replacing any pending one with the same key. `since` is the time of the change that it
     /// reports.
     pub fn push(&self, now: Millis, key: PushKey, request: Arc<dyn ServerRequest>, since: Millis) {
-        self.outbox().push(now, key, request, since);
+        self.outbox.lock().push(now, key, request, since);
     }
 
     /// Returns the next message, `Some(None)` once closed, or `None` after registering `waker`.
     pub(super) fn next(&self, now: impl Fn() -> Millis, waker: &Waker) -> Option<Option<OutgoingMessage>> {
-        let mut outbox = self.outbox();
+        let mut outbox = self.outbox.lock();
         loop {
             match outbox.next(&now, waker) {
                 // Queued before the login ended, or a retry.
@@ -303,7 +299,7 @@ impl Connection {
 
     /// Returns whether the client has acknowledged the pushes with `key`.
     pub fn push_progress(&self, key: &str) -> PushProgress {
-        self.outbox().push_progress(key)
+        self.outbox.lock().push_progress(key)
     }
 
     /// Allows the next liveness detection.
@@ -313,22 +309,22 @@ impl Connection {
 
     /// Completes the request `id`. Returns `None` if it is not pending (N229).
     pub(super) fn acknowledge(&self, id: u64) -> Option<InflightRequest> {
-        self.outbox().acknowledge(id)
+        self.outbox.lock().acknowledge(id)
     }
 
     /// Removes and returns the requests that were not acknowledged within `timeout`.
     pub(super) fn take_overdue(&self, now: Millis, timeout: Millis) -> Vec<InflightRequest> {
-        self.outbox().take_overdue(now, timeout)
+        self.outbox.lock().take_overdue(now, timeout)
     }
 
     /// Returns whether any message is waiting to be sent.
     pub(super) fn has_pending(&self) -> bool {
-        self.outbox().blocked_since().is_some()
+        self.outbox.lock().blocked_since().is_some()
     }
 
     /// Returns whether the client has read none of its pending messages for too long.
     pub(super) fn is_stalled(&self, now: Millis) -> bool {
-        self.outbox().blocked_since().is_some_and(|since| now.since(since) > STALL_TIMEOUT)
+        self.outbox.lock().blocked_since().is_some_and(|since| now.since(since) > STALL_TIMEOUT)
     }
 
     /// Records that this node or a proxy has caused the client to reconnect.
@@ -358,7 +354,7 @@ impl Connection {
 
     /// Ends the stream and discards pending messages.
     pub(super) fn close_outbox(&self) {
-        self.outbox().close();
+        self.outbox.lock().close();
     }
 }
 
