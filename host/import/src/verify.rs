@@ -6,8 +6,8 @@ use crate::source::{Endpoint, Finding, Selection, Server, Verification};
 use bytes::Bytes;
 use http::StatusCode;
 use muster_base::escape;
-use muster_command::Failure;
 use muster_command::node_api::NodeClient;
+use muster_command::{Failure, print_line};
 use serde_json::{Value, json};
 
 impl Endpoint for NodeClient {
@@ -31,7 +31,7 @@ pub(super) fn print(arguments: &ImportArgs, verification: &Verification) -> Resu
     let value =
         json!({ "source": arguments.source, "server": server, "verification": to_json(verification) });
     if !arguments.output.print(&value)? {
-        arguments.server.print(&to_text(verification));
+        print_line(&to_text(verification));
     }
     Ok(())
 }
@@ -48,18 +48,12 @@ pub(super) fn outcome(verification: &Verification) -> Result<(), Failure> {
 }
 
 pub(super) fn to_json(verification: &Verification) -> Value {
-    let list = |findings: &[Finding]| -> Value {
-        findings
-            .iter()
-            .map(|one| json!({ "kind": one.kind, "name": one.name, "reason": one.reason }))
-            .collect()
-    };
     json!({
         "passed": verification.has_passed(),
         "configs": verification.configs,
         "services": verification.services,
-        "differences": list(&verification.differences),
-        "unreadable": list(&verification.unreadable),
+        "differences": verification.differences,
+        "unreadable": verification.unreadable,
         "notes": verification.notes,
     })
 }

@@ -16,8 +16,8 @@ pub use self::http::{Digest, Endpoint, Finding, Server, ServerOptions, Verificat
 pub use error::Error;
 pub use notice::{Effect, Notice, NoticeKind};
 pub use record::{
-    Config, Gray, History, Instance, Namespace, Operation, Password, Permission, Record, RoleBinding,
-    Service, ServiceName, User, Version, is_encrypted,
+    Config, Gray, History, Instance, Namespace, Password, Permission, Record, RoleBinding, Service,
+    ServiceName, User, Version, is_encrypted,
 };
 pub use selection::Selection;
 pub use sql::{Dialect, Dump, DumpOptions};

@@ -1,10 +1,10 @@
 //! Interprets Nacos's values in the same way for both readers.
 
 use crate::source::notice::{NoticeKind, Notices};
-use crate::source::record::{Config, Namespace, Operation, Password, User};
+use crate::source::record::{Config, Namespace, Password, User};
 use md5::Digest;
 use muster_base::secret::Secret;
-use muster_core::config::{ConfigKey, ConfigType, GrayRule, Md5};
+use muster_core::config::{ConfigKey, ConfigType, GrayRule, HistoryOp, Md5};
 use muster_core::ids::DEFAULT_GROUP;
 use serde_json::Value;
 
@@ -55,11 +55,11 @@ pub(crate) fn tag_rule(tag: &str) -> Option<GrayRule> {
     (!tag.trim().is_empty()).then(|| GrayRule::Tag(tag.trim().into()))
 }
 
-pub(crate) fn operation(op_type: &str) -> Option<Operation> {
+pub(crate) fn operation(op_type: &str) -> Option<HistoryOp> {
     match op_type.trim() {
-        "I" => Some(Operation::Insert),
-        "U" => Some(Operation::Update),
-        "D" => Some(Operation::Delete),
+        "I" => Some(HistoryOp::Insert),
+        "U" => Some(HistoryOp::Update),
+        "D" => Some(HistoryOp::Delete),
         _ => None,
     }
 }

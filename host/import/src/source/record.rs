@@ -5,7 +5,7 @@
 
 use crate::source::notice::Notice;
 use muster_base::secret::Secret;
-use muster_core::config::{ConfigKey, ConfigType, GrayRule, Md5};
+use muster_core::config::{ConfigKey, ConfigType, GrayRule, HistoryOp, Md5};
 use muster_core::service::{ClusterSettings, Selector};
 use muster_core::time::Millis;
 use std::collections::BTreeMap;
@@ -125,8 +125,6 @@ pub struct Config {
 pub struct Gray {
     /// Key, content and authorship.
     pub version: Version,
-    /// `beta`, or `tag_` followed by the tag.
-    pub name: String,
     /// The clients that receive it.
     pub rule: GrayRule,
 }
@@ -139,22 +137,11 @@ pub struct History {
     /// The entry's number in the source, which grows with time.
     pub id: u64,
     /// The operation.
-    pub operation: Operation,
+    pub operation: HistoryOp,
     /// Name of the gray release that the entry is about. Empty for the formal version.
     pub gray_name: String,
     /// Nacos's `ext_info`: a JSON object with the type, description and so on. Empty before Nacos 2.5.
     pub ext_info: String,
-}
-
-/// The operation of a history entry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Operation {
-    /// Nacos's `I`.
-    Insert,
-    /// Nacos's `U`.
-    Update,
-    /// Nacos's `D`.
-    Delete,
 }
 
 /// A user.

@@ -255,7 +255,7 @@ impl Api {
                 .map_or_else(|| GrayRule::beta(&text(item, "betaIps")), normalize::gray_rule);
             Some(match rule {
                 _ if is_decrypted(&version) => Fetched::Unusable(NoticeKind::Decrypted),
-                Some(rule) => Fetched::Found(Gray { version, name: rule.name(), rule }, Vec::new()),
+                Some(rule) => Fetched::Found(Gray { version, rule }, Vec::new()),
                 None => Fetched::Unusable(NoticeKind::UnsupportedGrayRule),
             })
         })

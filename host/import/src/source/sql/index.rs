@@ -125,7 +125,7 @@ impl Index {
                 }
                 (String::new(), Pending::Config(config))
             } else if let Some(rule) = gray_rule(&row) {
-                (rule.name(), Pending::Gray(Gray { version, name: rule.name(), rule }))
+                (rule.name(), Pending::Gray(Gray { version, rule }))
             } else {
                 notices.add_loss(NoticeKind::UnsupportedGrayRule, &key, place);
                 continue;

@@ -105,11 +105,6 @@ impl Dump {
         Ok(Self { path: path.to_owned(), stamp, zone, database, index })
     }
 
-    /// Returns the number of configurations.
-    pub fn config_count(&self) -> usize {
-        self.index.versions.iter().filter(|(_, pending)| matches!(pending, Pending::Config(_))).count()
-    }
-
     /// Passes the selected records to `sink`. Blocks.
     ///
     /// # Errors

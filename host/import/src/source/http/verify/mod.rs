@@ -25,7 +25,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(3);
 const MAX_UNANSWERED: usize = 2 * CONCURRENCY;
 
 /// An item that differs, or that could not be read.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 pub struct Finding {
     /// `config`, `service` or `listing`.
     pub kind: &'static str,

@@ -1,10 +1,10 @@
 use crate::source::error::Error;
 use crate::source::normalize::md5;
 use crate::source::notice::NoticeKind;
-use crate::source::record::{Config, Operation, Password, Record};
+use crate::source::record::{Config, Password, Record};
 use crate::source::selection::Selection;
 use crate::source::sql::{Dialect, Dump, DumpOptions};
-use muster_core::config::{ConfigType, GrayRule};
+use muster_core::config::{ConfigType, GrayRule, HistoryOp};
 use muster_core::time::Millis;
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -313,8 +313,8 @@ fn the_later_of_two_versions_counts() {
     assert_eq!((&*contents(&records)["a"], &*contents(&records)["b"]), ("new", "original"));
     assert_eq!(select!(records, Config)[0].tags, ["web", "eu"]);
     let gray: Vec<_> =
-        select!(records, Gray).iter().map(|gray| (&*gray.name, &*gray.version.content)).collect();
-    assert_eq!(gray, [("beta", "beta"), ("tag_blue", "tagged")]);
+        select!(records, Gray).iter().map(|gray| (gray.rule.name(), &*gray.version.content)).collect();
+    assert_eq!(gray, [("beta".into(), "beta"), ("tag_blue".into(), "tagged")]);
     assert_eq!(Some(&select!(records, Gray)[0].rule), GrayRule::beta("127.0.0.2").as_ref());
     assert_eq!(count(&records, NoticeKind::Superseded), Some(2));
     let ambiguous: Vec<_> =
@@ -368,7 +368,7 @@ fn the_selection_filters_history_namespaces_and_dubbo_metadata() {
     let records = read_with(dump.as_bytes(), None, &selection).unwrap();
     assert_eq!(contents(&records).into_keys().collect::<Vec<_>>(), ["shop.tag-router"]);
     let history = select!(records, History);
-    assert_eq!((history.len(), history[0].id, history[0].operation), (1, 2, Operation::Delete));
+    assert_eq!((history.len(), history[0].id, history[0].operation), (1, 2, HistoryOp::Delete));
     assert_eq!((&*history[0].version.content, select!(records, Namespace).len()), ("second", 0));
 
     let edited = format!("{dump}\nDELETE FROM his_config_info WHERE nid = 2;");
