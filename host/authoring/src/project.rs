@@ -65,12 +65,7 @@ pub(super) fn component_path(root: &Path) -> Result<PathBuf, Failure> {
 /// Runs the build script and returns the path of the component.
 pub(super) fn run_script(script: &Path, output: PathBuf) -> Result<PathBuf, Failure> {
     // Remove stale output from an earlier run.
-    match fs::remove_file(&output) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            return Err(Failure::failed(format!("{}: {error}", output.display())));
-        }
-        _ => {}
-    }
+    remove_if_exists(&output)?;
     let directory = script.parent().unwrap_or(Path::new("."));
     let status = std::process::Command::new(script)
         .current_dir(directory)
@@ -115,6 +110,15 @@ fn user_cache_dir(xdg: Option<String>, home: Option<String>) -> Option<PathBuf> 
     let absolute = |path: Option<String>| path.map(PathBuf::from).filter(|path| path.is_absolute());
     let caches = absolute(xdg).or_else(|| absolute(home).map(|home| home.join(".cache")))?;
     Some(caches.join("muster/compiled"))
+}
+
+pub(super) fn remove_if_exists(path: &Path) -> Result<(), Failure> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => {
+            Err(Failure::failed(format!("{}: {error}", path.display())))
+        }
+        _ => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use super::{Failure, load_component};
 use crate::oci::{
     self, NamedPackage, OciArtifact, OciReference, RegistryClient, RegistryCredentials, RegistryOptions,
 };
+use crate::project::remove_if_exists;
 use muster_base::secret::Secret;
 use muster_command::{exit, print_line, runtime};
 use muster_trust::{Package, PluginOrigin, TrustPolicy, TrustStatus};
@@ -12,7 +13,7 @@ use muster_wasm::ComponentInfo;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::BufReader;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub struct PackArgs {
@@ -231,14 +232,5 @@ impl DestinationArgs {
         let component = self.path(plugin, "wasm");
         write_atomic(&component, wasm)?;
         Ok(component)
-    }
-}
-
-fn remove_if_exists(path: &Path) -> Result<(), Failure> {
-    match fs::remove_file(path) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-            Err(Failure::failed(format!("{}: {error}", path.display())))
-        }
-        _ => Ok(()),
     }
 }

@@ -35,7 +35,6 @@ pub enum RolloutError {
         /// Plugin name.
         name: String,
         /// The cause.
-        #[source]
         source: PromoteError,
     },
     /// There is no version to roll back to.
@@ -62,7 +61,6 @@ pub enum RolloutError {
         /// Plugin name.
         name: String,
         /// The cause.
-        #[source]
         source: TrustError,
     },
     /// The previous version cannot be loaded.

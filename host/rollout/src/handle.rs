@@ -59,13 +59,6 @@ pub(crate) struct RolloutCommand {
 #[derive(Clone, Debug)]
 pub struct RolloutHandle(pub(crate) Arc<RolloutShared>);
 
-impl Default for RolloutHandle {
-    /// Returns a handle without a task. Commands fail as if the node were stopping.
-    fn default() -> Self {
-        Self::new().0
-    }
-}
-
 impl RolloutHandle {
     /// Creates a handle and the inbox for its task.
     pub fn new() -> (Self, RolloutInbox) {

@@ -25,7 +25,6 @@ pub enum PluginsError {
         /// The file or directory.
         path: PathBuf,
         /// The cause.
-        #[source]
         source: io::Error,
     },
     /// A plugin's files are incomplete or too large.
@@ -37,7 +36,6 @@ pub enum PluginsError {
         /// The file.
         path: PathBuf,
         /// The cause.
-        #[source]
         source: TrustError,
     },
     /// A plugin failed to load.
@@ -46,7 +44,6 @@ pub enum PluginsError {
         /// The file, or the name of a bundled plugin.
         path: PathBuf,
         /// The cause.
-        #[source]
         source: LoadError,
     },
     /// Two plugins of one kind have the same name.
@@ -77,7 +74,6 @@ pub enum PluginsError {
         /// Plugin name.
         name: String,
         /// Why the file was skipped.
-        #[source]
         source: Box<PluginsError>,
     },
     /// The plugin store is unreadable or corrupt.
@@ -105,7 +101,6 @@ pub enum PluginStoreError {
         /// The file.
         path: PathBuf,
         /// The cause.
-        #[source]
         source: io::Error,
     },
     /// A file does not match its digest.
@@ -261,13 +256,27 @@ pub async fn load_deferring_bundled(
         recorded.iter().find(|descriptor| descriptor.name == plugin.name).cloned()
     };
     let loading = components.into_iter().map(|PluginComponent { origin, wasm, manifest }| {
-        let loaded = match recorded_for(&wasm) {
+        let descriptor = recorded_for(&wasm);
+        let is_bundled = descriptor.is_some();
+        let loaded = match descriptor {
             Some(descriptor) => host.load_deferred(wasm, manifest, descriptor),
             None => host.load(wasm, manifest),
         };
-        loaded.map_err(|source| PluginsError::Load { path: origin, source })
+        loaded
+            .map_ok(move |info| (info, is_bundled))
+            .map_err(|source| PluginsError::Load { path: origin, source })
     });
-    try_join_all(loading).await
+    let loaded = try_join_all(loading).await?;
+    tracing::info!(
+        count = loaded.iter().filter(|(_, is_bundled)| *is_bundled).count(),
+        "bundled plugins loaded"
+    );
+    for (PluginInfo { name, version, inspection, .. }, _) in
+        loaded.iter().filter(|(_, is_bundled)| !is_bundled)
+    {
+        tracing::info!(plugin = name, version, sha256 = inspection.sha256, "plugin loaded");
+    }
+    Ok(loaded.into_iter().map(|(info, _)| info).collect())
 }
 
 /// Returns the bundled plugins.

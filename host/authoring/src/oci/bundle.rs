@@ -38,7 +38,6 @@ pub(crate) enum BundleError {
         /// Name of the entry.
         name: String,
         /// The cause.
-        #[source]
         source: ArtifactError,
     },
 }

@@ -7,9 +7,9 @@ use muster_client::CertificateError;
 /// Error communicating with an OCI registry.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RegistryError {
-    /// The registry is unreachable.
+    /// The registry is unreachable, or its response is invalid.
     #[error("{host}: {reason}")]
-    Unreachable {
+    Exchange {
         /// The host.
         host: String,
         /// The cause.
@@ -32,14 +32,6 @@ pub(crate) enum RegistryError {
     Unauthorized {
         /// The registry's host.
         host: String,
-    },
-    /// The response is invalid.
-    #[error("{host}: {reason}")]
-    InvalidResponse {
-        /// The registry's host.
-        host: String,
-        /// The cause.
-        reason: String,
     },
     /// The CA file is invalid.
     #[error(transparent)]

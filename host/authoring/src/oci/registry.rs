@@ -89,7 +89,7 @@ impl RegistryClient {
     /// Returns [`RegistryError::Certificates`] if the CA file is invalid.
     pub(crate) fn new(reference: &OciReference, options: RegistryOptions) -> Result<Self, RegistryError> {
         let RegistryOptions { plain_http, ca_file, credentials } = options;
-        let invalid_host = |_| RegistryError::Unreachable {
+        let invalid_host = |_| RegistryError::Exchange {
             host: reference.registry.clone(),
             reason: "expected HOST[:PORT]".into(),
         };
@@ -118,7 +118,7 @@ impl RegistryClient {
         let digest = artifact.digest();
         let name = tag.map_or_else(|| digest.to_string(), str::to_owned);
         let outgoing = RegistryRequest::new(Method::PUT, self.uri(&format!("manifests/{name}"))?);
-        self.send_expecting(outgoing.with_body(MANIFEST_TYPE, &artifact.manifest), &[StatusCode::CREATED])
+        self.send_expecting(outgoing.with_body(MANIFEST_TYPE, &artifact.manifest), StatusCode::CREATED)
             .await?;
         Ok(digest)
     }
@@ -132,12 +132,12 @@ impl RegistryClient {
         let begin = RegistryRequest::new(Method::POST, self.uri("blobs/uploads/")?);
         let begin = begin.with_body("application/octet-stream", &Bytes::new());
         let base = begin.uri.clone();
-        let accepted = self.send_expecting(begin, &[StatusCode::ACCEPTED]).await?;
+        let accepted = self.send_expecting(begin, StatusCode::ACCEPTED).await?;
         let location = self.location(&base, &accepted)?;
         let separator = if location.query().is_some() { '&' } else { '?' };
         let location = self.parse(&format!("{location}{separator}digest={digest}"))?;
         let put = RegistryRequest::new(Method::PUT, location).with_body("application/octet-stream", blob);
-        self.send_expecting(put, &[StatusCode::CREATED]).await.map(drop)
+        self.send_expecting(put, StatusCode::CREATED).await.map(drop)
     }
 
     /// Pulls the plugin with this digest and verifies everything received.
@@ -147,7 +147,7 @@ impl RegistryClient {
     pub(crate) async fn pull(&mut self, digest: &OciDigest) -> Result<NamedPackage, RegistryError> {
         let mut outgoing = RegistryRequest::new(Method::GET, self.uri(&format!("manifests/{digest}"))?);
         outgoing.headers.insert(ACCEPT, http::HeaderValue::from_static(MANIFEST_TYPE));
-        let manifest = self.send_expecting(outgoing, &[StatusCode::OK]).await?.into_body();
+        let manifest = self.send_expecting(outgoing, StatusCode::OK).await?.into_body();
         digest.check(&manifest)?;
         let artifact = ArtifactManifest::read(&manifest)?;
         let component = self.pull_blob(artifact.component(), artifact.size()).await?;
@@ -184,7 +184,7 @@ impl RegistryClient {
     }
 
     fn invalid_response(&self, reason: &str) -> RegistryError {
-        RegistryError::InvalidResponse { host: self.authority.to_string(), reason: reason.to_owned() }
+        RegistryError::Exchange { host: self.authority.to_string(), reason: reason.to_owned() }
     }
 
     /// Resolves the response's `Location` header against `base`.
@@ -201,15 +201,11 @@ impl RegistryClient {
     async fn send_expecting(
         &mut self,
         outgoing: RegistryRequest,
-        expected: &[StatusCode],
+        expected: StatusCode,
     ) -> Result<Response<Bytes>, RegistryError> {
         let (method, uri) = (outgoing.method.clone(), outgoing.uri.clone());
         let response = self.send_authenticated(outgoing).await?;
-        if expected.contains(&response.status()) {
-            Ok(response)
-        } else {
-            Err(status_error(method, &uri, &response))
-        }
+        if response.status() == expected { Ok(response) } else { Err(status_error(method, &uri, &response)) }
     }
 
     /// Sends a request, and retries once with credentials if challenged.
@@ -294,7 +290,7 @@ impl RegistryClient {
 
     async fn exchange(&self, outgoing: &RegistryRequest) -> Result<Response<Bytes>, RegistryError> {
         let host = outgoing.uri.host().unwrap_or_default().to_owned();
-        let unreachable = |reason: String| RegistryError::Unreachable { host: host.clone(), reason };
+        let unreachable = |reason: String| RegistryError::Exchange { host: host.clone(), reason };
         if outgoing.uri.scheme() != Some(&self.scheme) {
             return Err(unreachable(format!("{} does not use {}", outgoing.uri, self.scheme)));
         }
