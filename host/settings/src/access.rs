@@ -44,41 +44,22 @@ pub enum AccessMode {
 
 words!(AccessMode { "open" => AccessMode::Open, "login" => AccessMode::Login });
 
-impl Default for AccessSettings {
-    fn default() -> Self {
-        Self {
-            clients: AccessMode::Open,
-            administration: AccessMode::Login,
-            anonymous_metrics: false,
-            token_ttl: Duration::from_secs(5 * 3600),
-            bootstrap_password: None,
-            nacos_token_secret: None,
-            nacos_token_window: Duration::from_secs(72 * 3600),
-            oidc: None,
-            ldap: None,
-        }
-    }
-}
-
 impl AccessSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
-        let bootstrap_password: Option<String> = section.optional("bootstrap-password");
-        let nacos_token_secret: Option<String> = section.optional("nacos-token-secret");
         Self {
-            clients: section.get("clients", default.clients),
-            administration: section.get("administration", default.administration),
-            anonymous_metrics: section.get("anonymous-metrics", default.anonymous_metrics),
+            clients: section.get("clients", AccessMode::Open),
+            administration: section.get("administration", AccessMode::Login),
+            anonymous_metrics: section.get("anonymous-metrics", false),
             token_ttl: section.within(
                 "token-ttl",
-                default.token_ttl,
+                Duration::from_secs(5 * 3600),
                 &(Duration::from_secs(60)..=MAX_TOKEN_TTL),
             ),
-            bootstrap_password: bootstrap_password.as_deref().map(Secret::new),
-            nacos_token_secret: nacos_token_secret.as_deref().map(Secret::new),
+            bootstrap_password: section.optional("bootstrap-password"),
+            nacos_token_secret: section.optional("nacos-token-secret"),
             nacos_token_window: section.within(
                 "nacos-token-window",
-                default.nacos_token_window,
+                Duration::from_secs(72 * 3600),
                 &(Duration::from_secs(1)..=Duration::from_secs(30 * 24 * 3600)),
             ),
             oidc: section.optional_section("oidc", OidcSettings::read),

@@ -57,8 +57,6 @@ pub struct MembershipSettings {
 
 impl MembershipSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let secret: Option<String> = section.optional("secret");
-        let previous_secret: Option<String> = section.optional("previous-secret");
         let name: Option<String> = section.optional("name");
         if name.as_ref().is_some_and(|name| name.trim().is_empty() || name.chars().count() > MAX_NAME_CHARS) {
             section.problem("name", format!("must have 1 to {MAX_NAME_CHARS} characters"));
@@ -70,8 +68,8 @@ impl MembershipSettings {
         Self {
             name,
             color,
-            secret: secret.as_deref().map(Secret::new),
-            previous_secret: previous_secret.as_deref().map(Secret::new),
+            secret: section.optional("secret"),
+            previous_secret: section.optional("previous-secret"),
             bind: section.optional("bind"),
             bootstrap_expect: section.optional("bootstrap-expect"),
         }

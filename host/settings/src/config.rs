@@ -40,26 +40,19 @@ pub struct EncryptionSettings {
     pub rules: Vec<Scope>,
 }
 
-/// Texts in the order of the file.
+/// A list, or a string with commas. Refusing a string would quote it, and it may be a key.
 struct TextList(Vec<String>);
 
 impl FromSetting for TextList {
-    fn read(node: &SettingValue) -> Result<Self, String> {
-        let texts = match node {
-            SettingValue::List(entries) => {
-                entries.iter().map(|entry| entry.node.text().map(str::to_owned)).collect()
-            }
-            // An environment variable is a string. Refusing one would quote it, and it may be a key.
-            SettingValue::Raw(text) | SettingValue::Text(text) => {
-                Some(split_list(text).into_iter().map(String::from).collect())
-            }
-            _ => None,
-        };
-        texts.map(Self).ok_or_else(|| "a list of strings".to_owned())
-    }
+    const IS_LIST: bool = true;
 
-    fn show(&self) -> String {
-        self.0.join(",")
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let split = |text| split_list(text).into_iter().map(String::from).collect();
+        node.text()
+            .map(split)
+            .or_else(|| node.strings())
+            .map(Self)
+            .ok_or_else(|| "a list of strings".to_owned())
     }
 }
 
@@ -83,36 +76,17 @@ fn encryption(section: &mut SectionReader<'_>) -> EncryptionSettings {
     EncryptionSettings { keys: keys.iter().map(|key| Secret::new(key)).collect(), rules }
 }
 
-impl Default for ConfigSettings {
-    fn default() -> Self {
-        Self {
-            history: 30 * 24 * HOUR,
-            history_size: ByteSize::mib(256),
-            cache: ByteSize::mib(32),
-            max_listeners_per_client: 500_000,
-            syntax: SyntaxRules::default(),
-            approval: ApprovalRules::default(),
-            encryption: EncryptionSettings::default(),
-        }
-    }
-}
-
 const HOUR: Duration = Duration::from_secs(3600);
 const HISTORY_RANGE: RangeInclusive<Duration> = HOUR..=Duration::from_secs(10 * 366 * 24 * 3600);
 
 impl ConfigSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         let sizes = ByteSize::mib(1)..=ByteSize::mib(64 << 10);
         Self {
-            history: section.within("history", default.history, &HISTORY_RANGE),
-            history_size: section.within("history-size", default.history_size, &sizes),
-            cache: section.within("cache", default.cache, &sizes),
-            max_listeners_per_client: section.within(
-                "max-listeners-per-client",
-                default.max_listeners_per_client,
-                &(1..=100_000_000),
-            ),
+            history: section.within("history", 30 * 24 * HOUR, &HISTORY_RANGE),
+            history_size: section.within("history-size", ByteSize::mib(256), &sizes),
+            cache: section.within("cache", ByteSize::mib(32), &sizes),
+            max_listeners_per_client: section.within("max-listeners-per-client", 500_000, &(1..=100_000_000)),
             syntax: SyntaxRules {
                 fallback: section.get("syntax", SyntaxCheck::default()),
                 rules: section.list("rule", rule),

@@ -3,7 +3,7 @@
 use super::access::AccessMode;
 use super::reader::SectionReader;
 use super::tree::SettingValue;
-use super::values::FromSetting;
+use super::values::{FromSetting, count};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -34,34 +34,19 @@ pub struct DnsSettings {
     pub idle_timeout: Duration,
 }
 
-impl Default for DnsSettings {
-    fn default() -> Self {
-        Self {
-            bind: None,
-            domain: "nacos".into(),
-            namespaces: None,
-            ttl: Duration::from_secs(5),
-            // The most that HAProxy recommends for UDP.
-            max_udp_size: 8_192,
-            max_connections: NonZeroUsize::MIN.saturating_add(511),
-            idle_timeout: Duration::from_secs(10),
-        }
-    }
-}
-
 impl DnsSettings {
     pub(super) fn read(section: &mut SectionReader<'_>, clients: AccessMode) -> Self {
-        let default = Self::default();
         let hour = Duration::from_secs(3600);
         let timeouts = Duration::from_millis(10)..=hour;
         let settings = Self {
             bind: section.optional("bind"),
-            domain: section.get("domain", default.domain).trim_end_matches('.').to_ascii_lowercase(),
+            domain: section.get("domain", "nacos".to_owned()).trim_end_matches('.').to_ascii_lowercase(),
             namespaces: section.optional("namespaces").map(|NamespaceIds(ids)| ids),
-            ttl: section.within("ttl", default.ttl, &(Duration::ZERO..=hour)),
-            max_udp_size: section.within("max-udp-size", default.max_udp_size, &UDP_SIZES),
-            max_connections: section.get("max-connections", default.max_connections),
-            idle_timeout: section.within("idle-timeout", default.idle_timeout, &timeouts),
+            ttl: section.within("ttl", Duration::from_secs(5), &(Duration::ZERO..=hour)),
+            // The default is the most that HAProxy recommends for UDP.
+            max_udp_size: section.within("max-udp-size", 8_192, &UDP_SIZES),
+            max_connections: section.get("max-connections", count(512)),
+            idle_timeout: section.within("idle-timeout", Duration::from_secs(10), &timeouts),
         };
         if settings.domain.len() > MAX_DOMAIN_LENGTH || !settings.domain.split('.').all(is_label) {
             section.problem("domain", "must be a domain name of at most 128 characters, such as \"nacos\"");
@@ -84,21 +69,15 @@ fn is_label(text: &str) -> bool {
     (1..64).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'))
 }
 
-/// A list, or in an environment variable a comma-separated one.
 struct NamespaceIds(BTreeSet<String>);
 
 impl FromSetting for NamespaceIds {
-    fn read(node: &SettingValue) -> Result<Self, String> {
-        let ids = match node {
-            SettingValue::Raw(text) => Some(text.split(',').map(|id| id.trim().to_owned()).collect()),
-            _ => BTreeSet::<String>::read(node).ok(),
-        };
-        let ids = ids.filter(|ids| !ids.is_empty() && ids.iter().all(|id| is_label(id)));
-        ids.map(Self).ok_or_else(|| "a list of namespace ids, such as [\"public\", \"dev\"]".to_owned())
-    }
+    const IS_LIST: bool = true;
 
-    fn show(&self) -> String {
-        self.0.show()
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        let ids =
+            node.strings::<BTreeSet<_>>().filter(|ids| !ids.is_empty() && ids.iter().all(|id| is_label(id)));
+        ids.map(Self).ok_or_else(|| "a list of namespace ids, such as [\"public\", \"dev\"]".to_owned())
     }
 }
 

@@ -1,7 +1,7 @@
 //! `[grpc]`: the port of 2.x and 3.x clients.
 
 use super::reader::SectionReader;
-use super::values::{ByteSize, words};
+use super::values::{ByteSize, count, words};
 use rustls::SupportedProtocolVersion;
 use rustls::version::{TLS12, TLS13};
 use std::net::SocketAddr;
@@ -76,25 +76,10 @@ impl TlsVersion {
     }
 }
 
-impl Default for PortTls {
-    fn default() -> Self {
-        Self {
-            enabled: false,
-            certificate: None,
-            key: None,
-            plaintext: true,
-            mutual: false,
-            client_ca: None,
-            min_version: TlsVersion::Tls12,
-        }
-    }
-}
-
 impl PortTls {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
-        let enabled = section.get("enabled", default.enabled);
-        let mutual = section.get("mutual", default.mutual);
+        let enabled = section.get("enabled", false);
+        let mutual = section.get("mutual", false);
         let mut file = |key, needed| if needed { section.required(key) } else { section.optional(key) };
         let certificate = file("certificate", enabled);
         let key = file("key", enabled);
@@ -105,8 +90,8 @@ impl PortTls {
             key,
             client_ca,
             mutual,
-            plaintext: section.get("plaintext", default.plaintext),
-            min_version: section.get("min-version", default.min_version),
+            plaintext: section.get("plaintext", true),
+            min_version: section.get("min-version", TlsVersion::Tls12),
         }
     }
 
@@ -116,41 +101,24 @@ impl PortTls {
     }
 }
 
-impl Default for GrpcSettings {
-    fn default() -> Self {
-        Self {
-            enabled: true,
-            bind: None,
-            cluster_bind: None,
-            max_message: ByteSize::mib(16),
-            max_buffered: ByteSize::mib(256),
-            max_connections: NonZeroUsize::MIN.saturating_add(49_999),
-            max_connections_per_client: NonZeroUsize::MIN.saturating_add(9_999),
-            tls: PortTls::default(),
-        }
-    }
-}
-
 impl GrpcSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         Self {
-            enabled: section.get("enabled", default.enabled),
+            enabled: section.get("enabled", true),
             bind: section.optional("bind"),
             cluster_bind: section.optional("cluster-bind"),
             max_message: section.within(
                 "max-message",
-                default.max_message,
+                ByteSize::mib(16),
                 &(ByteSize(1024)..=ByteSize::mib(1024)),
             ),
             max_buffered: section.within(
                 "max-buffered",
-                default.max_buffered,
+                ByteSize::mib(256),
                 &(ByteSize::mib(1)..=ByteSize::mib(1 << 20)),
             ),
-            max_connections: section.get("max-connections", default.max_connections),
-            max_connections_per_client: section
-                .get("max-connections-per-client", default.max_connections_per_client),
+            max_connections: section.get("max-connections", count(50_000)),
+            max_connections_per_client: section.get("max-connections-per-client", count(10_000)),
             tls: section.section("tls", PortTls::read),
         }
     }

@@ -3,7 +3,7 @@
 use super::reader::SectionReader;
 use super::scope::{self, ScopeKeys};
 use super::tree::SettingValue;
-use super::values::FromSetting;
+use super::values::{FromSetting, count};
 use muster_core::Millis;
 use muster_core::facts::{self, FactSelection};
 use muster_core::health::{CheckOverrides, CheckRule, CheckRules};
@@ -33,21 +33,8 @@ pub struct HealthSettings {
     pub max_in_flight_per_host: NonZeroUsize,
 }
 
-impl Default for HealthSettings {
-    fn default() -> Self {
-        Self {
-            rules: CheckRules::new(vec![CheckRule::default()]),
-            uses_second_opinions: false,
-            targets: TargetAllowList::default(),
-            max_in_flight: NonZeroUsize::MIN.saturating_add(511),
-            max_in_flight_per_host: NonZeroUsize::MIN.saturating_add(31),
-        }
-    }
-}
-
 impl HealthSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         let mut rules = vec![CheckRule { scope: Scope::default(), overrides: read_overrides(section) }];
         let checks = section.tables("checks", read_named_check);
         rules.extend(section.list("rule", |section| CheckRule {
@@ -57,9 +44,9 @@ impl HealthSettings {
         Self {
             uses_second_opinions: rules.iter().any(|rule| rule.overrides.second_opinions > Some(0)),
             rules: CheckRules::new(rules).with_checks(checks),
-            targets: section.get("targets", default.targets),
-            max_in_flight: section.get("max-in-flight", default.max_in_flight),
-            max_in_flight_per_host: section.get("max-in-flight-per-host", default.max_in_flight_per_host),
+            targets: section.get("targets", TargetAllowList::default()),
+            max_in_flight: section.get("max-in-flight", count(512)),
+            max_in_flight_per_host: section.get("max-in-flight-per-host", count(32)),
         }
     }
 
@@ -70,24 +57,15 @@ impl HealthSettings {
 }
 
 impl FromSetting for TargetAllowList {
+    const IS_LIST: bool = true;
+
     fn read(node: &SettingValue) -> Result<Self, String> {
-        let strings: Option<Vec<&str>> = match node {
-            SettingValue::List(entries) => entries.iter().map(|entry| entry.node.text()).collect(),
-            SettingValue::Raw(text) => {
-                Some(text.split(',').map(str::trim).filter(|part| !part.is_empty()).collect())
-            }
-            _ => None,
-        };
-        let strings =
-            strings.ok_or("a list of networks, such as [\"any\", \"loopback\", \"!10.1.0.0/16\"]")?;
+        let strings: Vec<_> =
+            node.strings().ok_or("a list of networks, such as [\"any\", \"loopback\", \"!10.1.0.0/16\"]")?;
         let invalid = |error: &dyn std::fmt::Display| format!("a list of networks, but {error}");
-        let rule = |text: &str| text.parse::<TargetRule>().map_err(|error| invalid(&error));
+        let rule = |text: String| text.parse::<TargetRule>().map_err(|error| invalid(&error));
         let rules = strings.into_iter().map(rule).collect::<Result<Vec<_>, _>>()?;
         Self::new(rules).map_err(|error| invalid(&error))
-    }
-
-    fn show(&self) -> String {
-        self.rules().iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
     }
 }
 
@@ -105,9 +83,7 @@ pub(super) fn read_check(section: &mut SectionReader<'_>) -> ClusterSettings {
     let kind = section.required("type").unwrap_or_default();
     let port = section.optional_within("port", &(1..=u32::from(u16::MAX)));
     let port = port.and_then(|port| u16::try_from(port).ok());
-    let settings =
-        section.free_form("settings").into_iter().map(|(key, entry)| (key, entry.node.flattened()));
-    let checker = CheckerSettings { kind, settings: settings.collect() };
+    let checker = CheckerSettings { kind, settings: section.flattened("settings") };
     if checker.is_none() && !checker.settings.is_empty() {
         section.problem("settings", "the type NONE has no settings");
     } else if checker.settings.contains_key("type") {

@@ -1,6 +1,5 @@
 //! `[[hook]]`: event hooks.
 
-use super::plugins::free_form_settings;
 use super::reader::{SectionReader, nearest};
 use super::scope::{self, Patterns, ScopeKeys};
 use muster_base::secret::Secret;
@@ -94,7 +93,7 @@ pub(super) fn read(root: &mut SectionReader<'_>) -> Vec<HookSettings> {
         if !names.insert(name.clone()) {
             section.problem("name", format!("another hook is called {name:?}; give each hook its own name"));
         }
-        let settings = free_form_settings(section);
+        let settings = section.flattened("settings");
         let min_interval = default_min_interval(&plugin, &settings);
         let min_interval = section.within("min-interval", min_interval, &(Duration::ZERO..=SECOND * 300));
         let max_batch = if min_interval.is_zero() { MAX_BATCH / 2 } else { MAX_BATCH };
@@ -108,7 +107,7 @@ pub(super) fn read(root: &mut SectionReader<'_>) -> Vec<HookSettings> {
             max_queued: section.within("max-queued", 20_000, &(1..=1_000_000)),
             timeout: section.within("timeout", SECOND * 10, &(SECOND / 10..=SECOND * 60)),
             retry_delay: section.within("retry-delay", SECOND, &(SECOND / 100..=MAX_HOOK_RETRY_DELAY)),
-            proxy: section.optional::<String>("proxy").as_deref().map(Secret::new),
+            proxy: section.optional("proxy"),
             settings,
         }
     })

@@ -2,7 +2,7 @@
 
 use super::grpc::PortTls;
 use super::reader::SectionReader;
-use super::values::ByteSize;
+use super::values::{ByteSize, count};
 use muster_core::targets::TargetAllowList;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::num::NonZeroUsize;
@@ -41,42 +41,22 @@ pub struct HttpSettings {
     pub tls: PortTls,
 }
 
-impl Default for HttpSettings {
-    fn default() -> Self {
-        Self {
-            bind: SocketAddr::from((Ipv4Addr::LOCALHOST, 8848)),
-            context_path: "/nacos".into(),
-            console: true,
-            console_url: None,
-            proxies: TargetAllowList::loopback(),
-            allows_foreign_origins: false,
-            max_body: ByteSize::mib(32),
-            max_connections: NonZeroUsize::MIN.saturating_add(9_999),
-            header_timeout: Duration::from_secs(10),
-            request_timeout: Duration::from_secs(30),
-            shutdown_timeout: Duration::from_secs(10),
-            tls: PortTls::default(),
-        }
-    }
-}
-
 impl HttpSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         let mut settings = Self {
-            bind: section.get("bind", default.bind),
-            context_path: section.get("context-path", default.context_path),
-            console: section.get("console", default.console),
+            bind: section.get("bind", SocketAddr::from((Ipv4Addr::LOCALHOST, 8848))),
+            context_path: section.get("context-path", "/nacos".into()),
+            console: section.get("console", true),
             console_url: section.optional("console-url"),
-            proxies: section.get("proxies", default.proxies),
-            allows_foreign_origins: section.get("allow-foreign-origins", default.allows_foreign_origins),
-            max_body: section.within("max-body", default.max_body, &(ByteSize(1024)..=ByteSize::mib(1024))),
-            max_connections: section.get("max-connections", default.max_connections),
-            header_timeout: section.within("header-timeout", default.header_timeout, &TIMEOUT_RANGE),
-            request_timeout: section.within("request-timeout", default.request_timeout, &TIMEOUT_RANGE),
+            proxies: section.get("proxies", TargetAllowList::loopback()),
+            allows_foreign_origins: section.get("allow-foreign-origins", false),
+            max_body: section.within("max-body", ByteSize::mib(32), &(ByteSize(1024)..=ByteSize::mib(1024))),
+            max_connections: section.get("max-connections", count(10_000)),
+            header_timeout: section.within("header-timeout", Duration::from_secs(10), &TIMEOUT_RANGE),
+            request_timeout: section.within("request-timeout", Duration::from_secs(30), &TIMEOUT_RANGE),
             shutdown_timeout: section.within(
                 "shutdown-timeout",
-                default.shutdown_timeout,
+                Duration::from_secs(10),
                 &(Duration::ZERO..=Duration::from_secs(3600)),
             ),
             tls: section.section("tls", PortTls::read),
@@ -105,23 +85,12 @@ pub struct UdpSettings {
     pub max_pending: NonZeroUsize,
 }
 
-impl Default for UdpSettings {
-    fn default() -> Self {
-        Self {
-            bind: None,
-            ack_timeout: Duration::from_secs(10),
-            max_pending: NonZeroUsize::MIN.saturating_add(65_535),
-        }
-    }
-}
-
 impl UdpSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         Self {
             bind: section.optional("bind"),
-            ack_timeout: section.within("ack-timeout", default.ack_timeout, &TIMEOUT_RANGE),
-            max_pending: section.get("max-pending", default.max_pending),
+            ack_timeout: section.within("ack-timeout", Duration::from_secs(10), &TIMEOUT_RANGE),
+            max_pending: section.get("max-pending", count(65_536)),
         }
     }
 }

@@ -47,26 +47,7 @@ pub struct NamingSettings {
 
 words!(Protection { "nacos" => Protection::Nacos, "strict" => Protection::Strict, "off" => Protection::Off });
 
-impl Default for NamingSettings {
-    fn default() -> Self {
-        let minute = Duration::from_secs(60);
-        Self {
-            push_delay: Duration::from_millis(PUSH_DELAY.0),
-            restart_hold: Duration::from_millis(RESTART_HOLD.0),
-            reconnect_grace: Duration::from_millis(RECONNECT_GRACE.0),
-            isolation_grace: Duration::from_millis(ISOLATION_GRACE.0),
-            empty_service_interval: minute,
-            empty_service_expiry: minute,
-            metadata_expiry: minute,
-            expire_instance: true,
-            param_check: true,
-            metadata_limit: 1024,
-            protection: Protection::Nacos,
-            quotas: Quotas::default(),
-        }
-    }
-}
-
+const MINUTE: Duration = Duration::from_secs(60);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 const PUSH_DELAY_RANGE: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_secs(60);
 const CLEANUP_INTERVAL_RANGE: RangeInclusive<Duration> = Duration::from_millis(100)..=DAY;
@@ -105,31 +86,30 @@ fn read_quotas(section: &mut SectionReader<'_>) -> Quotas {
 
 impl NamingSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         Self {
-            push_delay: section.within("push-delay", default.push_delay, &PUSH_DELAY_RANGE),
-            restart_hold: section.within("restart-hold", default.restart_hold, &RETENTION_RANGE),
-            reconnect_grace: section.within(
-                "reconnect-grace",
-                default.reconnect_grace,
-                &RECONNECT_GRACE_RANGE,
-            ),
-            isolation_grace: section.within("isolation-grace", default.isolation_grace, &RETENTION_RANGE),
-            empty_service_interval: section.within(
-                "empty-service-interval",
-                default.empty_service_interval,
-                &CLEANUP_INTERVAL_RANGE,
-            ),
-            empty_service_expiry: section.within(
-                "empty-service-expiry",
-                default.empty_service_expiry,
+            push_delay: section.within("push-delay", Duration::from_millis(PUSH_DELAY.0), &PUSH_DELAY_RANGE),
+            restart_hold: section.within(
+                "restart-hold",
+                Duration::from_millis(RESTART_HOLD.0),
                 &RETENTION_RANGE,
             ),
-            metadata_expiry: section.within("metadata-expiry", default.metadata_expiry, &RETENTION_RANGE),
-            expire_instance: section.get("expire-instance", default.expire_instance),
-            param_check: section.get("param-check", default.param_check),
-            metadata_limit: section.within("metadata-limit", default.metadata_limit, &(0..=1024 * 1024)),
-            protection: section.get("protection", default.protection),
+            reconnect_grace: section.within(
+                "reconnect-grace",
+                Duration::from_millis(RECONNECT_GRACE.0),
+                &RECONNECT_GRACE_RANGE,
+            ),
+            isolation_grace: section.within(
+                "isolation-grace",
+                Duration::from_millis(ISOLATION_GRACE.0),
+                &RETENTION_RANGE,
+            ),
+            empty_service_interval: section.within("empty-service-interval", MINUTE, &CLEANUP_INTERVAL_RANGE),
+            empty_service_expiry: section.within("empty-service-expiry", MINUTE, &RETENTION_RANGE),
+            metadata_expiry: section.within("metadata-expiry", MINUTE, &RETENTION_RANGE),
+            expire_instance: section.get("expire-instance", true),
+            param_check: section.get("param-check", true),
+            metadata_limit: section.within("metadata-limit", 1024, &(0..=1024 * 1024)),
+            protection: section.get("protection", Protection::Nacos),
             quotas: read_quotas(section),
         }
     }

@@ -19,17 +19,10 @@ pub struct NodeSettings {
     pub id: Option<NonZeroU64>,
 }
 
-impl Default for NodeSettings {
-    fn default() -> Self {
-        Self { data_dir: "data".into(), address: None, id: None }
-    }
-}
-
 impl NodeSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         let settings = Self {
-            data_dir: section.get("data-dir", default.data_dir),
+            data_dir: section.get("data-dir", "data".into()),
             address: section.optional("address"),
             id: section.optional("id"),
         };
@@ -65,15 +58,9 @@ pub struct RaftSettings {
     pub snapshot_after: NonZeroU64,
 }
 
-impl Default for RaftSettings {
-    fn default() -> Self {
-        Self { snapshot_after: NonZeroU64::MIN.saturating_add(9_999) }
-    }
-}
-
 impl RaftSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        Self { snapshot_after: section.get("snapshot-after", Self::default().snapshot_after) }
+        Self { snapshot_after: section.get("snapshot-after", NonZeroU64::MIN.saturating_add(9_999)) }
     }
 }
 
@@ -100,21 +87,10 @@ pub enum LogFormat {
 
 words!(LogFormat { "text" => LogFormat::Text, "json" => LogFormat::Json });
 
-impl Default for LogSettings {
-    fn default() -> Self {
-        Self { level: "info".into(), format: LogFormat::Text, access: false }
-    }
-}
-
 impl LogSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
-        let LogDirectives(level) = section.get("level", LogDirectives(default.level));
-        Self {
-            level,
-            format: section.get("format", default.format),
-            access: section.get("access", default.access),
-        }
+        let LogDirectives(level) = section.get("level", LogDirectives("info".into()));
+        Self { level, format: section.get("format", LogFormat::Text), access: section.get("access", false) }
     }
 }
 
@@ -131,20 +107,13 @@ pub struct CompatSettings {
     pub relaxed_names: bool,
 }
 
-impl Default for CompatSettings {
-    fn default() -> Self {
-        Self { client: true, admin: true, console: true, relaxed_names: false }
-    }
-}
-
 impl CompatSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let default = Self::default();
         Self {
-            client: section.get("client", default.client),
-            admin: section.get("admin", default.admin),
-            console: section.get("console", default.console),
-            relaxed_names: section.get("relaxed-names", default.relaxed_names),
+            client: section.get("client", true),
+            admin: section.get("admin", true),
+            console: section.get("console", true),
+            relaxed_names: section.get("relaxed-names", false),
         }
     }
 }

@@ -1,8 +1,6 @@
 //! `[access.oidc]` and `[access.ldap]`: identity providers.
 
 use super::reader::SectionReader;
-use super::tree::SettingValue;
-use super::values::FromSetting;
 use ::http::Uri;
 use muster_base::secret::Secret;
 use std::net::IpAddr;
@@ -57,26 +55,6 @@ pub struct LdapSettings {
     pub timeout: Duration,
 }
 
-/// A list of strings. A variable separates them with commas.
-struct Words(Vec<String>);
-
-impl FromSetting for Words {
-    fn read(node: &SettingValue) -> Result<Self, String> {
-        let words = match node {
-            SettingValue::Raw(text) => Some(text.split(',').map(|word| word.trim().to_owned()).collect()),
-            SettingValue::List(entries) => {
-                entries.iter().map(|entry| entry.node.text().map(Into::into)).collect()
-            }
-            _ => None,
-        };
-        words.map(Self).ok_or_else(|| "a list of quoted strings".into())
-    }
-
-    fn show(&self) -> String {
-        self.0.join(",")
-    }
-}
-
 /// Returns a string that must not be blank. It is required if it has no default.
 fn text(section: &mut SectionReader<'_>, key: &'static str, default: Option<&str>) -> String {
     let value: Option<String> = if default.is_some() { section.optional(key) } else { section.required(key) };
@@ -113,13 +91,13 @@ impl OidcSettings {
             let url: Option<String> = section.required(key);
             url.inspect(|url| check_url(section, key, url, "http", insecure)).unwrap_or_default()
         });
-        let Words(mut scopes) = section.get("scopes", Words(vec!["profile".into()]));
+        let mut scopes = section.get("scopes", vec!["profile".to_owned()]);
         scopes.retain(|scope| scope != "openid");
         scopes.insert(0, "openid".into());
         Self {
             issuer,
             client_id: text(section, "client-id", None),
-            client_secret: section.optional::<String>("client-secret").as_deref().map(Secret::new),
+            client_secret: section.optional("client-secret"),
             console_url: console_url.trim_end_matches('/').into(),
             scopes,
             name_claim: text(section, "name-claim", Some("preferred_username")),
@@ -133,14 +111,14 @@ impl OidcSettings {
 impl LdapSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let (start_tls, insecure) = (section.get("start-tls", false), section.get("insecure", false));
-        let urls = section.required("urls").map(|Words(urls)| urls);
+        let urls: Option<Vec<String>> = section.required("urls");
         if urls.as_ref().is_some_and(Vec::is_empty) {
             section.problem("urls", "must name a server");
         }
         let urls = urls.unwrap_or_default();
         urls.iter().for_each(|url| check_url(section, "urls", url, "ldap", start_tls || insecure));
         let (dn, password) =
-            (section.optional::<String>("bind-dn"), section.optional::<String>("bind-password"));
+            (section.optional::<String>("bind-dn"), section.optional::<Secret>("bind-password"));
         if dn.is_some() != password.is_some() {
             section.problem("bind-password", "and bind-dn must be set together");
         }
@@ -149,7 +127,7 @@ impl LdapSettings {
             urls,
             start_tls,
             ca: section.optional("ca"),
-            bind: dn.zip(password.as_deref().map(Secret::new)),
+            bind: dn.zip(password),
             user_filter: text(section, "user-filter", Some("(uid={name})")),
             name_attribute: text(section, "name-attribute", Some("uid")),
             group_base: text(section, "group-base", Some(&base)),

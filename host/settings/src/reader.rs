@@ -2,7 +2,7 @@
 
 use super::nacos;
 use super::tree::{InvalidSetting, SettingEntry, SettingLocation, SettingTable, SettingValue};
-use super::values::FromSetting;
+use super::values::{Bounded, FromSetting};
 use muster_core::scope::{RuleScope, Scope, ScopeTarget};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,14 +64,11 @@ impl<'a> SectionReader<'a> {
     /// Returns the value of `key`, or `None` if it is unset or invalid.
     pub(super) fn optional<T: FromSetting>(&mut self, key: &'static str) -> Option<T> {
         let SettingEntry { node, location } = self.remove(key)?;
-        match T::read(&node) {
-            Ok(value) => Some(value),
-            Err(expected) => {
-                let message = format!("must be {expected}, is {}", node.describe());
-                self.diagnostics.problem(Some(location), self.key(key), message);
-                None
-            }
-        }
+        let node = if T::IS_LIST { node.into_list(&location) } else { Ok(node) };
+        let read = |node: SettingValue| {
+            T::read(&node).map_err(|expected| format!("must be {expected}, is {}", node.describe()))
+        };
+        node.and_then(read).map_err(|message| self.problem_at(&location, key, message)).ok()
     }
 
     /// Returns where `key` is written, if it is set and has not been read yet.
@@ -85,27 +82,22 @@ impl<'a> SectionReader<'a> {
     }
 
     /// Like [`SectionReader::optional`], but checks that the value is within `bounds`.
-    pub(super) fn optional_within<T: FromSetting + PartialOrd>(
+    pub(super) fn optional_within<T: Bounded>(
         &mut self,
         key: &'static str,
         bounds: &RangeInclusive<T>,
     ) -> Option<T> {
-        let location = self.location_of(key);
         let value: T = self.optional(key)?;
         if !bounds.contains(&value) {
             let (low, high) = (bounds.start().show(), bounds.end().show());
-            self.diagnostics.problem(
-                location,
-                self.key(key),
-                format!("must be from {low} to {high}, is {}", value.show()),
-            );
+            self.problem(key, format!("must be from {low} to {high}, is {}", value.show()));
             return None;
         }
         Some(value)
     }
 
     /// Like [`SectionReader::get`], but checks that the value is within `bounds`.
-    pub(super) fn within<T: FromSetting + PartialOrd>(
+    pub(super) fn within<T: Bounded>(
         &mut self,
         key: &'static str,
         default: T,
@@ -177,6 +169,11 @@ impl<'a> SectionReader<'a> {
     pub(super) fn free_form(&mut self, key: &'static str) -> SettingTable {
         let path = self.key(key);
         self.remove(key).and_then(|entry| self.expect_table(&path, entry)).unwrap_or_default()
+    }
+
+    /// Returns the values of such a table as strings, which is how plugins get them.
+    pub(super) fn flattened(&mut self, key: &'static str) -> BTreeMap<String, String> {
+        self.free_form(key).into_iter().map(|(key, entry)| (key, entry.node.flattened())).collect()
     }
 
     /// Reads every subtable of the table `key`, whose keys are user-defined.

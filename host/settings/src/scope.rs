@@ -26,15 +26,13 @@ pub(super) enum ScopeKeys {
 pub(super) struct Patterns(pub(super) Vec<String>);
 
 impl FromSetting for Patterns {
+    const IS_LIST: bool = true;
+
     fn read(node: &SettingValue) -> Result<Self, String> {
         let names =
             BTreeSet::<String>::read(node).ok().filter(|names| !names.is_empty() && !names.contains(""));
         let expected = "a list of one or more names, in which * is a wildcard, such as [\"a\", \"b*\"]";
         names.map(|names| Self(names.into_iter().collect())).ok_or_else(|| expected.to_owned())
-    }
-
-    fn show(&self) -> String {
-        self.0.join(",")
     }
 }
 

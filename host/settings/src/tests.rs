@@ -22,7 +22,6 @@ fn reference_with_examples() -> String {
 #[test]
 fn empty_file_is_valid_and_binds_to_loopback() {
     let settings = read("").unwrap();
-    assert_eq!(settings, Settings::default());
     assert!(settings.http.bind.ip().is_loopback() && settings.udp.bind.is_none());
 }
 
@@ -116,6 +115,47 @@ fn targets_parse_from_file_and_environment() {
             "{error}"
         );
     }
+}
+
+#[test]
+fn a_list_in_a_variable_is_an_array_or_has_commas() {
+    for (key, one, other) in [
+        ("config.encryption.keys", "secret:new", "secret:old"),
+        ("dns.namespaces", "public", "dev"),
+        ("health.targets", "private", "::1"),
+        ("plugins.grants.ping.secrets", "a", "b"),
+        ("plugins.grants.ping.hosts", "auth.example:443", "[::1]:443"),
+    ] {
+        let array = format!("[\"{one}\", '{other}']");
+        let name = format!("MUSTER_{}", key.to_uppercase().replace('.', "__"));
+        for text in [&array, &format!(" {array}\r\n"), &format!("{one}, {other},")] {
+            assert_eq!(
+                read_with_env("", &[(&name, text)]).unwrap(),
+                read(&format!("{key} = {array}")).unwrap()
+            );
+        }
+    }
+}
+
+#[test]
+fn an_invalid_array_is_refused_without_its_text() {
+    for text in ["[hunter2]", "[\"hunter2\"", "[\"hunter2\" \"b\"]", "[\"hunter2\"] x", "[\"hunter2\", 1]"] {
+        let error = read_with_env("", &[("MUSTER_CONFIG__ENCRYPTION__KEYS", text)]).unwrap_err();
+        assert!(error.contains("config.encryption.keys: ") && !error.contains("hunter2"), "{error}");
+    }
+}
+
+#[test]
+fn other_values_may_begin_with_a_bracket() {
+    let variables = [
+        ("MUSTER_HTTP__BIND", "[::1]:8848"),
+        ("MUSTER_CLUSTER__SECRET", "[\"a\"]"),
+        ("MUSTER_LOOKUP__SETTINGS__MEMBERS", "[::1]:8848,[::1]:8858"),
+    ];
+    let settings = read_with_env("", &variables).unwrap();
+    assert_eq!(settings.http.bind.to_string(), variables[0].1);
+    assert_eq!(settings.cluster.secret.unwrap().reveal(), variables[1].1);
+    assert_eq!(settings.lookup.settings["members"], variables[2].1);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The settings as a tree that records the location of each value, with environment overrides.
 
+use muster_core::config::split_list;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
@@ -96,6 +97,29 @@ impl SettingValue {
             Self::Text(text) | Self::Raw(text) => Some(text),
             _ => None,
         }
+    }
+
+    /// Returns the items of a list of strings.
+    pub(super) fn strings<C: FromIterator<String>>(&self) -> Option<C> {
+        let Self::List(entries) = self else { return None };
+        entries.iter().map(|entry| entry.node.text().map(str::to_owned)).collect()
+    }
+
+    /// Converts the text of a variable to a list: a TOML array, or else items separated by commas.
+    ///
+    /// # Errors
+    /// The text begins like an array, but is none. The message omits it, since an item may be a key.
+    pub(super) fn into_list(self, location: &SettingLocation) -> Result<Self, String> {
+        let Self::Raw(text) = &self else { return Ok(self) };
+        let text = text.trim();
+        if !text.starts_with('[') {
+            let item =
+                |text: Box<str>| SettingEntry { node: Self::Text(text.into()), location: location.clone() };
+            return Ok(Self::List(split_list(text).into_iter().map(item).collect()));
+        }
+        DeValue::parse(text).map(|array| convert_entry(text, 0, &array).node).map_err(|error| {
+            format!("is not a valid TOML array: {}. Write [\"a\", \"b\"] or a,b", error.message())
+        })
     }
 
     pub(super) fn integer(&self) -> Option<i64> {

@@ -1,6 +1,5 @@
 //! `[[validator]]`: plugins that check configurations before they are stored.
 
-use super::plugins::free_form_settings;
 use super::reader::SectionReader;
 use super::scope::{self, ScopeKeys};
 use super::values::words;
@@ -18,7 +17,7 @@ pub(super) fn read(root: &mut SectionReader<'_>) -> Arc<[ValidatorBinding]> {
             text.parse().map_err(|expected| section.problem("rules", format!("must be {expected}"))).ok()
         });
         let mode = section.get("mode", ValidatorMode::default());
-        let settings = Arc::new(free_form_settings(section));
+        let settings = Arc::new(section.flattened("settings"));
         ValidatorBinding { plugin, scope, rules, mode, settings }
     });
     bindings.into()

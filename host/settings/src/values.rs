@@ -2,21 +2,47 @@
 
 use super::tree::SettingValue;
 use ipnet::IpNet;
-use std::net::{IpAddr, SocketAddr};
+use muster_base::secret::Secret;
+use std::fmt::Debug;
+use std::net::SocketAddr;
 use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// A value that can be written in a settings file.
 pub(super) trait FromSetting: Sized {
+    /// Whether the value is a list, which a variable writes as [`SettingValue::into_list`] describes.
+    const IS_LIST: bool = false;
+
     /// Parses the value.
     ///
     /// # Errors
     /// Returns the expected form, to follow "must be".
     fn read(node: &SettingValue) -> Result<Self, String>;
+}
 
+/// A value whose range a setting can limit.
+pub(super) trait Bounded: FromSetting + PartialOrd + Debug {
     /// Formats the value as it is written in the settings.
-    fn show(&self) -> String;
+    fn show(&self) -> String {
+        format!("{self:?}")
+    }
+}
+
+impl Bounded for u16 {}
+impl Bounded for u32 {}
+impl Bounded for usize {}
+impl Bounded for NonZeroUsize {}
+
+impl Bounded for f64 {
+    fn show(&self) -> String {
+        self.to_string()
+    }
+}
+
+/// Returns the default of a count, which is at least 1.
+pub(super) fn count(number: usize) -> NonZeroUsize {
+    NonZeroUsize::new(number).unwrap_or(NonZeroUsize::MIN)
 }
 
 /// A number of bytes, written `64KiB`, `16MiB` or `1GiB`.
@@ -64,25 +90,22 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     number.checked_mul(millis).map(Duration::from_millis)
 }
 
-/// Formats a duration as it is written in the settings.
-pub(crate) fn format_duration(duration: Duration) -> String {
-    let millis = duration.as_millis();
-    match millis {
-        0 => "0s".into(),
-        _ if millis.is_multiple_of(3_600_000) => format!("{}h", millis / 3_600_000),
-        _ if millis.is_multiple_of(60_000) => format!("{}m", millis / 60_000),
-        _ if millis.is_multiple_of(1_000) => format!("{}s", millis / 1_000),
-        _ => format!("{millis}ms"),
+impl Bounded for Duration {
+    fn show(&self) -> String {
+        let millis = self.as_millis();
+        match millis {
+            0 => "0s".into(),
+            _ if millis.is_multiple_of(3_600_000) => format!("{}h", millis / 3_600_000),
+            _ if millis.is_multiple_of(60_000) => format!("{}m", millis / 60_000),
+            _ if millis.is_multiple_of(1_000) => format!("{}s", millis / 1_000),
+            _ => format!("{millis}ms"),
+        }
     }
 }
 
 impl FromSetting for Duration {
     fn read(node: &SettingValue) -> Result<Self, String> {
         node.text().and_then(parse_duration).ok_or_else(|| EXPECTED_DURATION.into())
-    }
-
-    fn show(&self) -> String {
-        format_duration(*self)
     }
 }
 
@@ -101,7 +124,9 @@ impl FromSetting for ByteSize {
         };
         node.text().and_then(read).ok_or_else(|| EXPECTED_SIZE.into())
     }
+}
 
+impl Bounded for ByteSize {
     fn show(&self) -> String {
         let (mib, kib) = (1 << 20, 1 << 10);
         match self.0 {
@@ -117,21 +142,6 @@ impl FromSetting for SocketAddr {
         let expected = "an IP address with a port, such as \"127.0.0.1:8848\" or \"[::]:8848\"";
         node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| expected.into())
     }
-
-    fn show(&self) -> String {
-        self.to_string()
-    }
-}
-
-impl FromSetting for IpAddr {
-    fn read(node: &SettingValue) -> Result<Self, String> {
-        let expected = "an IP address without a port, such as \"10.0.0.1\"";
-        node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| expected.into())
-    }
-
-    fn show(&self) -> String {
-        self.to_string()
-    }
 }
 
 impl FromSetting for IpNet {
@@ -139,19 +149,25 @@ impl FromSetting for IpNet {
         let expected = "a network such as \"10.1.0.0/16\" or \"fd00::/8\"";
         node.text().and_then(|text| text.trim().parse().ok()).ok_or_else(|| expected.into())
     }
-
-    fn show(&self) -> String {
-        self.to_string()
-    }
 }
 
 impl FromSetting for String {
     fn read(node: &SettingValue) -> Result<Self, String> {
         node.text().map(ToOwned::to_owned).ok_or_else(|| "a quoted string".into())
     }
+}
 
-    fn show(&self) -> String {
-        self.clone()
+impl FromSetting for Secret {
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        String::read(node).map(|text| Self::new(&text))
+    }
+}
+
+impl FromSetting for Vec<String> {
+    const IS_LIST: bool = true;
+
+    fn read(node: &SettingValue) -> Result<Self, String> {
+        node.strings().ok_or_else(|| "a list of quoted strings".into())
     }
 }
 
@@ -160,29 +176,17 @@ impl FromSetting for PathBuf {
         let path = node.text().filter(|text| !text.trim().is_empty()).map(Self::from);
         path.ok_or_else(|| "a path in quotes".into())
     }
-
-    fn show(&self) -> String {
-        self.display().to_string()
-    }
 }
 
 impl FromSetting for bool {
     fn read(node: &SettingValue) -> Result<Self, String> {
         node.boolean().ok_or_else(|| "true or false".into())
     }
-
-    fn show(&self) -> String {
-        self.to_string()
-    }
 }
 
 impl FromSetting for f64 {
     fn read(node: &SettingValue) -> Result<Self, String> {
         node.float().filter(|number| number.is_finite()).ok_or_else(|| "a number".into())
-    }
-
-    fn show(&self) -> String {
-        self.to_string()
     }
 }
 
@@ -191,10 +195,6 @@ macro_rules! whole_numbers {
         impl FromSetting for $type {
             fn read(node: &SettingValue) -> Result<Self, String> {
                 node.integer().and_then(|number| Self::try_from(number).ok()).ok_or_else(|| $wanted.into())
-            }
-
-            fn show(&self) -> String {
-                self.to_string()
             }
         }
     )*};
@@ -207,10 +207,6 @@ macro_rules! counts {
             fn read(node: &SettingValue) -> Result<Self, String> {
                 let number = node.integer().and_then(|number| number.try_into().ok()).and_then(Self::new);
                 number.ok_or_else(|| "a whole number above 0".into())
-            }
-
-            fn show(&self) -> String {
-                self.to_string()
             }
         }
     )*};
@@ -225,12 +221,6 @@ macro_rules! words {
                 match node.text() {
                     $(Some($word) => Ok($value),)+
                     _ => Err(format!("one of {}", [$(concat!("\"", $word, "\"")),+].join(", "))),
-                }
-            }
-
-            fn show(&self) -> String {
-                match self {
-                    $($value => $word.into(),)+
                 }
             }
         }
