@@ -16,6 +16,15 @@ const MAX_FIELDS_PER_ROW: usize = 20;
 const MAX_LIST_DIFF_BYTES: usize = 16 * 1024;
 /// Fields whose values are redacted. A checker's settings may contain a password.
 const SECRET_FIELDS: [&str; 6] = ["password", "digest", "epoch", "settings", "tokens", "secret"];
+/// Fields of a plugin's row that are stored under a former name, and their names in the log.
+const PLUGIN_FIELDS: [(&str, &str); 6] = [
+    ("bound", "bindings"),
+    ("calledOff", "disabled"),
+    ("candidate.pushed", "candidate.promotion"),
+    ("granted", "grants"),
+    ("withdrawn.why", "rolledBack.reason"),
+    ("withdrawn", "rolledBack"),
+];
 pub(super) const REDACTED: &str = "(hidden)";
 
 /// A command with its audit log entry.
@@ -99,7 +108,9 @@ pub fn describe<R: Rows>(rows: &R, command: &Command) -> Result<(Vec<ResourceCha
     let mut described = Vec::new();
     for (resource, RowChange { key, row }) in named().take(MAX_ROWS_PER_ENTRY) {
         let before = rows.get(key)?;
-        let fields = diff_fields(&fields(before.as_ref()), &fields(row.as_ref()));
+        // Every plugin has a state before its row is first written.
+        let initial = matches!(key, RowKey::Plugin(..)).then(|| Row::Plugin(Box::default()));
+        let fields = diff_fields(&fields(before.as_ref().or(initial.as_ref())), &fields(row.as_ref()));
         let fields =
             fields.into_iter().flat_map(|field| itemized(field, before.as_ref(), row.as_ref())).collect();
         described.push(ResourceChange {
@@ -183,7 +194,15 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
     if let Ok(Value::Object(row)) = serde_json::from_str(&text.unwrap_or_default()) {
         row.values().for_each(|value| collect(String::new(), value, &mut all));
     }
+    if matches!(row, Some(Row::Plugin(_))) {
+        return all.into_iter().map(|(path, value)| (plugin_field(path), value)).collect();
+    }
     all
+}
+
+fn plugin_field(path: String) -> String {
+    let renamed = |(stored, name): &(&str, &str)| Some(format!("{name}{}", path.strip_prefix(stored)?));
+    PLUGIN_FIELDS.iter().find_map(renamed).unwrap_or(path)
 }
 
 fn collect(path: String, value: &Value, into: &mut BTreeMap<String, String>) {
@@ -193,31 +212,35 @@ fn collect(path: String, value: &Value, into: &mut BTreeMap<String, String>) {
         Value::Object(fields) => {
             fields.iter().for_each(|(name, value)| collect(child_path(name), value, into));
         }
-        Value::Array(items) => {
-            let texts: Vec<String> = items.iter().map(format_value).collect();
-            into.insert(path, texts.join(", "));
-        }
-        value => {
-            into.insert(path, format_value(value));
-        }
+        Value::Array(items) => match items.iter().map(format_value).collect::<Option<Vec<_>>>() {
+            Some(texts) => drop(into.insert(path, texts.join(", "))),
+            None => {
+                (0..).zip(items).for_each(|(index, item)| collect(format!("{path}[{index}]"), item, into))
+            }
+        },
+        value => into.extend(format_value(value).map(|text| (path, text))),
     }
 }
 
-fn format_value(value: &Value) -> String {
+/// Formats a value that needs no names of fields: a scalar, or a permission.
+fn format_value(value: &Value) -> Option<String> {
     match value {
-        Value::String(text) => text.clone(),
-        Value::Object(fields) => fields.values().rev().map(format_value).collect::<Vec<_>>().join(" "),
-        other => other.to_string(),
+        Value::String(text) => Some(text.clone()),
+        Value::Object(_) => Some(format!("{} {}", value["resource"].as_str()?, value["action"].as_str()?)),
+        Value::Array(_) => None,
+        other => Some(other.to_string()),
     }
 }
 
 fn is_secret(path: &str) -> bool {
-    path.split('.').any(|part| SECRET_FIELDS.iter().any(|secret| part.eq_ignore_ascii_case(secret)))
+    path.split(['.', '[']).any(|part| SECRET_FIELDS.iter().any(|secret| part.eq_ignore_ascii_case(secret)))
 }
 
 fn diff_fields(before: &BTreeMap<String, String>, after: &BTreeMap<String, String>) -> Vec<FieldChange> {
     let names = before.keys().chain(after.keys().filter(|name| !before.contains_key(*name)));
-    let changed = names.filter(|name| before.get(*name) != after.get(*name));
+    let mut changed: Vec<_> = names.filter(|name| before.get(*name) != after.get(*name)).collect();
+    // The items of a long list must not displace the other fields.
+    changed.sort_by_key(|name| name.contains('['));
     let display = |name: &str, value: Option<&String>| -> Box<str> {
         match value {
             None => "".into(),
@@ -230,7 +253,7 @@ fn diff_fields(before: &BTreeMap<String, String>, after: &BTreeMap<String, Strin
         before: display(name, before.get(name)),
         after: display(name, after.get(name)),
     };
-    changed.take(MAX_FIELDS_PER_ROW).map(field).collect()
+    changed.into_iter().take(MAX_FIELDS_PER_ROW).map(field).collect()
 }
 
 /// Returns the items of the list `name` of a user, role or key.
