@@ -38,7 +38,7 @@ pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
         let text = runtime()?.block_on(first_manifest::derive(&built))?;
         fs::write(&manifest_path, &text)
             .map_err(|error| Failure::failed(format!("{}: {error}", manifest_path.display())))?;
-        print_line(&format!("wrote {}; review its grants:\n\n{text}", manifest_path.display()));
+        print_line(&format!("Wrote {}. Review its grants:\n\n{text}", manifest_path.display()));
     }
     let (manifest, component) = (manifest(root)?, component_path(root)?);
     let wasm = fs::read(&built).map_err(|error| Failure::failed(format!("{}: {error}", built.display())))?;
@@ -123,7 +123,7 @@ fn write_dist(root: &Path, wasm: &[u8], component: &Path) -> Result<ComponentInf
     if signature.exists() && !(holds(component, wasm) && holds(&manifest_path, manifest.as_bytes())) {
         fs::remove_file(&signature)
             .map_err(|error| Failure::failed(format!("{}: {error}", signature.display())))?;
-        print_line(&format!("removed {}, which signed the previous build; sign again", signature.display()));
+        print_line(&format!("Removed {}, which signed the previous build. Sign again.", signature.display()));
     }
     fs::write(component, wasm).map_err(unwritable)?;
     fs::write(manifest_path, manifest).map_err(unwritable)?;

@@ -1,21 +1,22 @@
 //! Builds a plugin call from command-line arguments and formats its result.
 
 use super::{Failure, events, load_with_grants};
-use muster_command::arguments::{deadline, parse_host_port, parse_plugin_settings};
+use muster_command::arguments::{deadline, parse_host_port, parse_plugin_settings, script_setting};
 use muster_command::exit;
+use muster_command::output::count;
 use muster_core::ServiceKey;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
-use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target};
-use muster_rollout::plugins::PluginComponent;
+use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target, Verdict};
+use muster_rollout::plugins::{PluginComponent, SCRIPT_CHECK};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, Settings};
 use muster_wasm::{
-    CheckCall, FilterCall, FilterSubscriber, HookCall, LiveCall, LookupCall, LookupFiles, LookupNames,
-    PluginError, PluginHost, TestCallReport, ThisNode, TraceEnd, TraceStep,
+    CheckCall, FilterCall, FilterSubscriber, HookCall, HostCall, LiveCall, LookupCall, LookupFiles,
+    LookupNames, PluginError, PluginHost, TestCallReport, ThisNode, TraceEnd, TraceStep,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +31,9 @@ pub(crate) struct PluginCallArgs {
     /// Plugin settings
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
+    /// Health check: file with the script of SCRIPT, for which the output shows what was sent and received
+    #[arg(long, value_name = "FILE", value_parser = script_setting)]
+    script: Option<(String, String)>,
     /// Timeout for the call
     #[arg(long, default_value = "3s", value_parser = deadline)]
     deadline: Duration,
@@ -67,6 +71,14 @@ pub(super) fn validator_unsupported() -> Failure {
     )
 }
 
+/// Whether `[plugins.grants]` of the settings file applies to a call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Grants {
+    Apply,
+    /// The plugin gets any secret, and has the limits of its manifest.
+    Ignore,
+}
+
 /// A plugin loaded into its own host.
 pub(super) struct LoadedPlugin {
     pub(super) host: PluginHost,
@@ -90,6 +102,15 @@ impl LoadedPlugin {
         &self.component.manifest.plugin.name
     }
 
+    pub(super) async fn record(&self, call: LiveCall) -> Result<TestCallReport, Failure> {
+        self.host.record(self.name(), call, false).await.map_err(Failure::failed)
+    }
+
+    /// Returns whether it is the bundled `SCRIPT`, whose origin is its name.
+    pub(super) fn is_script(&self) -> bool {
+        self.component.origin == Path::new(SCRIPT_CHECK)
+    }
+
     /// Returns whether its calls can be replayed. Traffic on WASI sockets is not in a trace.
     pub(super) fn is_replayable(&self) -> bool {
         !self.component.manifest.grants.wasi_sockets
@@ -108,6 +129,22 @@ impl LoadedPlugin {
 impl PluginCallArgs {
     /// Loads the plugin, calls it and records a trace.
     pub(super) async fn record(&self) -> Result<(LoadedPlugin, TestCallReport), Failure> {
+        let (loaded, call) = self.prepare(Grants::Apply).await?;
+        let target = self.target.as_deref().unwrap_or_default();
+        let call = call.map_err(|verdict| Failure::failed(format!("{target}: {}", verdict.message)))?;
+        let mut report = loaded.record(call).await?;
+        if !loaded.is_script() {
+            // The author of a plugin needs the steps of the trace.
+            report.calls.clear();
+        }
+        Ok((loaded, report))
+    }
+
+    /// Loads the plugin and builds its call. A target whose name cannot be resolved has a verdict instead.
+    pub(super) async fn prepare(
+        &self,
+        grants: Grants,
+    ) -> Result<(LoadedPlugin, Result<LiveCall, Verdict>), Failure> {
         let settings =
             self.config.as_ref().map(|file| Settings::load(file)).transpose().map_err(Failure::usage)?;
         let secrets = match &settings {
@@ -116,38 +153,38 @@ impl PluginCallArgs {
                 .map_err(Failure::usage)?
                 .with_grants(settings.plugins.granted_secrets()),
         };
-        let settings = settings.unwrap_or_default();
+        let settings = settings.filter(|_| grants == Grants::Apply).unwrap_or_default();
         let loaded = LoadedPlugin::with_grants(&self.plugin, &settings).await?;
-        let call = self.call(&loaded, &settings, &secrets).await?;
-        let report = loaded.host.record(loaded.name(), call, false).await.map_err(Failure::failed)?;
-        Ok((loaded, report))
+        let plugin_settings = self.settings(&loaded, &settings.lookup, &secrets, grants).await?;
+        let call = self.call(&loaded, &settings, Arc::new(plugin_settings)).await?;
+        Ok((loaded, call))
     }
 
     async fn call(
         &self,
         loaded: &LoadedPlugin,
         node_settings: &Settings,
-        secrets: &SecretStore,
-    ) -> Result<LiveCall, Failure> {
-        let settings = Arc::new(self.settings(loaded, &node_settings.lookup, secrets).await?);
+        settings: Arc<plugin::Settings>,
+    ) -> Result<Result<LiveCall, Verdict>, Failure> {
         let deadline = self.deadline;
-        Ok(match loaded.kind {
+        Ok(Ok(match loaded.kind {
             PluginKind::HealthCheck => {
                 let target = self
                     .target
                     .as_deref()
                     .ok_or_else(|| Failure::usage("a health check needs --target HOST:PORT"))?;
-                let (address, port) = self::parse_host_port(target)
-                    .ok_or_else(|| Failure::usage("--target must be HOST:PORT"))?;
-                let resolved = muster_wasm::resolve_target(&address, port, deadline, None)
-                    .await
-                    .map_err(|verdict| Failure::failed(format!("{target}: {}", verdict.message)))?;
+                let (address, port) =
+                    parse_host_port(target).ok_or_else(|| Failure::usage("--target must be HOST:PORT"))?;
+                let resolved = match muster_wasm::resolve_target(&address, port, deadline, None).await {
+                    Ok(resolved) => resolved,
+                    Err(verdict) => return Ok(Err(verdict)),
+                };
                 LiveCall::Check(CheckCall {
                     target: synthetic_target(&address, port),
                     address: resolved,
                     settings,
                     deadline,
-                    trace: false,
+                    trace: true,
                 })
             }
             PluginKind::MemberLookup => {
@@ -187,7 +224,7 @@ impl PluginCallArgs {
                 LiveCall::Deliver(HookCall { events, settings, deadline, proxy: None })
             }
             PluginKind::ConfigValidator => return Err(validator_unsupported()),
-        })
+        }))
     }
 
     fn lookup_directory(&self, node_settings: &Settings) -> PathBuf {
@@ -201,19 +238,21 @@ impl PluginCallArgs {
         loaded: &LoadedPlugin,
         lookup: &settings::LookupSettings,
         secrets: &SecretStore,
+        grants: Grants,
     ) -> Result<plugin::Settings, Failure> {
         let mut plugin_settings = parse_plugin_settings(&self.settings)?;
         let is_configured_lookup = loaded.kind == PluginKind::MemberLookup && loaded.name() == lookup.kind;
         if plugin_settings.is_empty() && self.config.is_some() && is_configured_lookup {
             plugin_settings.clone_from(&lookup.settings);
         }
+        plugin_settings.extend(self.script.clone());
         let problems = loaded.validate_settings(&plugin_settings).await.map_err(Failure::failed)?;
         if !problems.is_empty() {
             let lines: Vec<_> = problems.iter().map(ToString::to_string).collect();
             return Err(Failure::usage(format!("--settings: {}", lines.join("; "))));
         }
         // As on a node, only a health check needs a grant for its secrets.
-        if loaded.kind == PluginKind::HealthCheck && self.config.is_some() {
+        if loaded.kind == PluginKind::HealthCheck && self.config.is_some() && grants == Grants::Apply {
             return secrets.resolve_granted(&loaded.descriptor, &plugin_settings).map_err(Failure::usage);
         }
         secrets.resolve(&loaded.descriptor, &plugin_settings).map_err(Failure::usage)
@@ -266,7 +305,7 @@ pub(super) fn code(end: &TraceEnd) -> u8 {
     }
 }
 
-/// Formats a call's result, cost and host calls.
+/// Formats a call's result, cost and host calls: their summaries if it has any, or else the steps of the trace.
 pub(super) fn as_text(report: &TestCallReport) -> String {
     let header = &report.trace.header;
     let mut lines = vec![format!("{:<9} {} {}", "plugin", header.plugin, header.version)];
@@ -283,9 +322,14 @@ pub(super) fn as_text(report: &TestCallReport) -> String {
         "{:<9} {} KiB of memory, {}, {} of traffic",
         "cost",
         cost.memory >> 10,
-        count(cost.connections.into(), "connection"),
+        count(cost.connections, "connection"),
         count(cost.traffic, "byte")
     ));
+    if !report.calls.is_empty() {
+        lines.push(format!("{:<9} {}", "calls", report.calls.len()));
+        lines.extend(report.calls.iter().flat_map(call_lines));
+        return lines.join("\n");
+    }
     // Some runtimes read clocks and random bytes hundreds of times.
     let steps: Vec<_> = report.trace.steps.iter().filter(|step| !step.call.starts_with("wasi.")).collect();
     lines.push(format!("{:<9} {}", "calls", steps.len()));
@@ -293,11 +337,7 @@ pub(super) fn as_text(report: &TestCallReport) -> String {
     lines.join("\n")
 }
 
-fn count(number: u64, noun: &str) -> String {
-    format!("{number} {noun}{}", if number == 1 { "" } else { "s" })
-}
-
-fn end_lines(end: &TraceEnd) -> Vec<String> {
+pub(super) fn end_lines(end: &TraceEnd) -> Vec<String> {
     let titled = |title: &str, text: &str| format!("{title:<9} {text}");
     match end {
         TraceEnd::TimedOut => vec![titled("verdict", "failed"), titled("code", "timed-out")],
@@ -319,6 +359,26 @@ fn end_lines(end: &TraceEnd) -> Vec<String> {
             }
         },
     }
+}
+
+/// Formats a host call, and below it the lines that it sent (`>`) and received (`<`).
+fn call_lines(HostCall { call, detail, took, sent, received }: &HostCall) -> Vec<String> {
+    let escape = |chunk: std::str::Utf8Chunk<'_>| {
+        let escape = |c: char| if c.is_control() { [c as u8].escape_ascii().to_string() } else { c.into() };
+        chunk
+            .valid()
+            .chars()
+            .map(escape)
+            .chain([chunk.invalid().escape_ascii().to_string()])
+            .collect::<String>()
+    };
+    let mut lines = vec![format!("{:>13}  {call} {detail}", millis(*took))];
+    for (mark, data) in [('>', sent), ('<', received)] {
+        for line in data.split_inclusive(|byte| *byte == b'\n') {
+            lines.push(format!("{mark:>16} {}", line.utf8_chunks().map(escape).collect::<String>()));
+        }
+    }
+    lines
 }
 
 fn step_line(step: &TraceStep) -> String {

@@ -2,7 +2,7 @@
 
 use super::{Failure, PluginLocation, load_component, locate};
 use muster_command::output::OutputArgs;
-use muster_command::{exit, print_line, runtime};
+use muster_command::{exit, runtime};
 use muster_rollout::plugins::PluginComponent;
 use muster_trust::{Capabilities, CapabilityChange, CapabilityDifference, Package, differences};
 use muster_wasm::PluginInfo;
@@ -25,12 +25,8 @@ pub(super) fn run(diff: &PluginDiffArgs) -> Result<u8, Failure> {
     let changes = differences(&capabilities(&old, &old_info), &capabilities(&new, &new_info));
     let requests_more = changes.iter().any(|difference| difference.change == CapabilityChange::More);
     let digest = digest(&diff.new)?;
-    print_line(&if diff.output.is_structured() {
-        diff.output
-            .format(&json!({ "more": requests_more, "differences": as_json(&changes), "package": digest }))
-    } else {
-        as_text(&changes, requests_more, digest.as_deref())
-    });
+    let json = json!({ "more": requests_more, "differences": as_json(&changes), "package": digest });
+    diff.output.show(&json, &as_text(&changes, requests_more, digest.as_deref()))?;
     Ok(if requests_more { exit::FAILED } else { exit::OK })
 }
 

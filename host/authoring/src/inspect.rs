@@ -2,7 +2,7 @@
 
 use super::{Failure, PluginLocation, host, load_component, locate};
 use muster_command::output::OutputArgs;
-use muster_command::{eprint_line, exit, print_line, runtime};
+use muster_command::{exit, runtime, warn};
 use muster_core::plugin::{Descriptor, SettingKind, SettingSpec};
 use muster_rollout::PluginSelection;
 use muster_rollout::plugins::{self, PluginComponent};
@@ -17,14 +17,10 @@ pub(super) fn inspect(plugin: &str, config: Option<PathBuf>, output: OutputArgs)
     let trust = TrustPolicy::from_settings(&settings(config)?);
     let (_, component, info) = runtime()?.block_on(load_component(plugin))?;
     let signed = SignatureSummary::read(plugin, &trust)?;
-    print_line(&if output.is_structured() {
-        let mut described = describe_json(&component, &info);
-        described["package"] = signed.package.clone().into();
-        described["signatures"] = signed.json();
-        output.format(&described)
-    } else {
-        describe(&component, &info, &signed)
-    });
+    let mut described = describe_json(&component, &info);
+    described["package"] = signed.package.clone().into();
+    described["signatures"] = signed.json();
+    output.show(&described, &describe(&component, &info, &signed))?;
     Ok(exit::OK)
 }
 
@@ -32,7 +28,7 @@ pub(super) fn list(config: Option<PathBuf>, output: OutputArgs) -> Result<u8, Fa
     let components = if config.is_some() {
         let selection = PluginSelection::from_settings(&settings(config)?).map_err(Failure::failed)?;
         for skipped in &selection.skipped {
-            eprint_line(&format!("warning: the node will skip this file: {}", skipped.error));
+            warn(format!("the node will skip this file: {}", skipped.error));
         }
         selection.components
     } else {
@@ -42,12 +38,12 @@ pub(super) fn list(config: Option<PathBuf>, output: OutputArgs) -> Result<u8, Fa
     let infos = runtime()?.block_on(async {
         plugins::load_deferring_bundled(&host()?, components).await.map_err(Failure::failed)
     })?;
-    let pairs = || listed.iter().zip(&infos);
-    print_line(&if output.is_structured() {
-        output.format(&pairs().map(|(component, info)| describe_json(component, info)).collect())
-    } else {
-        table(&infos)
-    });
+    let json = listed.iter().zip(&infos).map(|(component, info)| describe_json(component, info)).collect();
+    let row = |info: &PluginInfo| {
+        let Descriptor { name, version, summary, .. } = &*info.descriptor;
+        vec![name.clone(), info.kind.world().into(), version.clone(), summary.clone()]
+    };
+    output.table(&json, &["NAME", "KIND", "VERSION", "SUMMARY"], infos.iter().map(row))?;
     Ok(exit::OK)
 }
 
@@ -244,12 +240,4 @@ fn describe_json(component: &PluginComponent, info: &PluginInfo) -> Value {
         "size": info.inspection.size, "sha256": info.inspection.sha256, "settings": settings,
         "grants": grants_json(&component.manifest), "limits": limits_json(&component.manifest),
     })
-}
-
-fn table(infos: &[PluginInfo]) -> String {
-    let rows = infos.iter().map(|info| {
-        let Descriptor { name, version, summary, .. } = &*info.descriptor;
-        format!("{name:<20} {:<14} {version:<8} {summary}", info.kind.world())
-    });
-    rows.collect::<Vec<_>>().join("\n")
 }

@@ -15,13 +15,15 @@ mod list;
 mod load;
 mod new;
 mod oci;
+mod probe;
 mod project;
 mod run;
 mod ship;
 mod sign;
 mod wit;
 
-pub use load::load;
+pub use probe::probe;
+pub use run::PluginRunArgs;
 
 use load::{PluginLocation, host, load_component, load_one, load_with_grants, locate};
 use muster_command::Failure;

@@ -9,12 +9,6 @@ use muster_wasm::{PluginHost, PluginHostOptions, PluginInfo, PluginManifest};
 use std::path::{Path, PathBuf};
 
 /// Loads a bundled plugin, a project's component or a component file.
-pub async fn load(plugin: &str) -> Result<(PluginHost, PluginInfo), Failure> {
-    let (host, _, info) = load_component(plugin).await?;
-    Ok((host, info))
-}
-
-/// Like [`load`], but also returns the component.
 pub(crate) async fn load_component(
     plugin: &str,
 ) -> Result<(PluginHost, PluginComponent, PluginInfo), Failure> {

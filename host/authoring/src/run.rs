@@ -8,14 +8,15 @@ use muster_wasm::{CallTrace, MAX_TRACE_BYTES, TestCallError, TestCallReport, Tra
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Args)]
+#[expect(missing_docs, reason = "clap would show it as the description of the command")]
 pub struct PluginRunArgs {
     #[command(flatten)]
-    call: PluginCallArgs,
+    pub(super) call: PluginCallArgs,
     /// Replay this trace instead of calling a live target
     #[arg(long, value_name = "FILE", conflicts_with = "target")]
-    trace: Option<PathBuf>,
+    pub(super) trace: Option<PathBuf>,
     #[command(flatten)]
-    output: OutputArgs,
+    pub(super) output: OutputArgs,
 }
 
 #[derive(Debug, clap::Args)]
@@ -43,11 +44,7 @@ pub(super) fn run(run: &PluginRunArgs) -> Result<u8, Failure> {
         return replay_files(&run.call.plugin, std::slice::from_ref(trace), run.output);
     }
     let (_, report) = runtime()?.block_on(run.call.record())?;
-    print_line(&if run.output.is_structured() {
-        run.output.format(&as_json(&report))
-    } else {
-        as_text(&report)
-    });
+    run.output.show(&as_json(&report), &as_text(&report))?;
     Ok(code(&report.outcome))
 }
 
@@ -105,24 +102,21 @@ fn replay_files(plugin: &str, files: &[PathBuf], output: OutputArgs) -> Result<u
         Ok::<_, Failure>((loaded, results))
     })?;
     match results.as_slice() {
-        [result] => show(result, loaded.name(), output),
-        several if output.is_structured() => {
-            print_line(&output.format(&several.iter().map(|result| as_json(&result.report)).collect()));
+        [result] => show(result, loaded.name(), output)?,
+        several => {
+            let lines: Vec<_> = several.iter().map(ReplayResult::line).collect();
+            output
+                .show(&several.iter().map(|result| as_json(&result.report)).collect(), &lines.join("\n"))?;
         }
-        several => several.iter().for_each(|result| print_line(&result.line())),
     }
     let diverged: Vec<_> = results.iter().filter_map(ReplayResult::diverged).collect();
     if diverged.is_empty() { Ok(exit::OK) } else { Err(Failure::failed(diverged.join("\n"))) }
 }
 
-fn show(result: &ReplayResult<'_>, name: &str, output: OutputArgs) {
-    if output.is_structured() {
-        print_line(&output.format(&as_json(&result.report)));
-        return;
-    }
-    print_line(&as_text(&result.report));
-    if result.report.diverged.is_some() {
-        return;
+fn show(result: &ReplayResult<'_>, name: &str, output: OutputArgs) -> Result<(), Failure> {
+    output.show(&as_json(&result.report), &as_text(&result.report))?;
+    if !output.is_table() || result.report.diverged.is_some() {
+        return Ok(());
     }
     let header = &result.trace.header;
     let build = if result.report.trace.header.sha256 == header.sha256 {
@@ -137,6 +131,7 @@ fn show(result: &ReplayResult<'_>, name: &str, output: OutputArgs) {
     } else {
         format!("{:<9} {build} of {name} matched the trace{withheld}", "replay")
     });
+    Ok(())
 }
 
 impl ReplayResult<'_> {

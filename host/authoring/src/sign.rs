@@ -84,22 +84,21 @@ pub(super) fn keygen(keygen: &KeygenArgs) -> Result<u8, Failure> {
         return Err(Failure::usage("--name must have at most 64 characters, and no control characters"));
     };
     write_atomic(&public_path, format!("{public}\n").as_bytes())?;
-    if keygen.output.is_structured() {
-        let (private_file, public_file) = (path.to_string_lossy(), public_path.to_string_lossy());
-        let key = json!({"key": public.to_string(), "privateFile": private_file, "publicFile": public_file});
-        print_line(&keygen.output.format(&key));
-        return Ok(exit::OK);
-    }
-    print_line(&format!(
-        "private key  {}  (readable only by its owner; anyone who has it can sign)\n\
+    let (private_file, public_file) = (path.to_string_lossy(), public_path.to_string_lossy());
+    let key = json!({"key": public.to_string(), "privateFile": private_file, "publicFile": public_file});
+    keygen.output.show(
+        &key,
+        &format!(
+            "private key  {}  (readable only by its owner; anyone who has it can sign)\n\
          public key   {}\n\
          \n\
          # add to the settings of every node that should trust it:\n\
          [plugins]\n\
          trust-keys = [\"{public}\"]",
-        path.display(),
-        public_path.display(),
-    ));
+            path.display(),
+            public_path.display(),
+        ),
+    )?;
     Ok(exit::OK)
 }
 
@@ -134,19 +133,14 @@ pub(super) fn verify(verify: &VerifyArgs) -> Result<u8, Failure> {
     let Some(Ok(signatures)) = package.signature.as_ref().map(|text| Signatures::parse(text)) else {
         return Err(Failure::failed(format!("{}: it is not signed", path.display())));
     };
-    if verify.output.is_structured() {
-        let signer = |key: &PublicKey| json!({"key": key.to_string(), "trusted": name(key).is_some(), "name": name(key)});
-        let signers: Value = signatures.iter().map(|signature| signer(&signature.key)).collect();
-        print_line(
-            &verify.output.format(&json!({"package": package.statement().digest(), "signatures": signers})),
-        );
-        return Ok(exit::OK);
-    }
-    print_line(&format!(
-        "{}: valid\n{}",
-        path.display(),
-        format_signers(&signatures, &package.statement(), name)
-    ));
+    let signer =
+        |key: &PublicKey| json!({"key": key.to_string(), "trusted": name(key).is_some(), "name": name(key)});
+    let signers: Value = signatures.iter().map(|signature| signer(&signature.key)).collect();
+    let json = json!({"package": package.statement().digest(), "signatures": signers});
+    verify.output.show(
+        &json,
+        &format!("{}: valid\n{}", path.display(), format_signers(&signatures, &package.statement(), name)),
+    )?;
     Ok(exit::OK)
 }
 

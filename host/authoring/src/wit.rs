@@ -20,6 +20,6 @@ pub(super) fn run(WitArgs { directory }: &WitArgs) -> Result<u8, Failure> {
     write_all().map_err(Failure::file("write to", directory))?;
     let package = embedded::WIT.iter().find_map(|(_, text)| text.lines().next()?.strip_prefix("package "));
     let package = package.unwrap_or_default().trim_end_matches(';');
-    print_line(&format!("wrote {package} to {}; its worlds are in worlds.wit", directory.display()));
+    print_line(&format!("Wrote {package} to {}. Its worlds are in worlds.wit.", directory.display()));
     Ok(exit::OK)
 }

@@ -2,10 +2,9 @@
 
 use super::node_api::NodeClient;
 use super::{Failure, eprint_line, exit, runtime};
+use crate::output::date;
 use muster_api::members::GetBackup;
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
-use muster_base::date::format_utc;
-use muster_core::Millis;
 use muster_raft::backup::{BackupHeader, BackupVerifier, VerifiedBackup};
 use std::collections::BTreeSet;
 use std::fs;
@@ -39,7 +38,11 @@ pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
         _ => download(&backup.server, &mut io::stdout().lock())?,
     };
     let VerifiedBackup { header, rows, bytes, keys } = verified;
-    eprint_line(&format!("{rows} rows, {bytes} bytes, {}{}", describe_backup(&header), describe_keys(&keys)));
+    eprint_line(&format!(
+        "Backed up {rows} rows, {bytes} bytes, {}.{}",
+        describe_backup(&header),
+        describe_keys(&keys)
+    ));
     Ok(exit::OK)
 }
 
@@ -71,7 +74,7 @@ fn create_output(path: &Path) -> io::Result<AtomicFile> {
     }
 }
 
-pub(super) fn path_error(path: &Path, error: &io::Error) -> String {
+fn path_error(path: &Path, error: &io::Error) -> String {
     format!("{}: {error}", path.display())
 }
 
@@ -90,22 +93,12 @@ pub(super) fn describe_keys(keys: &BTreeSet<String>) -> String {
         return String::new();
     }
     let keys: Vec<_> = keys.iter().map(String::as_str).collect();
-    format!("\nthe backup has no keys; its secrets need these in config.encryption.keys: {}", keys.join(", "))
-}
-
-/// Formats milliseconds since the Unix epoch as `2026-01-31 23:59:59 UTC`.
-pub(super) fn date(millis: u64) -> String {
-    format_utc(Millis(millis), "%F %T UTC")
+    format!("\nThe backup has no keys; its secrets need these in config.encryption.keys: {}", keys.join(", "))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn date_is_formatted_in_utc() {
-        assert_eq!(date(951_782_399_000), "2000-02-28 23:59:59 UTC");
-    }
 
     #[test]
     fn file_is_replaced_atomically_and_devices_are_rejected() {

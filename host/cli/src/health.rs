@@ -2,7 +2,7 @@
 
 use super::local_node::Endpoint;
 use super::node_api;
-use super::{Failure, arguments, exit, print_line, runtime};
+use super::{Failure, arguments, exit, runtime};
 use crate::output::OutputArgs;
 use muster_client::{Client, Tls};
 use serde_json::json;
@@ -32,11 +32,8 @@ pub(super) fn run(health: &HealthArgs) -> Result<u8, Failure> {
     let state = if health.live { "live" } else { "ready" };
     let result = runtime()?.block_on(health.probe()).map_err(|failure| failure.to_string());
     let report = json!({"ok": result.is_ok(), "reason": result.as_ref().err()});
-    if !health.output.print(&report)? {
-        print_line(
-            &result.as_ref().map_or_else(|reason| format!("not {state}: {reason}"), |()| state.into()),
-        );
-    }
+    let text = result.as_ref().map_or_else(|reason| format!("not {state}: {reason}"), |()| state.into());
+    health.output.show(&report, &text)?;
     Ok(if result.is_ok() { exit::OK } else { exit::FAILED })
 }
 

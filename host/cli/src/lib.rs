@@ -8,39 +8,43 @@ mod documentation;
 mod explain;
 mod health;
 mod init;
+mod invocation;
 mod log;
 mod lookup;
 mod namespace;
 mod naming;
 mod overrides;
 mod plugin;
-mod probe;
 mod raft;
 #[cfg(test)]
 mod reference;
 mod restore;
+mod scope;
 mod serve;
 mod status;
 mod systemd;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{Parser, Subcommand};
+use invocation::command;
 use muster_command::{
     Failure, arguments, columns, eprint_line, escaped, exit, identity, local_node, node_api, node_error,
-    output, print_line, runtime, signals,
+    output, print_line, runtime, signals, warn,
 };
 use muster_import::migration;
 use rustix::fs::Mode;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-const EXIT_CODES: &str = "Exit codes:\n  0    success; probe run: passed or warning\n  1    runtime error; status, health, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    probe run: failed or failed-now\n  4    probe run: inconclusive\n  130  forced exit after a second stop signal\n\
+const EXIT_CODES: &str = "Exit codes:\n  0    success; plugin run, probe run: passed or warning\n  1    runtime error; status, health, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    plugin run, probe run: failed or failed-now\n  4    plugin run, probe run: inconclusive\n  130  forced exit after a second stop signal\n\
  \n\
- Environment:\n  MUSTER_CONFIG           settings file (default: /etc/muster/muster.toml, if it exists)\n  MUSTER_NAMESPACE        namespace ID or name for service, instance and config\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848";
+ Environment:\n  MUSTER_CONFIG           settings file (default: /etc/muster/muster.toml, if it exists)\n  MUSTER_NAMESPACE        namespace ID or name, for commands whose default is public\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848\n\
+ \n\
+ --server, --ca, --cert, --output (-o) and --namespace (-n) may also precede a command that has them.";
 
 /// A Nacos-compatible service registry with WebAssembly health checks.
 #[derive(Debug, Parser)]
 #[command(name = "muster", version, after_help = EXIT_CODES, max_term_width = 100)]
-pub struct Cli {
+struct Cli {
     #[command(subcommand)]
     command: Command,
 }
@@ -148,7 +152,7 @@ enum Command {
     /// Run a health check manually
     Probe {
         #[command(subcommand)]
-        command: probe::Command,
+        command: ProbeCommand,
     },
     /// Develop, test, sign and manage plugins
     Plugin {
@@ -220,9 +224,19 @@ enum Command {
     },
 }
 
-/// Runs the command. While a node runs, `release_memory` is called every second to return unused memory to
+#[derive(Debug, Subcommand)]
+enum ProbeCommand {
+    /// Probe a target once: `muster plugin run` for a health check
+    ///
+    /// Takes only the secrets from --config, and needs no grant for them. Example: muster probe run MYSQL --target
+    /// 10.0.0.7:3306 --settings '{"user":"probe","pwd":"secret:db"}'
+    Run(muster_authoring::PluginRunArgs),
+}
+
+/// Runs the command line. While a node runs, `release_memory` is called every second to return unused memory to
 /// the system.
-pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
+pub fn run(release_memory: fn()) -> ExitCode {
+    let cli = invocation::parse(std::env::args_os()).unwrap_or_else(|error| error.exit());
     if matches!(cli.command, Command::Serve { .. } | Command::Restore(_) | Command::Raft { .. }) {
         // Every file that these commands create may hold users' data.
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
@@ -244,15 +258,15 @@ pub fn run(cli: Cli, release_memory: fn()) -> ExitCode {
         Command::Access { command } => access::run(command),
         Command::Audit(audit) => access::audit(&audit),
         Command::Lookup { command } => lookup::run(command),
-        Command::Probe { command } => probe::run(command),
+        Command::Probe { command: ProbeCommand::Run(run) } => muster_authoring::probe(&run),
         Command::Plugin { command } => plugin::run(command),
         Command::Import(import) => muster_import::run(&import),
         Command::Migration { command } => migration::run(&command),
         Command::Backup(backup) => backup::run(&backup),
         Command::Restore(restore) => restore::run(&restore),
         Command::Raft { command } => raft::run(command),
-        Command::Completion { shell } => documentation::print_completion(shell, Cli::command()),
-        Command::Man { directory } => documentation::write_man_pages(&directory, Cli::command()),
+        Command::Completion { shell } => documentation::print_completion(shell, command()),
+        Command::Man { directory } => documentation::write_man_pages(&directory, command()),
     };
     match result {
         Ok(code) => ExitCode::from(code),
@@ -269,7 +283,7 @@ mod tests {
 
     #[test]
     fn clap_definition_is_valid() {
-        Cli::command().debug_assert();
+        command().debug_assert();
     }
 
     #[test]
@@ -288,7 +302,38 @@ mod tests {
             assert!(has_format || is_exempt, "{parent} {name} has no --output");
             command.get_subcommands().for_each(|child| visit(child, name));
         }
-        visit(&Cli::command(), "");
+        visit(&command(), "");
+    }
+
+    #[test]
+    fn messages_suggest_only_commands_that_exist() {
+        fn visit(path: &std::path::Path, root: &clap::Command) {
+            if path.is_dir() {
+                return path.read_dir().unwrap().for_each(|entry| visit(&entry.unwrap().path(), root));
+            }
+            for rest in
+                std::fs::read_to_string(path).unwrap_or_default().split(concat!("`", "muster ")).skip(1)
+            {
+                let words = rest.split('`').next().unwrap_or_default().split(' ');
+                let is_name =
+                    |word: &&str| word.starts_with(char::is_lowercase) && !word.contains(['|', '\n']);
+                let mut command = root;
+                // The line that a node prints when it is ready is no command.
+                for word in words.take_while(|word| is_name(word) && *word != "ready") {
+                    if command.has_subcommands() {
+                        command = command.find_subcommand(word).unwrap_or_else(|| panic!("{path:?}: {word}"));
+                    }
+                }
+            }
+        }
+        let root = command();
+        for entry in std::fs::read_dir("..")
+            .unwrap()
+            .map(Result::unwrap)
+            .filter(|entry| entry.file_name() != "console")
+        {
+            visit(&entry.path().join("src"), &root);
+        }
     }
 
     #[test]
@@ -302,6 +347,9 @@ mod tests {
             ("access role _ readers dev:*:* r", "deny", "revoke"),
             ("access user _ ann", "appoint", "promote"),
             ("access user _ ann", "dismiss", "demote"),
+            ("config _ a.yaml", "show", "get"),
+            ("service _ web", "get", "show"),
+            ("instance _ web 127.0.0.1:80", "get", "show"),
             ("audit _ ann", "--by", "--actor"),
             ("audit _ orders", "--about", "--target"),
             ("config quota _ 5", "--most", "--max-count"),
@@ -312,7 +360,7 @@ mod tests {
         ] {
             let parse = |name| {
                 let line = format!("muster {}", line.replace('_', name));
-                format!("{:?}", Cli::try_parse_from(line.split(' ')).unwrap())
+                format!("{:?}", invocation::parse(line.split(' ').map(Into::into)).unwrap())
             };
             assert_eq!(parse(former), parse(current));
         }

@@ -1,7 +1,7 @@
 //! `muster lookup`: tries the lookup in each member's settings file, and switches to it.
 
 use super::node_api::NodeClient;
-use super::{Failure, eprint_line, exit, print_line, runtime};
+use super::{Failure, exit, print_line, runtime, warn};
 use crate::output::{OutputArgs, rows};
 use muster_api::lookup::{LookupRefusal, LookupReport, MemberLookup, PreviewLookup, SwitchLookup};
 
@@ -11,6 +11,7 @@ pub(super) enum Command {
     ///
     /// Every member rereads its settings file and calls the lookup that it names. Nothing changes. Exits with
     /// 1 if the lookup fails on a member, or a member does not respond.
+    #[command(visible_alias = "get")]
     Show {
         #[command(flatten)]
         server: NodeClient,
@@ -68,7 +69,7 @@ fn print_members(members: &[MemberLookup], requested: Option<&str>) {
         };
         vec![name, running, configured.into(), lookup.members.len().to_string(), change]
     };
-    rows(["MEMBER", "RUNNING", "CONFIGURED", "MEMBERS", "CHANGE"], members.iter().map(row));
+    rows(&["MEMBER", "RUNNING", "CONFIGURED", "MEMBERS", "CHANGE"], members.iter().map(row));
     let switched = members.iter().filter(|member| member.switched).count();
     if let Some(kind) = requested.filter(|_| switched > 0) {
         print_line(&format!("\nSwitched {switched} of {} members to {kind}.", members.len()));
@@ -80,8 +81,8 @@ fn warn_of_missing_files(members: &[MemberLookup]) {
         members.iter().filter(|member| member.lookup.as_ref().is_some_and(|lookup| lookup.lacks_plugin_file));
     let lacking: Vec<&str> = lacking.map(|member| &*member.member).collect();
     if !lacking.is_empty() {
-        eprint_line(&format!(
-            "warning: the lookup's plugin is not in plugins.directory on {}. Copy its files there: without \
+        warn(format!(
+            "the lookup's plugin is not in plugins.directory on {}. Copy its files there: without \
              them, a member cannot start with an empty data directory.",
             lacking.join(", ")
         ));

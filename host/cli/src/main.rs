@@ -1,6 +1,5 @@
 //! Entry point of the `muster` binary.
 
-use clap::Parser;
 use std::process::ExitCode;
 
 /// Instances are many small allocations, made on one thread and freed on another. The system allocator spent
@@ -9,7 +8,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    muster_cli::run(muster_cli::Cli::parse(), release_memory)
+    muster_cli::run(release_memory)
 }
 
 /// Returns memory that has been unused for a second to the system. mimalloc only does this while allocating,

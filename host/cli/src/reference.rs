@@ -2,8 +2,7 @@
 //!
 //! Each test rewrites its page and fails if the page was out of date, so that the change can be reviewed and committed.
 
-use crate::Cli;
-use clap::{Arg, Command, CommandFactory};
+use clap::{Arg, Command};
 use std::fmt::Write;
 use std::path::Path;
 
@@ -67,6 +66,9 @@ fn write_commands(page: &mut String, parent: &Command, path: &str) {
         let path = format!("{path} {}", command.get_name());
         let about = command.get_long_about().or(command.get_about()).unwrap().to_string();
         write!(page, "\n{level} {path}\n\n{}\n", escape(&about)).unwrap();
+        for alias in command.get_visible_aliases() {
+            write!(page, "\nAlso named `{alias}`.\n").unwrap();
+        }
         write_arguments(page, command.get_arguments().filter(|arg| !is_connection_option(arg)));
         write_commands(page, command, &path);
     }
@@ -74,7 +76,7 @@ fn write_commands(page: &mut String, parent: &Command, path: &str) {
 
 #[test]
 fn cli_reference_is_up_to_date() {
-    let mut cli = Cli::command();
+    let mut cli = crate::command();
     cli.build();
     let mut page = String::from(
         "# Command-line reference\n\n<!-- Generated from `muster --help` by `cargo test -p muster reference`. -->\n\n",
@@ -101,7 +103,9 @@ fn settings_reference_is_up_to_date() {
          [reference.toml](../../server/reference.toml) has the same settings as a file to copy from.\n\n\
          - Durations are written `\"500ms\"`, `\"5s\"`, `\"2m\"`, `\"1h\"`; sizes `\"64KiB\"`, `\"16MiB\"`, `\"1GiB\"`.\n\
          - Relative paths are resolved against the directory of the file.\n\
-         - The variable `MUSTER_SECTION__KEY` overrides a setting: `MUSTER_HTTP__BIND=0.0.0.0:8848` sets `http.bind`.\n",
+         - The variable `MUSTER_SECTION__KEY` overrides a setting: `MUSTER_HTTP__BIND=0.0.0.0:8848` sets `http.bind`.\n\
+         - A list in a variable is a TOML array, `MUSTER_DNS__NAMESPACES='[\"public\", \"dev\"]'`, or has commas: `public,dev`. Lists of\n  \
+         tables, such as `[[hook]]`, need the file. A plugin's own settings, such as `lookup.settings`, are passed as written.\n",
     );
     let (mut comment, mut has_table) = (String::new(), false);
     for line in SETTINGS.lines() {

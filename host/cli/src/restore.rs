@@ -63,10 +63,10 @@ fn as_text(data_dir: &Path, restored: &RestoreSummary, files: u64) -> String {
         Some(header) => describe_backup(header),
         None => "from an export, which has no end marker: completeness cannot be verified".into(),
     };
-    let plugins = if files == 0 { "" } else { "\ninstalled plugins were restored too" };
+    let plugins = if files == 0 { "" } else { "\nInstalled plugins were restored too." };
     format!(
-        "{rows} rows, {from}{plugins}{keys}\n\
-         node {node} is the only member of the new group {group}\n\
+        "Restored {rows} rows, {from}.{plugins}{keys}\n\
+         Node {node} is the only member of the new group {group}.\n\
          Now start it on {}. Start the other members of the new cluster with empty data directories; they replicate all data from it.",
         data_dir.display()
     )

@@ -2,14 +2,14 @@
 
 use super::access::lockouts;
 use super::node_api::NodeClient;
-use super::{Failure, columns, exit, print_line, runtime};
+use super::{Failure, columns, exit, runtime};
 use crate::output::OutputArgs;
 use muster_api::members::{
     ClusterHealth, CodedFinding, GetStatus, MemberCondition, MemberReport, RaftProgress, StatusReport,
     StatusResponse,
 };
 use muster_base::escape;
-use muster_server::{format_size, judge_reports};
+use muster_server::format_size;
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,16 +47,16 @@ pub(super) fn run(status: &ClusterStatusArgs) -> Result<u8, Failure> {
     let request = GetStatus { problems: true, ..GetStatus::of_cluster() };
     let health = match runtime()?.block_on(status.server.call(&request))?.data {
         StatusResponse::Health(health) => health,
-        StatusResponse::Members(reports) => judge_reports(reports),
+        StatusResponse::Members(_) => {
+            return Err(Failure::failed(
+                "the node runs a release older than 0.4.0; use the `muster` of that release",
+            ));
+        }
         StatusResponse::Node(_) => {
             return Err(Failure::failed("cannot parse the response; the node may run a newer release"));
         }
     };
-    print_line(&if status.output.is_structured() {
-        status.output.format(&json!(health))
-    } else {
-        as_text(&health, status.lockouts)
-    });
+    status.output.show(&json!(health), &as_text(&health, status.lockouts))?;
     Ok(if health.well { exit::OK } else { exit::FAILED })
 }
 
@@ -65,14 +65,13 @@ fn as_text(health: &ClusterHealth, wants_lockouts: bool) -> String {
     let read = |member: &MemberReport| Option::deserialize(crate::escaped(&member.status)).ok().flatten();
     let statuses: Vec<Option<StatusReport>> = members.iter().map(read).collect();
     let leader = statuses.iter().flatten().map(|status| &status.raft).find(|raft| raft.role() == "leader");
-    let mut rows = vec![HEADERS.map(str::to_owned).to_vec()];
-    rows.extend(members.iter().zip(&statuses).map(|(member, status)| row(member, status.as_ref(), leader)));
+    let rows = members.iter().zip(&statuses).map(|(member, status)| row(member, status.as_ref(), leader));
     let verdict = match (health.well, health.agreed) {
         (false, _) => "Problems:",
         (true, false) => "The cluster has no problems, but its members may answer differently.",
         (true, true) => "The cluster is healthy.",
     };
-    let mut lines = vec![columns::table(&rows), String::new(), verdict.to_owned()];
+    let mut lines = vec![columns::with_header(&HEADERS, rows), String::new(), verdict.to_owned()];
     lines.extend(findings.iter().map(describe));
     lines.extend(health.migration.as_ref().map(crate::migration::describe));
     lines.extend(list("Warnings:", warnings.iter().map(describe), health.warning_count));
@@ -104,7 +103,7 @@ fn check_warnings<'a>(statuses: impl Iterator<Item = &'a StatusReport>) -> Vec<S
     }
     let lines = counts.iter().map(|(service, count)| format!("- {count} of {service}"));
     list(
-        "Healthy instances with a health check warning (see `muster explain instance`):",
+        "Healthy instances with a health check warning (see `muster explain instance SERVICE HOST:PORT`):",
         lines,
         counts.len(),
     )
@@ -127,7 +126,7 @@ fn row(member: &MemberReport, status: Option<&StatusReport>, leader: Option<&Raf
     let holds = |condition: &MemberCondition| if condition.ok { "yes" } else { "no" }.to_owned();
     let registry = status.and_then(|status| status.registry.as_ref());
     // The lag of a member that is down says only that nothing was written since.
-    let id = member.id.filter(|_| !member.status.is_null() || member.older);
+    let id = member.id.filter(|_| !member.status.is_null());
     let cells = [
         Some(member.member.clone()),
         Some(member.state.as_str().to_owned()),

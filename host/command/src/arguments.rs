@@ -19,6 +19,12 @@ pub fn parse_host_port(text: &str) -> Option<(String, u16)> {
     (!address.is_empty()).then(|| (address.to_owned(), port))
 }
 
+/// Parses `KEY=VALUE`.
+pub fn pair(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or("expected KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
 /// Reads the file of `--script`, and returns it as a plugin setting.
 pub fn script_setting(file: &str) -> std::io::Result<(String, String)> {
     Ok(("script".into(), std::fs::read_to_string(file)?))
@@ -48,6 +54,12 @@ mod tests {
         for bad in ["10.0.0.1", ":80", "a:0", "a:x", ""] {
             assert_eq!(parse_host_port(bad), None, "{bad}");
         }
+    }
+
+    #[test]
+    fn pair_requires_a_key() {
+        assert_eq!(pair("zone=a=b"), Ok(("zone".into(), "a=b".into())));
+        assert!(pair("zone").is_err() && pair("=a").is_err());
     }
 
     #[test]

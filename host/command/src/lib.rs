@@ -28,9 +28,9 @@ pub mod exit {
     pub const FAILED: u8 = 1;
     /// Invalid arguments or settings. Same as clap's usage error.
     pub const USAGE: u8 = 2;
-    /// `probe run`: the verdict is failed or failed-now.
+    /// `plugin run`: the verdict is failed or failed-now.
     pub const PROBE_FAILED: u8 = 3;
-    /// `probe run`: the verdict is inconclusive.
+    /// `plugin run`: the verdict is inconclusive.
     pub const PROBE_INCONCLUSIVE: u8 = 4;
     /// A second stop signal forced an immediate exit.
     pub const INTERRUPTED: u8 = 130;
@@ -46,6 +46,11 @@ pub fn print_line(text: &str) {
 pub fn eprint_line(text: &str) {
     use std::io::Write;
     let _ = writeln!(std::io::stderr(), "{}", escape::lines(text));
+}
+
+/// Reports on standard error something that the user should know, although the command goes on.
+pub fn warn(message: impl std::fmt::Display) {
+    eprint_line(&escape::line(&format!("muster: warning: {message}")));
 }
 
 /// Escapes every string in a node's response for display, so that a line break in users' text cannot forge a line of output.

@@ -1,11 +1,11 @@
 //! The namespaces of a node, and the rule by which a command-line argument selects one.
 
 use crate::node_api::NodeClient;
-use crate::{Failure, eprint_line};
+use crate::{Failure, warn};
 use muster_api::namespaces::{ListNamespaces, Namespace};
-use muster_base::escape;
 use muster_core::config::canonical_namespace;
 use muster_core::ids::PUBLIC;
+use muster_settings::nearest;
 
 /// Returns the namespace with the ID `argument`, or else the one with that name.
 ///
@@ -19,10 +19,7 @@ pub fn select<'a>(namespaces: &'a [Namespace], argument: &str) -> Result<Option<
         (by_id, []) => Ok(by_id),
         (Some(by_id), _) => {
             // An application that was given a name instead of an ID creates such a namespace.
-            eprint_line(&format!(
-                "muster: using the namespace with the ID {id}, which is also the name of {}",
-                ids()
-            ));
+            warn(format!("using the namespace with the ID {id}, which is also the name of {}", ids()));
             Ok(Some(by_id))
         }
         (None, [by_name]) => Ok(Some(*by_name)),
@@ -34,7 +31,7 @@ pub fn select<'a>(namespaces: &'a [Namespace], argument: &str) -> Result<Option<
 }
 
 /// Returns the ID of the namespace that `argument` selects. A namespace need not be created before it is used, so
-/// an unknown argument is an ID.
+/// an unknown argument is an ID, with a warning.
 ///
 /// # Errors
 /// See [`select`].
@@ -44,37 +41,35 @@ pub async fn resolve(server: &NodeClient, argument: &str) -> Result<String, Fail
     }
     // An ID must work for a caller who cannot list namespaces. The command's own request reports other errors.
     let Ok(namespaces) = server.call(&ListNamespaces {}).await else {
-        eprint_line(&format!("muster: cannot list the namespaces, so {argument:?} is taken as an ID"));
+        warn(format!("cannot list the namespaces, so {argument:?} is taken as an ID"));
         return Ok(argument.to_owned());
     };
-    let by_name = select(&namespaces.data, argument)?.filter(|one| one.id != canonical_namespace(argument));
-    Ok(by_name.map_or(argument, |one| one.id.as_str()).to_owned())
+    match select(&namespaces.data, argument)? {
+        Some(found) => Ok(found.id.clone()),
+        None => {
+            warn(describe_missing(&namespaces.data, argument));
+            Ok(argument.to_owned())
+        }
+    }
 }
 
-/// Returns whether the namespace `id` is known not to exist.
-pub async fn is_missing(server: &NodeClient, id: &str) -> bool {
-    let id = canonical_namespace(id);
-    id != PUBLIC
-        && server.call(&ListNamespaces {}).await.is_ok_and(|all| all.data.iter().all(|one| one.id != id))
+/// Returns [`describe_missing`] if the node lists no namespace `id`. The command's own request reports errors.
+pub async fn missing(server: &NodeClient, id: &str) -> Option<String> {
+    let id = Some(canonical_namespace(id)).filter(|id| *id != PUBLIC)?;
+    let all = server.call(&ListNamespaces {}).await.ok()?.data;
+    all.iter().all(|one| one.id != id).then(|| describe_missing(&all, id))
 }
 
-/// Warns before a write to the namespace `id` if it is known not to exist, and names the one that was probably meant.
-pub async fn warn_if_missing(server: &NodeClient, id: &str) {
-    let id = canonical_namespace(id);
-    if id == PUBLIC {
-        return;
-    }
-    // The command's own request reports errors.
-    let Ok(all) = server.call(&ListNamespaces {}).await else { return };
-    if all.data.iter().any(|one| one.id == id) {
-        return;
-    }
-    let is_similar = |one: &&Namespace| one.name.eq_ignore_ascii_case(id) || one.id.eq_ignore_ascii_case(id);
-    let advice = match all.data.iter().find(is_similar) {
-        Some(one) => format!("did you mean the ID {}?", one.id),
+/// Says that `id` is not among `namespaces`, and names the one that was probably meant.
+pub fn describe_missing(namespaces: &[Namespace], id: &str) -> String {
+    let spellings: Vec<_> = namespaces
+        .iter()
+        .flat_map(|one| [&one.id, &one.name].map(|text| (text.to_lowercase(), &one.id)))
+        .collect();
+    let similar = nearest(id, &spellings.iter().map(|(text, _)| text.as_str()).collect::<Vec<_>>());
+    let advice = match spellings.iter().find(|(text, _)| Some(text.as_str()) == similar) {
+        Some((_, meant)) => format!("did you mean the ID {meant}?"),
         None => "see `muster namespace list`".to_owned(),
     };
-    eprint_line(&escape::line(&format!(
-        "muster: no namespace has the ID {id} yet, so it starts empty; {advice}"
-    )));
+    format!("no namespace that you may see has the ID {id}; {advice}")
 }

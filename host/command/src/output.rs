@@ -1,12 +1,13 @@
 //! Output formats: table, JSON and YAML.
 
-use crate::columns::table;
+use crate::columns::with_header;
 use crate::{Failure, eprint_line, print_line};
 use http::Uri;
 use muster_base::date::format_utc;
 use muster_core::Millis;
 use saphyr::{LoadableYamlNode, Yaml, YamlEmitter};
 use serde_json::Value;
+use std::fmt::Display;
 use std::io::{self, IsTerminal, Write};
 use std::sync::Once;
 
@@ -42,27 +43,32 @@ impl OutputArgs {
         !self.json && matches!(self.output, Some(OutputFormat::Table) | None)
     }
 
-    /// Returns whether JSON or YAML was requested.
-    pub fn is_structured(self) -> bool {
-        !self.is_table()
-    }
-
-    /// Formats `value` as YAML if that was requested, and as JSON otherwise.
-    pub fn format(self, value: &Value) -> String {
-        let is_yaml = !self.json && self.output == Some(OutputFormat::Yaml);
-        // JSON is valid YAML, so it also serves for a value that the emitter rejects.
-        is_yaml.then(|| yaml(value).ok()).flatten().unwrap_or_else(|| format!("{value:#}"))
-    }
-
     /// Prints `value` as JSON or YAML. Returns `false` without printing if neither was requested.
     pub fn print(self, value: &Value) -> Result<bool, Failure> {
         match self.output {
-            _ if self.json => print_line(&format!("{value:#}")),
-            Some(OutputFormat::Json) => print_line(&format!("{value:#}")),
-            Some(OutputFormat::Yaml) => print_raw(&(yaml(value)? + "\n"))?,
-            Some(OutputFormat::Table) | None => return Ok(false),
+            _ if self.is_table() => return Ok(false),
+            Some(OutputFormat::Yaml) if !self.json => print_raw(&(yaml(value)? + "\n"))?,
+            _ => print_line(&format!("{value:#}")),
         }
         Ok(true)
+    }
+
+    /// Prints `value` as JSON or YAML if that was requested, and otherwise `text`.
+    pub fn show(self, value: &Value, text: &str) -> Result<(), Failure> {
+        if !self.print(value)? {
+            print_line(text);
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::show`], with a table as the text.
+    pub fn table(
+        self,
+        value: &Value,
+        header: &[&str],
+        rows: impl Iterator<Item = Vec<String>>,
+    ) -> Result<(), Failure> {
+        self.show(value, &with_header(header, rows))
     }
 }
 
@@ -75,13 +81,28 @@ fn yaml(value: &Value) -> Result<String, Failure> {
     Ok(text.trim_start_matches("---").trim_start().to_owned())
 }
 
-pub fn rows<const N: usize>(header: [&str; N], rows: impl Iterator<Item = Vec<String>>) {
-    let header = header.map(str::to_owned).to_vec();
-    print_line(&table(&std::iter::once(header).chain(rows).collect::<Vec<_>>()));
+pub fn rows(header: &[&str], rows: impl Iterator<Item = Vec<String>>) {
+    print_line(&with_header(header, rows));
+}
+
+/// Formats `1 change` or `2 changes`.
+pub fn count(number: impl Display, noun: &str) -> String {
+    let number = number.to_string();
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
+/// Formats pairs as `a=1 b=2`.
+pub fn pairs<'a>(pairs: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
+    pairs.into_iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" ")
+}
+
+/// Marks an empty cell of a table.
+pub fn or_dash(text: String) -> String {
+    if text.is_empty() { "-".into() } else { text }
 }
 
 /// Names the node on standard error, once, so that a person notices a forgotten `--server`. Scripts get nothing.
-pub fn announce_server(url: &Uri) {
+pub(crate) fn announce_server(url: &Uri) {
     static ANNOUNCED: Once = Once::new();
     if io::stderr().is_terminal() {
         ANNOUNCED.call_once(|| eprint_line(&format!("server: {url}")));
@@ -96,9 +117,9 @@ pub fn print_raw(text: &str) -> Result<(), Failure> {
     written.map_err(|error| Failure::Failed(format!("cannot write: {error}")))
 }
 
-/// Formats milliseconds since the Unix epoch as a UTC date.
+/// Formats milliseconds since the Unix epoch as `2026-01-31 23:59:59 UTC`.
 pub fn date(millis: u64) -> String {
-    format_utc(Millis(millis), "%a, %d %b %Y %T GMT")
+    format_utc(Millis(millis), "%F %T UTC")
 }
 
 #[cfg(test)]

@@ -11,19 +11,11 @@ use muster_api::naming::{
     ServiceSettingsParams, ServiceState, UpdateInstance, UpdateService, UpdateServiceCluster, ValidateCheck,
 };
 use muster_api::views::{CheckTest, TestCheck};
+use muster_base::shell;
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
 use muster_core::service::{CheckerSettings, ClusterSettings};
 use serde_json::json;
-
-/// Formats pairs as `a=1 b=2`, or `-` if there are none.
-pub fn format_pairs(pairs: &Pairs) -> String {
-    or_dash(pairs.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(" "))
-}
-
-pub fn or_dash(text: String) -> String {
-    if text.is_empty() { "-".into() } else { text }
-}
 
 /// A change to a service, which can be planned before it is sent.
 #[derive(Clone, Debug)]
@@ -114,6 +106,11 @@ impl ServiceClient<'_> {
         format!("{name} (group {group}, namespace {namespace})")
     }
 
+    /// Returns the arguments that select the service in a suggested command.
+    pub fn arguments(&self) -> String {
+        shell::select(self.key.namespace(), self.key.group(), self.key.name())
+    }
+
     pub async fn send(&self, request: &Request) -> Result<(), RequestFailure> {
         let service = self.service();
         match request {
@@ -176,7 +173,7 @@ impl ServiceClient<'_> {
         self.server.call(&request).await.map(drop)
     }
 
-    fn service(&self) -> ServiceParams {
+    pub fn service(&self) -> ServiceParams {
         ServiceParams {
             namespace_id: Some(self.key.namespace().to_owned()),
             group_name: Some(self.key.group().to_owned()),
@@ -231,7 +228,7 @@ impl ServiceClient<'_> {
         state.ok_or_else(|| {
             let (name, group, namespace) = (self.key.name(), self.key.group(), self.key.namespace());
             Failure::failed(format!(
-                "there is no service {name} in group {group} of namespace {namespace}; see `muster service list`"
+                "there is no service {name} in group {group} of namespace {namespace}; see `muster service list -n {namespace}`"
             ))
         })
     }

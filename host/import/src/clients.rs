@@ -4,9 +4,8 @@ use super::arguments::ImportArgs;
 use super::namespaces;
 use crate::source::{Record, Selection, Server, ServerOptions, ServiceName, Source};
 use muster_api::naming::format_address;
-use muster_base::escape;
-use muster_command::columns::table;
-use muster_command::{Failure, print_line};
+use muster_command::Failure;
+use muster_command::columns::with_header;
 use serde_json::{Value, json};
 
 const COLUMNS: [&str; 3] = ["kind", "address", "name"];
@@ -43,10 +42,7 @@ pub(super) async fn list(arguments: &ImportArgs) -> Result<(), Failure> {
     rows.sort();
     let clients: Value =
         rows.iter().map(|row| Value::from_iter(COLUMNS.into_iter().zip(row.clone()))).collect();
-    if !arguments.output.print(&json!({ "clients": clients, "unread": unread }))? {
-        let escaped = rows.iter().map(|row| row.iter().map(|cell| escape::line(cell).into_owned()).collect());
-        let lines: Vec<Vec<_>> = [COLUMNS.map(str::to_uppercase).into()].into_iter().chain(escaped).collect();
-        print_line(&format!("{}\n\n{NOTE}", table(&lines)));
-    }
+    let text = format!("{}\n\n{NOTE}", with_header(&COLUMNS, rows.iter().map(|row| row.to_vec())));
+    arguments.output.show(&json!({ "clients": clients, "unread": unread }), &text)?;
     if unread.is_empty() { Ok(()) } else { Err(Failure::Failed(unread.join("\n"))) }
 }

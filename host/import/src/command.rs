@@ -85,11 +85,7 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
     }
     ensure_distinct().await?;
     if arguments.output.is_table() {
-        arguments.server.print(&format!(
-            "source: {}\n\n{}\n",
-            escape::line(&arguments.source),
-            plan.report.to_text()
-        ));
+        print_line(&format!("source: {}\n\n{}\n", escape::line(&arguments.source), plan.report.to_text()));
     }
     let admitted = if will_apply { check_conflicts(arguments, &plan) } else { Ok(()) };
     let lease = match link.filter(|_| will_apply && admitted.is_ok()) {
@@ -145,7 +141,7 @@ async fn hold(
         kept = lease.keep() => kept?,
     }
     print_line(&if arguments.output.is_table() {
-        "the migration has ended".to_owned()
+        "The migration has ended.".to_owned()
     } else {
         json!({ "event": "ended" }).to_string()
     });

@@ -147,7 +147,7 @@ async fn status(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> 
         return Ok(());
     }
     let MigrationState { migration: Some(migration), summary: Some(summary) } = state.data else {
-        server.print("No migration is in progress.");
+        print_line("No migration is in progress.");
         return Ok(());
     };
     let differences = differences(&migration);
@@ -170,7 +170,7 @@ async fn status(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> 
         };
         lines.extend(report.conflicts.iter().map(line));
     }
-    server.print(&lines.iter().map(|line| escape::line(line)).collect::<Vec<_>>().join("\n"));
+    print_line(&lines.iter().map(|line| escape::line(line)).collect::<Vec<_>>().join("\n"));
     Ok(())
 }
 
@@ -215,7 +215,7 @@ async fn switch(
             Ok(Some(_)) | Err(_) => sleep(POLL_PAUSE).await,
         }
     }
-    server.print(&format!("Configurations are writable in {side}; {} follows.", side.other()));
+    print_line(&format!("Configurations are writable in {side}; {} follows.", side.other()));
     Ok(())
 }
 
@@ -239,7 +239,7 @@ async fn overwrite(server: &NodeClient, names: &[String]) -> Result<(), Failure>
             writable.other()
         )));
     }
-    server.print(&format!("Other conflicts: {}.", report.conflict_count.saturating_sub(conflicts.len())));
+    print_line(&format!("Other conflicts: {}.", report.conflict_count.saturating_sub(conflicts.len())));
     Ok(())
 }
 
@@ -263,7 +263,7 @@ fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
 
 async fn end(server: &NodeClient, force: bool, timeout: Duration) -> Result<(), Failure> {
     let Some((migration, summary)) = read(server).await? else {
-        server.print("No migration is in progress.");
+        print_line("No migration is in progress.");
         return Ok(());
     };
     let obstacles = obstacles(&migration, &summary).join("\n  ");
@@ -276,8 +276,7 @@ async fn end(server: &NodeClient, force: bool, timeout: Duration) -> Result<(), 
         switch(server, MigrationSide::Muster, false, timeout).await?;
     }
     change(server, MigrationChange::End {}).await?;
-    server
-        .print("Ended the migration. Configurations are writable in Muster, and nothing is copied any more.");
+    print_line("Ended the migration. Configurations are writable in Muster, and nothing is copied any more.");
     differences(&migration).iter().for_each(|line| print_line(&escape::line(line)));
     Ok(())
 }

@@ -72,7 +72,12 @@ fn a_change_and_its_rollback_are_proposed_shown_and_approved() {
     let deletion = propose("config delete a -g G");
     muster(&bob, 0, "config proposal show a -g G", "delete G/a");
     muster(&bob, 0, &format!("config proposal approve a {deletion} -g G"), "Approved");
-    muster(&ann, 0, &format!("config import {} --propose again", archive.display()), "proposed as");
+    muster(
+        &ann,
+        0,
+        &format!("config import {} --propose again", archive.display()),
+        "Proposed 1 configuration as",
+    );
     muster(&bob, 0, "config proposal show a -g G", "+pool: 2");
 }
 

@@ -213,7 +213,7 @@ fn search_diff_export_and_import() {
 
     config_ok(&node, &["export", &path("all.zip")]);
     let dry = config_ok(&node, &["import", &path("all.zip"), "--policy", "overwrite", "--dry-run"]);
-    assert!(dry.contains("to publish: 1"), "{dry}");
+    assert!(dry.contains("Would publish 1 configuration."), "{dry}");
     let (succeeded, output) = config(&node, &["import", &path("all.zip")]);
     assert!(
         !succeeded

@@ -36,7 +36,7 @@ fn syntax_error_rejects_the_whole_import_or_warns() {
     assert_fails(&node, &["import", &path, "-n", "dev"], "--create-namespace");
     let output = config_ok(&node, &["import", &path, "-n", "dev", "--create-namespace"]);
     assert!(
-        output.contains("published: 3") && output.contains("G/b.yml has a syntax error: line"),
+        output.contains("Published 3 configurations.") && output.contains("G/b.yml has a syntax error: line"),
         "{output}"
     );
 }
@@ -58,7 +58,7 @@ fn import_fails_if_entries_are_omitted_unintentionally() {
     );
     assert_fails(&node, &["import", &path, "--group", "H"], "omit --group");
     let output = config_ok(&node, &["import", &path, "--policy", "skip"]);
-    assert!(output.contains("published: 1") && output.contains("skipped: G/a.yml"), "{output}");
+    assert!(output.contains("Published 1 configuration.") && output.contains("skipped: G/a.yml"), "{output}");
     let all = config_ok(&node, &["list"]);
     assert!(all.contains("c.yml") && !all.contains("README"), "{all}");
 }

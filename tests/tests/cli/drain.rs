@@ -31,7 +31,7 @@ fn a_host_is_drained_in_all_namespaces_and_restored() {
         "instance drain 127.0.0.5",
         "no healthy instance left: db (group DEFAULT_GROUP, namespace prod).",
     );
-    prints(&node, 0, "instance drain 127.0.0.5 --force --dry-run", "would disable 127.0.0.5:80 in web");
+    prints(&node, 0, "instance drain 127.0.0.5 --force --dry-run", "Would disable 127.0.0.5:80 in web");
     assert_eq!(all(), before);
 
     prints(&node, 0, "instance drain 127.0.0.5:80", "1 of 1 at 127.0.0.5 are disabled");
@@ -53,7 +53,7 @@ fn a_partial_drain_is_a_failure() {
     let dana = admin.create_user("dana", &rights);
     let drain = "instance drain 127.0.0.5 --force";
     let output = muster(&dana, 1, drain, "1 of 3 were not disabled:\n127.0.0.5:80 in b");
-    assert!(output.contains("disabled 127.0.0.5:80 in c") && !output.contains("hidden"), "{output}");
+    assert!(output.contains("Disabled 127.0.0.5:80 in c") && !output.contains("hidden"), "{output}");
     admin.grant("all", "dana", &[("public:*:*", "w")]);
     muster(&dana, 1, drain, "services that you may not read");
     muster(&dana, 0, &format!("{drain} -n public"), "3 of 3 ");

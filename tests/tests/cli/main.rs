@@ -26,6 +26,7 @@ mod trust;
 mod user_errors;
 mod validators;
 mod verify;
+mod wording;
 
 use muster_tests::node::{binary, command};
 use muster_tests::ports::free_port;

@@ -103,7 +103,7 @@ fn one_side_is_writable_and_a_switch_loses_no_change() {
     node.get("/nacos/metrics").has(200, "\nmuster_migration_lag_seconds ");
     muster(&node, 0, "migration end", "Ended");
     let (status, output) = link.finish(DEADLINE);
-    assert!(status.success() && output.contains("the migration has ended"), "{output}");
+    assert!(status.success() && output.contains("The migration has ended"), "{output}");
     publish(&node, "a", "free");
     let digests = node.get("/nacos/v3/admin/muster/migration/digests").data();
     assert!(

@@ -6,7 +6,6 @@ use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::process::run;
 use muster_tests::{Config, Node};
-use serde_json::json;
 use std::process::Command;
 
 #[test]
@@ -25,7 +24,7 @@ fn namespaces_are_created_updated_and_deleted() {
     prints(&node, 1, "namespace delete dev", "pass --force");
     exits(&node, 0, "namespace delete Dev --force");
     for (argument, reason) in
-        [("dev", "never created"), ("Dev", "no namespace Dev"), ("public", "default namespace")]
+        [("dev", "never created"), ("Dev", "has the ID Dev"), ("public", "default namespace")]
     {
         prints(&node, 1, &format!("namespace delete {argument}"), reason);
         prints(&node, 1, &format!("namespace update {argument} --name x"), reason);
@@ -33,12 +32,17 @@ fn namespaces_are_created_updated_and_deleted() {
 }
 
 #[test]
-fn write_to_an_unknown_namespace_warns() {
+fn every_command_warns_of_an_unknown_namespace() {
     let node = unchecked(Config::new());
     exits(&node, 0, "namespace create dev --name Development");
     std::fs::write(node.directory().join("a.yml"), "a: 1").expect("written");
     prints(&node, 0, "config set a.yml a.yml -n development", "did you mean the ID dev?");
-    prints(&node, 0, "config set a.yml a.yml -n other", "no namespace has the ID other");
+    prints(&node, 0, "config set a.yml a.yml -n other", "has the ID other; see `muster namespace list`");
+    for line in
+        ["service list -n dve", "config list -n dve", "instance register web 127.0.0.5:80 -n Developmnt"]
+    {
+        prints(&node, 0, line, "did you mean the ID dev?");
+    }
     assert!(!exits(&node, 0, "config set a.yml a.yml -n Development").contains("no namespace"));
 
     let services = "[[service]]\nname = 'web'\nnamespace = 'Development'\n";
@@ -65,19 +69,27 @@ fn every_command_takes_a_name_and_an_id_wins() {
         ("service list", "web 1 1"),
         ("explain instance web 127.0.0.5:80", "health healthy"),
         ("explain subscriber web 127.0.0.9", "1 of 1"),
-        ("plugin bind same-cluster-first", "namespace id-7"),
-        ("plugin unbind same-cluster-first", "no push filters"),
+        ("plugin bind same-cluster-first", "same-cluster-first id-7 * *"),
+        ("plugin unbind same-cluster-first", "PLUGIN NAMESPACE"),
     ] {
         prints(&node, 0, &format!("{line} -n test"), expected);
     }
     node.get("/nacos/v1/cs/configs?dataId=a.yml&group=G&tenant=id-7").is(200, "a: 1");
     prints(&node, 0, "config get a.yml -g G -n id-7", "a: 1");
     prints(&node, 1, "config set a.yml a.yml -n twin", "pass one of their IDs: id-8, id-9");
-    assert_eq!(json(&node, "config list -n unused"), json!([]));
+    let mut explain = Command::new(binary());
+    explain.args(["explain", "instance", "web", "127.0.0.5:80"]).env("MUSTER_NAMESPACE", "test");
+    explain.env("MUSTER_SERVER", format!("http://127.0.0.1:{}/nacos", node.port()));
+    assert!(run(&mut explain, DEADLINE).contains("first-delay"));
 
     let missing = "there is no configuration a.yml in group DEFAULT_GROUP of namespace";
     prints(&node, 1, "config get a.yml -n test", &format!("{missing} id-7; group G has one"));
-    prints(&node, 1, "config get a.yml -n tset", &format!("{missing} tset; that namespace does not exist"));
+    prints(
+        &node,
+        1,
+        "config get a.yml -n tset",
+        &format!("did you mean the ID id-7?\nmuster: {missing} tset"),
+    );
 }
 
 #[test]

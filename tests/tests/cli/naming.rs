@@ -123,7 +123,7 @@ fn overrides_are_shown_and_reset_and_enable_leaves_none() {
     prints(&node, 0, "instance show web 127.0.0.5:80", expected);
     prints(&node, 0, "explain instance web 127.0.0.5:80", expected);
 
-    assert_eq!(exits(&node, 0, "instance enable web 127.0.0.5:80").trim(), "enabled 127.0.0.5:80 in web");
+    assert_eq!(exits(&node, 0, "instance enable web 127.0.0.5:80").trim(), "Enabled 127.0.0.5:80 in web.");
     assert_eq!(overrides(), json!({"weight": 5.0, "metadata": {"rack": "1", "zone": "b"}}));
     assert_eq!(hosts(&node, "web")[0]["weight"], 5.0);
     register(false);

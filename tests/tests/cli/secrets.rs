@@ -157,8 +157,8 @@ fn lists_searches_differences_and_exports_need_a_choice_to_show_a_secret() {
 
     let archive = path(&node, "export.zip");
     assert_fails(&node, &["export", &archive], "--secrets include");
-    assert!(config_ok(&node, &["export", &archive, "--secrets", "skip"]).contains("1 configuration,"));
-    assert!(config_ok(&node, &["export", &archive, "--secrets", "include"]).contains("2 configurations,"));
+    assert!(config_ok(&node, &["export", &archive, "--secrets", "skip"]).contains("1 configuration to"));
+    assert!(config_ok(&node, &["export", &archive, "--secrets", "include"]).contains("2 configurations to"));
     assert!(muster(&node, &["status"]).contains("serves secrets in plain text to clients without a login"));
 }
 

@@ -153,8 +153,8 @@ fn one_command_closes_the_connections_of_a_removed_user() {
         assert!(status.success(), "{output}");
         output
     };
-    assert!(disconnect(&["lee"]).contains("connections closed: 0"));
-    assert!(disconnect(&["--dry-run"]).contains("connections to close: 1"));
+    assert!(disconnect(&["lee"]).contains("Closed 0 connections."));
+    assert!(disconnect(&["--dry-run"]).contains("Would close 1 connection."));
     assert!(disconnect(&[]).contains("dana"));
     eventually(SHORT_TIMEOUT, || ensure(of_dana.is_closed(), || "still open".into()));
     wait_for_logins(&admin, json!([["lee", null]]));

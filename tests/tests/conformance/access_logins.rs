@@ -238,7 +238,7 @@ fn the_first_administrator_is_warned_of_earlier_keys_and_users() {
 fn adding_a_user_is_not_a_failed_login() {
     let node = start_with_auth(Config::new());
     let output = muster(&node, &["access", "user", "add", "carl"]);
-    assert!(output.contains("carl: created"), "{output}");
+    assert!(output.contains("Created user carl."), "{output}");
     assert_eq!(
         UserSession::admin(&node).data("/nacos/v3/admin/muster/status")["access"]["lockedOut"],
         json!([])

@@ -60,11 +60,10 @@ fn binding_a_filter_repushes_lists_and_survives_a_restart() {
     let size = r#"{"size":1}"#;
     let output =
         plugin_ok(&node, &["bind", "subset", "--service", "bound", "--settings", size, "--on-fault", "last"]);
-    assert!(
-        output.contains("service bound; {\"size\":\"1\"}; on-fault last; 200 ms; on all members"),
-        "{output}"
-    );
-    assert!(output.contains("every service; {\"size\":\"2\"}"), "{output}");
+    let cells = output.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(cells.starts_with("PLUGIN NAMESPACE GROUP SERVICE ON-FAULT TIMEOUT SOURCE SETTINGS"), "{output}");
+    assert!(cells.contains(r#"subset * * bound last 200ms all members {"size":"1"}"#), "{output}");
+    assert!(cells.contains(r#"this node's settings {"size":"2"}"#), "{output}");
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
     assert_eq!(
         (host_count(&node, "bound"), host_count(&node, "other")),
@@ -87,7 +86,7 @@ fn binding_a_filter_repushes_lists_and_survives_a_restart() {
     register(&node, "bound");
     assert_eq!(host_count(&node, "bound"), 1, "persisted in the replicated state");
     let output = plugin_ok(&node, &["unbind", "subset", "--service", "bound"]);
-    assert!(!output.contains("on all members"), "{output}");
+    assert!(!output.contains("all members"), "{output}");
     assert_eq!(host_count(&node, "bound"), 2);
 }
 
@@ -195,12 +194,12 @@ fn labelling_subscribers_repushes_their_lists() {
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 2);
     // More specific than the network in the settings.
     let output = plugin_ok(&node, &["label", "127.0.0.1/32", "zone=a"]);
-    assert!(output.contains("127.0.0.1/32         zone=a; on all members"), "{output}");
-    assert!(output.contains("127.0.0.0/8          zone=b; from this node's settings"), "{output}");
+    assert!(output.contains("127.0.0.1/32  zone=a  all members"), "{output}");
+    assert!(output.contains("127.0.0.0/8   zone=b  this node's settings"), "{output}");
     subscriber.wait_for(SHORT_TIMEOUT, |packet| packet.hosts().len() == 1);
     for (args, reason) in [
         (&["label", "127.0.0.1/33", "zone=a"][..], "network: must be one such as 10.1.0.0/16"),
-        (&["label", "127.0.0.1/32", "zone"], "NAME=VALUE"),
+        (&["label", "127.0.0.1/32", "zone"], "KEY=VALUE"),
         (&["unlabel", "127.0.0.0/8"], "has no cluster-wide labels"),
     ] {
         let (succeeded, output) = plugin(&node, args);
@@ -210,5 +209,5 @@ fn labelling_subscribers_repushes_their_lists() {
     node.start_again();
     assert!(plugin_ok(&node, &["labels"]).contains("zone=a"), "persisted in the replicated state");
     let output = plugin_ok(&node, &["unlabel", "127.0.0.1/32"]);
-    assert!(!output.contains("on all members"), "{output}");
+    assert!(!output.contains("all members"), "{output}");
 }

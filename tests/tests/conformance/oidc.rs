@@ -328,7 +328,7 @@ fn the_cli_logs_in_with_a_code_that_only_it_can_redeem() {
 
     writeln!(login.input().unwrap(), "{code}").unwrap();
     let (status, output) = login.finish(DEADLINE);
-    assert!(status.success() && output.contains("logged in as oidc:dana"), "{output}");
+    assert!(status.success() && output.contains("Logged in as oidc:dana"), "{output}");
     let me = run_cli(&site.node, &["access", "whoami"]);
     assert!(
         ["oidc:dana", "groups: oidc-group:dev", "roles: developers"].iter().all(|text| me.contains(text)),

@@ -16,7 +16,7 @@ use super::call::LoadedPlugin;
 use super::{Failure, events};
 use muster_command::arguments::parse_plugin_settings;
 use muster_command::output::OutputArgs;
-use muster_command::{exit, print_line, runtime};
+use muster_command::{exit, runtime};
 use muster_core::plugin::PluginKind;
 use report::{CheckOutcome, ConformanceReport, NotPassed, skip_unless};
 use std::path::PathBuf;
@@ -71,10 +71,6 @@ pub(super) fn run(check: &PluginCheckArgs) -> Result<u8, Failure> {
         }
         Ok((loaded.name().to_owned(), report))
     })?;
-    if check.output.is_structured() {
-        print_line(&check.output.format(&report.as_json(&name)));
-    } else {
-        print_line(&report.as_text(&name));
-    }
+    check.output.show(&report.as_json(&name), &report.as_text(&name))?;
     Ok(if report.failed() == 0 { exit::OK } else { exit::FAILED })
 }

@@ -106,8 +106,8 @@ mod tests {
         let fields = json!([{"name": "roles", "before": "a", "after": "a, b"}, {"name": "until", "before": "", "after": "0"}]);
         let change = json!([{"what": "user dana", "object": {"kind": "user"}, "was": true, "is": true, "fields": fields}]);
         let entry = json!({"number": 1, "at": 0, "by": "nacos", "from": "127.0.0.1", "note": "", "altered": change, "more": 2});
-        let expected = "Thu, 01 Jan 1970 00:00:00 GMT  nacos, from 127.0.0.1\n    user dana changed\n        roles: a -> a, b\n        \
-                        until: Thu, 01 Jan 1970 00:00:00 GMT\n    and 2 more";
+        let expected = "1970-01-01 00:00:00 UTC  nacos, from 127.0.0.1\n    user dana changed\n        roles: a -> a, b\n        \
+                        until: 1970-01-01 00:00:00 UTC\n    and 2 more";
         assert_eq!(format_entry(&serde_json::from_value(entry).unwrap()), expected);
     }
 }

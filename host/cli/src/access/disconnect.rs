@@ -1,7 +1,7 @@
 //! `muster access disconnect`.
 
 use crate::node_api::NodeClient;
-use crate::output::{OutputArgs, rows};
+use crate::output::{OutputArgs, count, rows};
 use crate::{Failure, print_line};
 use muster_api::views::{ClientSummaries, ClientSummary, DisconnectClients};
 
@@ -24,15 +24,15 @@ impl DisconnectArgs {
             self.server.call(&DisconnectClients { user: self.user, dry_run: self.dry_run }).await?;
         let ClientSummaries { clients, missing_members } = response.data;
         if !self.output.print(&response.json)? {
-            let count = clients.len();
-            if count > 0 {
+            let total = clients.len();
+            if total > 0 {
                 let row = |client: ClientSummary| {
                     vec![client.user.unwrap_or_default(), client.client_id, client.app, client.member]
                 };
-                rows(["USER", "CONNECTION", "APP", "MEMBER"], clients.into_iter().map(row));
+                rows(&["USER", "CONNECTION", "APP", "MEMBER"], clients.into_iter().map(row));
             }
-            let verb = if self.dry_run { "to close" } else { "closed" };
-            print_line(&format!("connections {verb}: {count}"));
+            let verb = if self.dry_run { "Would close" } else { "Closed" };
+            print_line(&format!("{verb} {}.", count(total, "connection")));
         }
         if missing_members.is_empty() {
             return Ok(());

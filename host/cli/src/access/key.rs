@@ -1,7 +1,7 @@
 //! `muster access key`.
 
 use crate::node_api::NodeClient;
-use crate::output::{OutputArgs, date, rows};
+use crate::output::{OutputArgs, date};
 use crate::{Failure, eprint_line, print_line};
 use muster_api::access::{ApiKey, CreateKey, DeleteKey, ListKeys};
 
@@ -48,18 +48,16 @@ impl Command {
             Self::Add { name, allow, days, server, output } => {
                 let request = CreateKey { permissions: allow.join(","), name, days: Some(days.into()) };
                 let created = server.call(&request).await?;
-                if !output.print(&created.json)? {
-                    print_line(&created.data.key);
-                }
+                output.show(&created.json, &created.data.key)?;
                 eprint_line(&format!(
-                    "Store this key securely: it cannot be shown again. It expires on {}",
+                    "Store this key securely: it cannot be shown again. It expires on {}.",
                     date(created.data.until.unwrap_or_default())
                 ));
                 Ok(())
             }
             Self::Remove { name, server } => {
                 server.call(&DeleteKey { name: name.clone() }).await?;
-                print_line(&format!("{name}: removed"));
+                print_line(&format!("Removed key {name}."));
                 Ok(())
             }
         }
@@ -68,16 +66,13 @@ impl Command {
 
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
     let keys = server.call(&ListKeys {}).await?;
-    if !output.print(&keys.json)? {
-        let row = |key: ApiKey| {
-            let permissions: Vec<_> = key
-                .permissions
-                .iter()
-                .map(|permission| format!("{}={}", permission.resource, permission.action))
-                .collect();
-            vec![key.name, permissions.join(", "), key.until.map_or_else(|| "never".into(), date)]
-        };
-        rows(["KEY", "PERMISSIONS", "EXPIRES"], keys.data.into_iter().map(row));
-    }
-    Ok(())
+    let row = |key: ApiKey| {
+        let permissions: Vec<_> = key
+            .permissions
+            .iter()
+            .map(|permission| format!("{}={}", permission.resource, permission.action))
+            .collect();
+        vec![key.name, permissions.join(", "), key.until.map_or_else(|| "never".into(), date)]
+    };
+    output.table(&keys.json, &["KEY", "PERMISSIONS", "EXPIRES"], keys.data.into_iter().map(row))
 }

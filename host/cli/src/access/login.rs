@@ -2,7 +2,7 @@
 
 use crate::identity::{self, password};
 use crate::node_api::NodeClient;
-use crate::{Failure, eprint_line, exit, print_line, runtime};
+use crate::{Failure, eprint_line, exit, print_line, runtime, warn};
 use http::header::AUTHORIZATION;
 use muster_access::providers::s256;
 use muster_api::Route;
@@ -32,8 +32,8 @@ pub(crate) fn log_in(login: &LoginArgs) -> Result<u8, Failure> {
         let LoginArgs { user, sso, server } = login;
         let token = if *sso { single_sign_on(server).await? } else { password_login(server, user).await? };
         let path = identity::store_login(&server.url, &token.username, &token.access_token)?;
-        server.print(&format!(
-            "logged in as {}; the token is stored in {}",
+        print_line(&format!(
+            "Logged in as {}. The token is stored in {}.",
             escape::line(&token.username),
             path.display()
         ));
@@ -92,9 +92,9 @@ pub(crate) struct LogoutArgs {
 pub(crate) fn log_out(logout: &LogoutArgs) -> Result<u8, Failure> {
     match identity::remove_login(&logout.server.url)? {
         Some(user) => {
-            print_line(&format!("removed the stored token of {user}; it stays valid until it expires"))
+            print_line(&format!("Removed the stored token of {user}. It stays valid until it expires."))
         }
-        None => print_line("not logged in to this node"),
+        None => print_line("You are not logged in to this node."),
     }
     Ok(exit::OK)
 }
@@ -130,7 +130,7 @@ impl BootstrapArgs {
             password: Some(Verbatim(secret.reveal().into())),
         };
         let created = server.call(&request).await?.data;
-        server.print(&format!(
+        print_line(&format!(
             "{user} is now the administrator of this cluster. Administration now requires a login: \
              `muster login {user}`"
         ));
@@ -138,8 +138,8 @@ impl BootstrapArgs {
         for (names, kind) in [(existing.users, "user"), (existing.keys, "key")] {
             if !names.is_empty() {
                 let names: Vec<_> = names.into_iter().map(|name| Value::from(name).to_string()).collect();
-                eprint_line(&format!(
-                    "warning: these {kind}s were created before there was an administrator, and stay valid: {}. Review them with \
+                warn(format!(
+                    "these {kind}s were created before there was an administrator, and stay valid: {}. Review them with \
                      `muster access {kind} list`, and remove those you do not know with `muster access {kind} remove NAME`.",
                     names.join(", ")
                 ));

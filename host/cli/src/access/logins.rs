@@ -2,7 +2,7 @@
 
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date, rows};
-use crate::{Failure, eprint_line, print_line};
+use crate::{Failure, print_line, warn};
 use muster_api::access::{EndLogins, EndedLogins, ListLogins, ProviderLogin};
 use muster_base::escape;
 use muster_core::access::Provider;
@@ -30,7 +30,7 @@ impl ListArgs {
                 vec![login.account, login.id, login.aliases.join(", "), date(login.at)]
             };
             rows(
-                ["ACCOUNT", "IDENTIFIER", "OTHER NAMES", "LOGGED IN"],
+                &["ACCOUNT", "IDENTIFIER", "OTHER NAMES", "LOGGED IN"],
                 logins.escaped()?.into_iter().map(row),
             );
         }
@@ -57,20 +57,20 @@ impl EndArgs {
         })?;
         let account = escape::line(&self.account);
         let EndedLogins::Listed(logins) = ended.escaped()? else {
-            eprint_line(&format!(
-                "warning: this node runs an older release, so the logins of {account} are not known. Any with exactly \
+            warn(format!(
+                "this node runs an older release, so the logins of {account} are not known. Any with exactly \
                  this name has ended."
             ));
             return Ok(());
         };
         for ProviderLogin { account, id, .. } in &logins {
-            print_line(&format!("{account} ({id}): logged out everywhere"));
+            print_line(&format!("Logged out {account} ({id}) everywhere."));
         }
         // A login at the other provider says nothing about this one.
         let provider = |account: &str| Provider::of_account(account).map(|(provider, _)| provider);
         if logins.iter().all(|login| provider(&login.account) != provider(&account)) {
-            eprint_line(&format!(
-                "warning: no login of {account} is known to be open. Any with exactly this name has ended, but the person \
+            warn(format!(
+                "no login of {account} is known to be open. Any with exactly this name has ended, but the person \
                  may be logged in under another: see `muster access logins`."
             ));
         }

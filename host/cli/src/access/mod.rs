@@ -95,18 +95,14 @@ pub(super) enum Command {
 const SINGLE_PAGE: AccountPage = AccountPage { search: None, page_no: None, page_size: Some(1_000_000) };
 
 fn list_permissions(text: &str, output: OutputArgs) -> Result<(), Failure> {
-    let (mut lines, mut objects) = (Vec::new(), Vec::new());
+    let (mut rows, mut objects) = (Vec::new(), Vec::new());
     for ApiPermission { method, target, permission } in apis() {
-        let line = format!("{method:<6}  {permission:<18}  {target}");
-        if line.to_lowercase().contains(&text.to_lowercase()) {
-            lines.push(line);
+        if format!("{method:<6}  {permission:<18}  {target}").to_lowercase().contains(&text.to_lowercase()) {
+            rows.push(vec![method.to_string(), permission.to_string(), target.to_string()]);
             objects.push(json!({"method": method, "target": target, "permission": permission}));
         }
     }
-    if !output.print(&objects.into())? {
-        lines.iter().for_each(|line| print_line(line));
-    }
-    Ok(())
+    output.table(&objects.into(), &["METHOD", "PERMISSION", "REQUEST"], rows.into_iter())
 }
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
@@ -119,7 +115,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 if !output.print(&caller.json)? {
                     let Caller { name, administrator, groups, roles } = caller.escaped()?;
                     let suffix = if administrator { " (administrator)" } else { "" };
-                    server.print(&format!("{}{suffix}", name.as_deref().unwrap_or("anonymous")));
+                    print_line(&format!("{}{suffix}", name.as_deref().unwrap_or("anonymous")));
                     if !groups.is_empty() {
                         print_line(&format!("groups: {}\nroles: {}", groups.join(", "), roles.join(", ")));
                     }
@@ -129,9 +125,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
                 let decision = server.call(&CheckAccess { user, resource, action }).await?;
                 let (answer, code) =
                     if decision.data.allowed { ("yes", exit::OK) } else { ("no", exit::FAILED) };
-                if !output.print(&decision.json)? {
-                    print_line(&format!("{answer}: {}", decision.data.why));
-                }
+                output.show(&decision.json, &format!("{answer}: {}", decision.data.why))?;
                 return Ok(code);
             }
             Command::Permissions { text, output } => list_permissions(&text.unwrap_or_default(), output)?,

@@ -2,7 +2,7 @@
 
 use super::SINGLE_PAGE;
 use crate::node_api::NodeClient;
-use crate::output::{OutputArgs, rows};
+use crate::output::OutputArgs;
 use crate::{Failure, print_line};
 use muster_api::access::{
     AssignRole, GrantPermission, ListPermissions, Permission, RevokePermission, RolePermission, UnassignRole,
@@ -63,19 +63,19 @@ impl Command {
             Self::List { server, output } => return list(&server, output).await,
             Self::Assign(RoleBindingArgs { role, user, server }) => {
                 server.call(&AssignRole { role: role.clone(), username: user.clone() }).await?;
-                format!("{role}: assigned to {user}")
+                format!("Assigned role {role} to {user}.")
             }
             Self::Unassign(RoleBindingArgs { role, user, server }) => {
                 server.call(&UnassignRole { role: role.clone(), username: Some(user.clone()) }).await?;
-                format!("{role}: unassigned from {user}")
+                format!("Removed role {role} from {user}.")
             }
             Self::Grant(args) => {
                 args.server.call(&GrantPermission { grant: args.grant() }).await?;
-                format!("{}: granted {} {}", args.role, args.resource, args.action)
+                format!("Granted {} {} to role {}.", args.resource, args.action, args.role)
             }
             Self::Revoke(args) => {
                 args.server.call(&RevokePermission { grant: args.grant() }).await?;
-                format!("{}: revoked {} {}", args.role, args.resource, args.action)
+                format!("Revoked {} {} from role {}.", args.resource, args.action, args.role)
             }
         };
         print_line(&outcome);
@@ -92,9 +92,6 @@ impl PermissionArgs {
 
 async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
     let items = server.call(&ListPermissions { role: None, page: SINGLE_PAGE }).await?.data.page_items;
-    if !output.print(&json!(items))? {
-        let row = |RolePermission { role, permission }| vec![role, permission.resource, permission.action];
-        rows(["ROLE", "RESOURCE", "ACTION"], items.into_iter().map(row));
-    }
-    Ok(())
+    let row = |RolePermission { role, permission }| vec![role, permission.resource, permission.action];
+    output.table(&json!(items), &["ROLE", "RESOURCE", "ACTION"], items.into_iter().map(row))
 }

@@ -3,7 +3,7 @@
 use super::SINGLE_PAGE;
 use crate::identity::password;
 use crate::node_api::NodeClient;
-use crate::output::{OutputArgs, rows};
+use crate::output::OutputArgs;
 use crate::{Failure, print_line};
 use muster_api::Route;
 use muster_api::access::{
@@ -50,19 +50,33 @@ impl Command {
             Self::List { server, output } => list(&server, output).await,
             Self::Add(user) => {
                 let password = user.new_password()?;
-                let outcome = "created; assign a role with `muster access role assign`";
-                user.change(|username| CreateUser { username, password }, outcome).await
+                let name = &user.name;
+                let done = format!(
+                    "Created user {name}. Assign a role with `muster access role assign ROLE {name}`."
+                );
+                user.change(|username| CreateUser { username, password }, done).await
             }
             Self::Password(user) => {
                 let new_password = user.new_password()?;
-                user.change(|username| SetPassword { username, new_password }, "password changed").await
+                let done = format!("Changed the password of {}.", user.name);
+                user.change(|username| SetPassword { username, new_password }, done).await
             }
-            Self::Remove(user) => user.change(|username| DeleteUser { username }, "removed").await,
+            Self::Remove(user) => {
+                user.change(|username| DeleteUser { username }, format!("Removed user {}.", user.name)).await
+            }
             Self::Promote(user) => {
-                user.change(|username| PromoteUser { username }, "promoted to administrator").await
+                user.change(
+                    |username| PromoteUser { username },
+                    format!("Made {} an administrator.", user.name),
+                )
+                .await
             }
             Self::Demote(user) => {
-                user.change(|username| DemoteUser { username }, "no longer an administrator").await
+                user.change(
+                    |username| DemoteUser { username },
+                    format!("Made {} an ordinary user.", user.name),
+                )
+                .await
             }
         }
     }
@@ -73,9 +87,9 @@ impl UserArgs {
         Ok(Verbatim(password(&format!("new password for {}: ", self.name))?.reveal().into()))
     }
 
-    async fn change<R: Route>(self, request: impl FnOnce(String) -> R, outcome: &str) -> Result<(), Failure> {
+    async fn change<R: Route>(&self, request: impl FnOnce(String) -> R, done: String) -> Result<(), Failure> {
         self.server.call(&request(self.name.clone())).await?;
-        print_line(&format!("{}: {outcome}", self.name));
+        print_line(&done);
         Ok(())
     }
 }
@@ -88,8 +102,9 @@ async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
     for assignment in assignments.page_items {
         roles_by_user.entry(assignment.username).or_default().push(assignment.role);
     }
-    if !output.print(&json!(roles_by_user))? {
-        rows(["USER", "ROLES"], roles_by_user.into_iter().map(|(name, roles)| vec![name, roles.join(", ")]));
-    }
-    Ok(())
+    output.table(
+        &json!(roles_by_user),
+        &["USER", "ROLES"],
+        roles_by_user.into_iter().map(|(name, roles)| vec![name, roles.join(", ")]),
+    )
 }

@@ -1,10 +1,10 @@
 //! Export and import of configuration archives.
 
-use super::{ConfigScopeArgs, read_bytes};
+use super::{ScopeArgs, read_bytes};
 use crate::node_api::{NodeClient, Received};
 use crate::node_error::{NodeError, RequestFailure};
 use crate::output::OutputArgs;
-use crate::{Failure, eprint_line, namespace, print_line};
+use crate::{Failure, print_line, warn};
 use muster_api::configs::{
     ChangeRequest, CheckChange, ExportConfigs, ImportConfigs, ImportReport, ImportedConfig,
 };
@@ -18,7 +18,7 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigExportArgs {
     #[command(flatten)]
-    pub(super) scope: ConfigScopeArgs,
+    pub(super) scope: ScopeArgs,
     /// Zip archive to write
     #[arg(value_name = "FILE")]
     file: PathBuf,
@@ -34,7 +34,7 @@ pub(crate) struct ConfigExportArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigImportArgs {
     #[command(flatten)]
-    pub(super) scope: ConfigScopeArgs,
+    pub(super) scope: ScopeArgs,
     /// Zip archive to read; - is standard input
     #[arg(value_name = "FILE|-")]
     file: PathBuf,
@@ -74,16 +74,17 @@ pub(super) async fn export(
     })?;
     if count == 0 {
         let id = &scope.namespace;
-        return Err(Failure::failed(if namespace::is_missing(&scope.server, id).await {
-            format!("namespace {id} does not exist. Nothing was exported")
-        } else {
-            format!("no configuration in namespace {id} matches. Nothing was exported")
-        }));
+        return Err(Failure::failed(format!(
+            "no configuration in namespace {id} matches. Nothing was exported"
+        )));
     }
     let bytes = output.as_file().metadata().map_err(failed)?.len();
     output.commit(Fsync::File).map_err(failed)?;
-    let plural = if count == 1 { "" } else { "s" };
-    print_line(&format!("{}: {count} configuration{plural}, {bytes} bytes", file.display()));
+    print_line(&format!(
+        "Exported {} to {} ({bytes} bytes).",
+        crate::output::count(count, "configuration"),
+        file.display()
+    ));
     Ok(())
 }
 
@@ -141,13 +142,14 @@ fn print_report(
 ) -> Result<(), Failure> {
     let name = |item: &ImportedConfig| printable(&format!("{}/{}", item.group, item.data_id));
     let is_aborted = !report.fail_data.is_empty();
-    let heading = match &report.proposal {
-        Some(id) => &format!("proposed as {id}"),
-        None if dry_run => "to publish",
-        None => "published",
+    let total = crate::output::count(report.succ_count, "configuration");
+    let done = match &report.proposal {
+        Some(id) => format!("Proposed {total} as {id}."),
+        None if dry_run => format!("Would publish {total}."),
+        None => format!("Published {total}."),
     };
     if !output.print(json)? {
-        print_line(&format!("{heading}: {}", report.succ_count));
+        print_line(&done);
         let ignored: Vec<_> = report.ignored_data.iter().map(|entry| printable(&entry.item_name)).collect();
         let lists: [(Vec<String>, _); 3] = [
             (report.fail_data.iter().map(name).collect(), "already exists"),
@@ -168,11 +170,11 @@ fn print_report(
     }
     for item in &report.syntax_data {
         let message = printable(item.message.as_deref().unwrap_or_default());
-        eprint_line(&format!("muster: warning: {} has a syntax error: {message}", name(item)));
+        warn(format!("{} has a syntax error: {message}", name(item)));
     }
     for item in &report.validation_data {
         let message = printable(item.message.as_deref().unwrap_or_default());
-        eprint_line(&format!("muster: warning: {}: {message}", name(item)));
+        warn(format!("{}: {message}", name(item)));
     }
     if is_aborted {
         return Err(Failure::failed(

@@ -1,8 +1,8 @@
 //! `muster config check`: checks contents without publishing them.
 
 use super::findings::other_refusal;
-use super::{ConfigScopeArgs, list, read_text};
-use crate::output::OutputArgs;
+use super::{ScopeArgs, list, read_text};
+use crate::output::{OutputArgs, count};
 use crate::{Failure, exit, print_line};
 use muster_api::common::{ConfigParams, Verbatim};
 use muster_api::configs::{CheckConfig, ConfigCheck, ConfigFinding, FindingSeverity, GetConfig, SkipReason};
@@ -13,7 +13,7 @@ use std::path::PathBuf;
 #[derive(Debug, clap::Args)]
 pub(crate) struct ConfigCheckArgs {
     #[command(flatten)]
-    pub(super) scope: ConfigScopeArgs,
+    pub(super) scope: ScopeArgs,
     /// Data ID of the configuration
     #[arg(value_name = "NAME", required_unless_present = "all")]
     name: Option<String>,
@@ -31,7 +31,7 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
     let ConfigCheckArgs { scope, name, file, output, .. } = &args;
     let names = match name {
         Some(name) => {
-            vec![(scope.group.as_deref().unwrap_or(muster_core::ids::DEFAULT_GROUP).to_owned(), name.clone())]
+            vec![(scope.group().to_owned(), name.clone())]
         }
         None => {
             let items = list::find_configs(scope, "*", None, &Default::default()).await?.data.into_iter();
@@ -63,9 +63,6 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
         if let Some((content, kind)) = content {
             let checked =
                 scope.server.call(&CheckConfig { config, content: Verbatim(content), kind }).await?;
-            if checked.json.get("findings").is_none() {
-                lines.push(format!("{label}: not validated: the node is too old to have validators"));
-            }
             failed += usize::from(has_error(&checked.data, file.is_none()));
             validated += 1;
             lines.extend(describe(&label, &checked.data, args.all));
@@ -87,8 +84,10 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
     }
     if !output.print(&Value::Array(results))? {
         lines.iter().for_each(|line| print_line(line));
-        let noun = if validated == 1 { "configuration" } else { "configurations" };
-        print_line(&format!("Checked {validated} {noun}: {failed} with errors.{approval}"));
+        print_line(&format!(
+            "Checked {}: {failed} with errors.{approval}",
+            count(validated, "configuration")
+        ));
     }
     Ok(if failed == 0 { exit::OK } else { exit::FAILED })
 }

@@ -4,7 +4,7 @@ use super::write::{self, PublishArgs};
 use super::{ConfigKeyArgs, list, read_text};
 use crate::node_api::Received;
 use crate::output::{OutputArgs, print_raw};
-use crate::{Failure, namespace, print_line};
+use crate::{Failure, print_line, warn};
 use muster_api::common::Verbatim;
 use muster_api::configs::{
     ChangeEdit, ChangeRequest, ConfigExtInfo, ConfigPublishType, ConfigRecordDetail, ConfigRecordOperation,
@@ -89,15 +89,13 @@ pub(super) async fn get(config: &ConfigKeyArgs, output: OutputArgs) -> Result<()
 
 /// Describes a configuration that does not exist, with the likely mistake.
 async fn describe_missing(config: &ConfigKeyArgs) -> String {
-    let (name, group, id) = (&config.name, config.group(), canonical_namespace(&config.scope.namespace));
+    let (name, group, id) =
+        (&config.name, config.scope.group(), canonical_namespace(&config.scope.namespace));
     let namesakes = list::in_all_groups(config).await.unwrap_or_default();
     let mut groups = namesakes.iter().map(|item| &*item.group_name);
     let advice = match groups.find(|other| *other != group) {
         Some(other) => format!("group {other} has one: pass --group {other}"),
-        None if namespace::is_missing(&config.scope.server, id).await => {
-            "that namespace does not exist: see `muster namespace list`".to_owned()
-        }
-        None => "see `muster config list`".to_owned(),
+        None => format!("see `muster config list -n {id}`"),
     };
     format!("there is no configuration {name} in group {group} of namespace {id}; {advice}")
 }
@@ -126,7 +124,6 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
         gray_labels: set.for_labels,
         ..PublishConfig::default()
     };
-    namespace::warn_if_missing(&set.config.scope.server, &set.config.scope.namespace).await;
     let done = format!("Published {} for {}.", set.config, audience.as_deref().unwrap_or("all clients"));
     publish(&set.config, request, &set.publish, &done).await?;
     if let Some(rule) = beta.filter(|_| set.publish.propose.is_none()) {
@@ -147,12 +144,15 @@ async fn warn_if_unmatched(config: &ConfigKeyArgs, name: &str) {
     let warning = match outcome {
         Ok(explained) if explained.data.has_listener(name) => return,
         Ok(explained) if explained.data.silent_members == 0 => {
-            "the beta release matches no listener; `muster explain config` lists them".to_owned()
+            format!(
+                "the beta release matches no listener; `muster explain config {}` lists them",
+                config.arguments()
+            )
         }
         Ok(_) => "the beta release matches no listener of the members that responded".to_owned(),
         Err(error) => format!("cannot tell whether the beta release matches a listener: {error}"),
     };
-    crate::eprint_line(&format!("muster: published, but {warning}"));
+    warn(format!("published, but {warning}"));
 }
 
 /// Publishes and prints `done`, or proposes. Prints the node's warnings on standard error.
@@ -176,10 +176,10 @@ async fn publish(
         ("published", headers)
     };
     if let Some(syntax_error) = response.get("muster-syntax").and_then(|value| value.to_str().ok()) {
-        crate::eprint_line(&format!("muster: {verb}, but the content has a syntax error: {syntax_error}"));
+        warn(format!("{verb}, but the content has a syntax error: {syntax_error}"));
     }
     if let Some(findings) = response.get("muster-validation").and_then(|value| value.to_str().ok()) {
-        crate::eprint_line(&format!("muster: {verb}, but validation found: {findings}"));
+        warn(format!("{verb}, but validation found: {findings}"));
     }
     Ok(())
 }
@@ -189,21 +189,30 @@ pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result
         DeleteConfig { config: config.params(), gray_name: gray.map(str::to_owned), must_exist: true };
     let is_deleted = config.scope.server.find(&request).await?.is_some();
     print_line(&match (is_deleted, gray) {
-        (true, None) => format!("Deleted {config}. `muster config rollback` restores it."),
+        (true, None) => deleted(config),
         (true, Some(name)) => format!("Deleted the beta release {name} of {config}."),
         (false, None) => format!("Nothing to delete: there is no {config}."),
         // After a typo here, the version that was meant would still be served.
         (false, Some(name)) => {
             return Err(Failure::failed(format!(
-                "{config} has no beta release {name}: `muster explain config` lists its versions"
+                "{config} has no beta release {name}: `muster explain config {}` lists its versions",
+                config.arguments()
             )));
         }
     });
     Ok(())
 }
 
+fn deleted(config: &ConfigKeyArgs) -> String {
+    let arguments = config.arguments();
+    format!(
+        "Deleted {config}. To restore it, find the ID with `muster config history {arguments}`, and run \
+         `muster config rollback {arguments} ID`."
+    )
+}
+
 pub(super) async fn propose_deletion(config: &ConfigKeyArgs, note: String) -> Result<(), Failure> {
-    let (group_name, data_id) = (config.group().to_owned(), config.name.clone());
+    let (group_name, data_id) = (config.scope.group().to_owned(), config.name.clone());
     let request = SubmitChange(ChangeRequest {
         namespace_id: Some(config.scope.namespace.clone()),
         edits: vec![ChangeEdit { action: EditAction::Delete, group_name, data_id, ..ChangeEdit::default() }],
@@ -273,13 +282,14 @@ async fn undo_creation(config: &ConfigKeyArgs, number: u64, how: &PublishArgs) -
         return Err(Failure::failed(format!(
             "change {number} created {config}, so rolling it back would delete the configuration and its \
              later changes. Nothing was changed. To restore the content of change {number}, roll \
-             back change {next}; to delete it, use `muster config delete`"
+             back change {next}; to delete it, use `muster config delete {}`",
+            config.arguments()
         )));
     }
     if let Some(note) = &how.propose {
         return propose_deletion(config, note.clone()).await;
     }
     write::remove(&config.scope.server, config.params(), how.terms()).await?;
-    print_line(&format!("Deleted {config}. `muster config rollback` restores it."));
+    print_line(&deleted(config));
     Ok(())
 }

@@ -3,7 +3,7 @@
 use super::{ConfigKeyArgs, content, list, read_text};
 use crate::output::{OutputArgs, print_raw};
 use crate::{Failure, exit};
-use muster_api::configs::{ConfigRecordOperation, GetConfigState};
+use muster_api::configs::{ConfigRecordOperation, GetConfig, GetConfigState};
 use serde_json::json;
 use similar::TextDiff;
 use std::path::PathBuf;
@@ -34,11 +34,13 @@ pub(super) const HIDDEN: &str = "The contents differ. This is a secret: pass --r
 
 async fn is_secret(config: &ConfigKeyArgs) -> Result<bool, Failure> {
     let request = GetConfigState { config: config.params(), version: None, consistency: None };
-    match config.scope.server.call(&request).await {
-        // A release without this route has no secrets.
-        Err(failure) if failure.error.is_unknown_route() => Ok(false),
-        result => Ok(result?.data.secret),
-    }
+    Ok(config.scope.server.call(&request).await?.data.secret)
+}
+
+/// Returns the content of the formal release, or an empty string if there is none.
+async fn current_content(config: &ConfigKeyArgs) -> Result<String, Failure> {
+    let found = config.scope.server.find(&GetConfig { config: config.params(), consistency: None }).await?;
+    Ok(found.map(|found| found.data.content.into_owned()).unwrap_or_default())
 }
 
 /// Returns the content before change `number`, or an empty string if that change created it.
@@ -58,7 +60,11 @@ pub(super) async fn run(
     ConfigDiffArgs { config, one: from, other: to, file, reveal, output }: ConfigDiffArgs,
 ) -> Result<u8, Failure> {
     let (old, new, names) = if let Some(file) = &file {
-        (config.content().await?, read_text(Some(file))?, [config.name.clone(), file.display().to_string()])
+        (
+            current_content(&config).await?,
+            read_text(Some(file))?,
+            [config.name.clone(), file.display().to_string()],
+        )
     } else {
         let changes = list::formal_changes(&config).await?;
         let newest = changes.first().map(|(number, _)| *number);
@@ -69,7 +75,7 @@ pub(super) async fn run(
             Some(to) => {
                 (old, content_before(&config, to, &changes).await?, [from, to].map(|n| format!("before {n}")))
             }
-            None => (old, config.content().await?, [format!("before {from}"), "now".into()]),
+            None => (old, current_content(&config).await?, [format!("before {from}"), "now".into()]),
         }
     };
     let diff = if old != new && !reveal && is_secret(&config).await? {

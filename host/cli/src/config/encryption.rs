@@ -1,8 +1,8 @@
 //! `muster config encryption` and `muster config encrypt`.
 
 use crate::node_api::NodeClient;
-use crate::output::{OutputArgs, rows};
-use crate::{Failure, eprint_line, exit, print_line};
+use crate::output::{OutputArgs, count, rows};
+use crate::{Failure, eprint_line, exit, print_line, warn};
 use muster_api::configs::{
     EncryptConfigs, EncryptionProgress, GetEncryption, KeyUsage, StoredContents, UnmatchedPattern,
 };
@@ -33,7 +33,7 @@ pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8
             row(key.fingerprint.clone(), key.contents, note)
         });
         let plain = has_plain.then(|| row("none".into(), report.plain, "plain text".into()));
-        rows(["KEY", "VERSIONS", "PROPOSALS", "HISTORY", "STATE"], keys.chain(plain));
+        rows(&["KEY", "VERSIONS", "PROPOSALS", "HISTORY", "STATE"], keys.chain(plain));
     }
     let mut problems = Vec::new();
     if report.keys.is_empty() {
@@ -56,7 +56,7 @@ pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8
         if *unknown_namespace {
             problems.push(format!("{what}: {advice}"));
         } else {
-            eprint_line(&format!("muster: warning: {what}: {advice}"));
+            warn(format!("{what}: {advice}"));
         }
     }
     let is_needed = |key: &&KeyUsage| key.first || key.contents.versions + key.contents.proposals > 0;
@@ -91,19 +91,18 @@ pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
         }
         eprint_line(&format!("{} encrypted, {} left …", total + records, progress.remaining));
     };
-    let plural = if total == 1 { "" } else { "s" };
-    print_line(&format!("Encrypted {total} version{plural} with the key {}.", escape::line(&key)));
+    print_line(&format!("Encrypted {} with the key {}.", count(total, "version"), escape::line(&key)));
     if records > 0 {
         print_line(&format!("Records rewritten in the history, the proposals and the audit log: {records}."));
     }
     if plain > 0 {
-        eprint_line(&format!(
-            "muster: warning: {plain} had been stored in plain text, which remains in older backups, and for \
+        warn(format!(
+            "{plain} had been stored in plain text, which remains in older backups, and for \
              some time in the data directories. Change those passwords."
         ));
     }
     if total > plain {
-        eprint_line("muster: keep a copy of the other keys for as long as you keep older backups");
+        warn("keep a copy of the other keys for as long as you keep older backups");
     }
     if remaining > 0 {
         let failures = escape::lines(&failures.join("\n")).to_string();

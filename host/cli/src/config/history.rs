@@ -27,7 +27,7 @@ pub(super) async fn print(config: &ConfigKeyArgs, output: OutputArgs) -> Result<
         return Ok(());
     }
     let namesakes = list::in_all_groups(config).await?;
-    let current = namesakes.iter().find(|item| item.group_name == config.group());
+    let current = namesakes.iter().find(|item| item.group_name == config.scope.group());
     let header = ["ID", "ACTION", "TIME", "USER", "SOURCE", "MD5 BEFORE", "MD5 AFTER", "COMMENT"];
     let table = to_rows(&records.data, current).into_iter().zip(&records.data).map(|(mut row, record)| {
         row.push(match changes.get(&record.basic.id) {
@@ -37,17 +37,15 @@ pub(super) async fn print(config: &ConfigKeyArgs, output: OutputArgs) -> Result<
         });
         row
     });
-    rows(header, table);
+    rows(&header, table);
     Ok(())
 }
 
 /// Returns the newest changes by ID. They have the comments, which Nacos's records lack.
 async fn changes(config: &ConfigKeyArgs) -> Result<HashMap<String, ConfigChange>, Failure> {
     let request = ListConfigChanges { config: config.params(), limit: Some(MAX_CHANGES) };
-    match config.scope.server.call(&request).await {
-        Err(failure) if failure.error.is_unknown_route() => Ok(HashMap::new()),
-        result => Ok(result?.data.items.into_iter().map(|change| (change.id.clone(), change)).collect()),
-    }
+    let changes = config.scope.server.call(&request).await?.data.items;
+    Ok(changes.into_iter().map(|change| (change.id.clone(), change)).collect())
 }
 
 fn remark(change: &ConfigChange) -> String {

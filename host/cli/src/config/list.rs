@@ -1,9 +1,9 @@
 //! `muster config list` and `search`, and the lists that other commands need.
 
-use super::{ConfigKeyArgs, ConfigScopeArgs};
+use super::{ConfigKeyArgs, ScopeArgs};
 use crate::node_api::{NodeClient, Received};
-use crate::output::{OutputArgs, date, rows};
-use crate::{Failure, eprint_line, print_line};
+use crate::output::{OutputArgs, date};
+use crate::{Failure, print_line, warn};
 use muster_api::Route;
 use muster_api::common::{ConfigParams, Page};
 use muster_api::configs::{
@@ -19,6 +19,37 @@ const PAGE_SIZE: usize = 25_000;
 
 /// The most that a node lists.
 const MAX_DELETED: usize = 100_000;
+
+/// Arguments of `config list`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ListArgs {
+    #[command(flatten)]
+    pub(super) scope: ScopeArgs,
+    /// Data IDs to list; * is a wildcard
+    #[arg(value_name = "PATTERN", default_value = "*")]
+    pattern: String,
+    /// List only configurations whose content contains this text; secrets are not searched
+    #[arg(long, value_name = "TEXT")]
+    containing: Option<String>,
+    /// Print the lines that contain the text, like `grep -n`
+    #[arg(long, requires = "containing", conflicts_with = "deleted")]
+    lines: bool,
+    /// List the deleted configurations instead, each with the ID that `muster config rollback` restores
+    #[arg(long, conflicts_with = "containing")]
+    deleted: bool,
+    #[command(flatten)]
+    labels: LabelFilterArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+impl ListArgs {
+    /// Returns the arguments that `config search` stands for.
+    pub(super) fn search(scope: ScopeArgs, text: String, output: OutputArgs) -> Self {
+        let (pattern, labels) = ("*".into(), LabelFilterArgs::default());
+        Self { scope, pattern, containing: Some(text), lines: true, deleted: false, labels, output }
+    }
+}
 
 /// Exact filters of a list.
 #[derive(Debug, Default, clap::Args)]
@@ -54,7 +85,7 @@ async fn fetch_all<T, R: Route<Response = Page<T>>>(
 }
 
 pub(super) async fn find_configs(
-    scope: &ConfigScopeArgs,
+    scope: &ScopeArgs,
     pattern: &str,
     containing: Option<&str>,
     labels: &LabelFilterArgs,
@@ -75,14 +106,15 @@ pub(super) async fn find_configs(
     fetch_all(&scope.server, request).await
 }
 
-pub(super) async fn list(
-    scope: &ConfigScopeArgs,
-    pattern: &str,
-    containing: Option<&str>,
-    labels: &LabelFilterArgs,
-    output: OutputArgs,
-) -> Result<(), Failure> {
-    let items = find_configs(scope, pattern, containing, labels).await?;
+pub(super) async fn run(arguments: ListArgs) -> Result<(), Failure> {
+    let ListArgs { scope, pattern, containing, lines, deleted, labels, output } = arguments;
+    if deleted {
+        return list_deleted(&scope, &pattern, labels, output).await;
+    }
+    let items = find_configs(&scope, &pattern, containing.as_deref(), &labels).await?;
+    if let Some(needle) = containing.filter(|_| lines) {
+        return print_lines(&scope, items.data, &needle, output).await;
+    }
     let to_row = |item: ConfigBasicInfo<'_>| {
         vec![
             item.group_name.into(),
@@ -92,14 +124,15 @@ pub(super) async fn list(
             item.md5,
         ]
     };
-    if !output.print(&items.json)? {
-        rows(["GROUP", "NAME", "TYPE", "CHANGED", "MD5"], items.data.into_iter().map(to_row));
-    }
-    Ok(())
+    output.table(
+        &items.json,
+        &["GROUP", "NAME", "TYPE", "CHANGED", "MD5"],
+        items.data.into_iter().map(to_row),
+    )
 }
 
-pub(super) async fn list_deleted(
-    scope: &ConfigScopeArgs,
+async fn list_deleted(
+    scope: &ScopeArgs,
     pattern: &str,
     LabelFilterArgs { app, tag, kind }: LabelFilterArgs,
     output: OutputArgs,
@@ -107,34 +140,22 @@ pub(super) async fn list_deleted(
     let namespace_id = Some(scope.namespace.clone());
     let filter =
         ConfigFilterParams { namespace_id, app_name: app, tag, kind, ..ConfigFilterParams::default() };
-    let mut deleted = match scope.server.call(&ListDeletedConfigs { filter, limit: Some(MAX_DELETED) }).await
-    {
-        Err(failure) if failure.error.is_unknown_route() => {
-            return Err(Failure::failed(format!(
-                "{failure}; a node up to release 0.3.0 cannot list deletions"
-            )));
-        }
-        result => result?.data,
-    };
+    let mut deleted = scope.server.call(&ListDeletedConfigs { filter, limit: Some(MAX_DELETED) }).await?.data;
     if deleted.truncated {
-        eprint_line(&format!("muster: warning: only the newest {MAX_DELETED} deletions were searched"));
+        warn(format!("only the newest {MAX_DELETED} deletions were searched"));
     }
     let [group, name] = [scope.group.as_deref().unwrap_or_default(), pattern].map(WildcardPattern::wildcard);
     deleted.items.retain(|item| group.matches(&item.group_name) && name.matches(&item.data_id));
-    if !output.print(&json!(deleted.items))? {
-        let items = deleted.items.into_iter().map(|item| {
-            let user = item.user.as_deref().unwrap_or("-").to_owned();
-            vec![item.group_name, item.data_id, item.kind.0.into(), date(item.deleted), user, item.record]
-        });
-        rows(["GROUP", "NAME", "TYPE", "DELETED", "USER", "ID"], items);
-    }
-    Ok(())
+    let json = json!(deleted.items);
+    let items = deleted.items.into_iter().map(|item| {
+        let user = item.user.as_deref().unwrap_or("-").to_owned();
+        vec![item.group_name, item.data_id, item.kind.0.into(), date(item.deleted), user, item.record]
+    });
+    output.table(&json, &["GROUP", "NAME", "TYPE", "DELETED", "USER", "ID"], items)
 }
 
 /// Lists the configurations of the namespace after every acknowledged write, also through a member that lags.
-pub(super) async fn current_configs(
-    scope: &ConfigScopeArgs,
-) -> Result<Vec<ConfigBasicInfo<'static>>, Failure> {
+pub(super) async fn current_configs(scope: &ScopeArgs) -> Result<Vec<ConfigBasicInfo<'static>>, Failure> {
     let request = |page_no, page_size| ListConfigs {
         namespace_id: Some(scope.namespace.clone()),
         consistency: Some("strong".into()),
@@ -154,9 +175,14 @@ struct MatchingLine {
 }
 
 /// Prints matching lines in the format of `grep -n`.
-pub(super) async fn search(scope: &ConfigScopeArgs, needle: &str, output: OutputArgs) -> Result<(), Failure> {
+async fn print_lines(
+    scope: &ScopeArgs,
+    items: Vec<ConfigBasicInfo<'static>>,
+    needle: &str,
+    output: OutputArgs,
+) -> Result<(), Failure> {
     let mut lines = Vec::new();
-    for item in find_configs(scope, "*", Some(needle), &LabelFilterArgs::default()).await?.data {
+    for item in items {
         let config = ConfigParams {
             namespace_id: Some(scope.namespace.clone()),
             group_name: item.group_name.to_string(),

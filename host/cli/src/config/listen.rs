@@ -2,7 +2,7 @@
 
 use super::ConfigKeyArgs;
 use crate::output::{WatchFormat, date};
-use crate::{Failure, print_line};
+use crate::{Failure, print_line, warn};
 use muster_api::configs::{QueriedConfig, QueryConfig};
 use muster_base::atomic_file::{AtomicFile, Fsync, PRIVATE};
 use serde_json::json;
@@ -45,7 +45,7 @@ async fn state(config: &ConfigKeyArgs) -> Result<QueriedConfig, Failure> {
 
 /// Returns when the content may have changed.
 async fn wait_for_change(config: &ConfigKeyArgs, md5: &str) -> Result<(), Failure> {
-    let line = [&config.name, config.group(), md5, &config.scope.namespace].join("\u{2}") + "\u{1}";
+    let line = [&config.name, config.scope.group(), md5, &config.scope.namespace].join("\u{2}") + "\u{1}";
     let form =
         form_urlencoded::Serializer::new(String::new()).append_pair("Listening-Configs", &line).finish();
     let header = ("Long-Pulling-Timeout", LONG_POLL_TIMEOUT_MILLIS.to_owned());
@@ -106,7 +106,7 @@ pub(super) async fn run(listen: ListenArgs) -> Result<(), Failure> {
             }
             Ok(_) => {}
             Err(reason) => {
-                crate::eprint_line(&format!("muster: {reason}; retrying"));
+                warn(format!("{reason}; retrying"));
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }

@@ -15,17 +15,18 @@ mod quota;
 mod write;
 
 use super::node_api::NodeClient;
-use super::{Failure, exit, namespace, runtime};
+use super::{Failure, exit, runtime};
 use crate::output::OutputArgs;
-use muster_api::common::ConfigParams;
-use muster_api::configs::{ConfigTypeName, GetConfig};
-use muster_core::config::{ConfigType, canonical_namespace};
+use crate::scope::{ConfigKeyArgs, ScopeArgs};
+use muster_api::configs::ConfigTypeName;
+use muster_core::config::ConfigType;
 use std::io;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, clap::Subcommand)]
 pub(super) enum Command {
     /// Print the content of a configuration, byte for byte
+    #[command(visible_alias = "show")]
     Get {
         #[command(flatten)]
         config: ConfigKeyArgs,
@@ -60,27 +61,11 @@ pub(super) enum Command {
         propose: Option<String>,
     },
     /// List configurations
-    List {
-        #[command(flatten)]
-        scope: ConfigScopeArgs,
-        /// Data IDs to list; * is a wildcard
-        #[arg(value_name = "PATTERN", default_value = "*")]
-        pattern: String,
-        /// List only configurations whose content contains this text; secrets are not searched
-        #[arg(long, value_name = "TEXT")]
-        containing: Option<String>,
-        /// List the deleted configurations instead, each with the ID that `muster config rollback` restores
-        #[arg(long, conflicts_with = "containing")]
-        deleted: bool,
-        #[command(flatten)]
-        labels: list::LabelFilterArgs,
-        #[command(flatten)]
-        output: OutputArgs,
-    },
-    /// Search all configurations except secrets, and print the matching lines
+    List(list::ListArgs),
+    /// Print the lines that contain a text; short for `list --containing TEXT --lines`
     Search {
         #[command(flatten)]
-        scope: ConfigScopeArgs,
+        scope: ScopeArgs,
         /// Text to search for
         #[arg(value_name = "TEXT")]
         text: String,
@@ -147,7 +132,7 @@ pub(super) enum Command {
 }
 
 impl Command {
-    fn scope_mut(&mut self) -> Option<&mut ConfigScopeArgs> {
+    fn scope_mut(&mut self) -> Option<&mut ScopeArgs> {
         Some(match self {
             Self::Encryption { .. } | Self::Encrypt { .. } => return None,
             Self::Get { config, .. }
@@ -158,7 +143,7 @@ impl Command {
             | Self::Diff(diff::ConfigDiffArgs { config, .. })
             | Self::Listen(listen::ListenArgs { config, .. }) => &mut config.scope,
             Self::Proposal(proposal) => proposal.scope_mut(),
-            Self::List { scope, .. }
+            Self::List(list::ListArgs { scope, .. })
             | Self::Search { scope, .. }
             | Self::Apply(apply::ConfigApplyArgs { scope, .. })
             | Self::Check(check::ConfigCheckArgs { scope, .. })
@@ -169,65 +154,10 @@ impl Command {
     }
 }
 
-/// Selects a node, namespace and group.
-#[derive(Debug, clap::Args)]
-pub(super) struct ConfigScopeArgs {
-    #[command(flatten)]
-    server: NodeClient,
-    /// Namespace ID or name
-    #[arg(long, short, value_name = "NAMESPACE", env = "MUSTER_NAMESPACE", default_value = "public")]
-    namespace: String,
-    /// Group name
-    #[arg(long, short, value_name = "GROUP")]
-    group: Option<String>,
-}
-
-/// Selects a configuration.
-#[derive(Debug, clap::Args)]
-pub(super) struct ConfigKeyArgs {
-    #[command(flatten)]
-    scope: ConfigScopeArgs,
-    /// Data ID of the configuration
-    #[arg(value_name = "NAME")]
-    name: String,
-}
-
-impl ConfigKeyArgs {
-    fn group(&self) -> &str {
-        self.scope.group.as_deref().unwrap_or(muster_core::ids::DEFAULT_GROUP)
-    }
-
-    fn params(&self) -> ConfigParams {
-        ConfigParams {
-            namespace_id: Some(self.scope.namespace.clone()),
-            group_name: self.group().to_owned(),
-            data_id: self.name.clone(),
-        }
-    }
-
-    /// Returns the content of the formal release, or an empty string if there is none.
-    async fn content(&self) -> Result<String, Failure> {
-        let found = self.scope.server.find(&GetConfig { config: self.params(), consistency: None }).await?;
-        Ok(found.map(|found| found.data.content.into_owned()).unwrap_or_default())
-    }
-}
-
-impl std::fmt::Display for ConfigKeyArgs {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "{}/{} in namespace {}",
-            self.group(),
-            self.name,
-            canonical_namespace(&self.scope.namespace)
-        )
-    }
-}
-
 pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
     runtime()?.block_on(async {
         if let Some(scope) = command.scope_mut() {
-            scope.namespace = namespace::resolve(&scope.server, &scope.namespace).await?;
+            scope.namespace = scope.namespace_id().await?;
         }
         match command {
             Command::Get { config, output } => content::get(&config, output).await,
@@ -237,13 +167,10 @@ pub(super) fn run(mut command: Command) -> Result<u8, Failure> {
             }
             Command::Delete { config, gray, .. } => content::delete(&config, gray.as_deref()).await,
             Command::Apply(apply) => return apply::run(&apply).await,
-            Command::List { scope, pattern, deleted: true, labels, output, .. } => {
-                list::list_deleted(&scope, &pattern, labels, output).await
+            Command::List(list) => list::run(list).await,
+            Command::Search { scope, text, output } => {
+                list::run(list::ListArgs::search(scope, text, output)).await
             }
-            Command::List { scope, pattern, containing, labels, output, .. } => {
-                list::list(&scope, &pattern, containing.as_deref(), &labels, output).await
-            }
-            Command::Search { scope, text, output } => list::search(&scope, &text, output).await,
             Command::History { config, number: Some(number), output } => {
                 content::record(&config, number, output).await
             }

@@ -2,9 +2,9 @@
 
 use super::findings::{has_same_lines, print_findings};
 use super::write::read_state;
-use super::{ConfigKeyArgs, ConfigScopeArgs};
+use super::{ConfigKeyArgs, ScopeArgs};
 use crate::output::{OutputArgs, date, print_raw, rows};
-use crate::{Failure, eprint_line, print_line};
+use crate::{Failure, print_line, warn};
 use muster_api::configs::{
     AbortRelease, ApproveRelease, ConfigRelease, EditAction, EditReview, EditTarget, GetRelease,
     ListReleases, ProposalParams, ReleaseOutcome, ReleaseState, ReviewedVersion,
@@ -18,7 +18,7 @@ pub(crate) enum ProposalCommand {
     /// List the proposals that wait for approval
     List {
         #[command(flatten)]
-        scope: ConfigScopeArgs,
+        scope: ScopeArgs,
         /// List the proposals of all namespaces
         #[arg(long, short = 'A')]
         all_namespaces: bool,
@@ -29,6 +29,7 @@ pub(crate) enum ProposalCommand {
         output: OutputArgs,
     },
     /// Show all edits of a proposal, with their differences and the findings of the checks
+    #[command(visible_alias = "get")]
     Show {
         #[command(flatten)]
         config: ConfigKeyArgs,
@@ -65,7 +66,7 @@ pub(crate) struct DecisionArgs {
 }
 
 impl ProposalCommand {
-    pub(super) const fn scope_mut(&mut self) -> &mut ConfigScopeArgs {
+    pub(super) const fn scope_mut(&mut self) -> &mut ScopeArgs {
         match self {
             Self::List { scope, .. } => scope,
             Self::Show { config, .. }
@@ -97,7 +98,7 @@ pub(super) async fn run(command: ProposalCommand) -> Result<(), Failure> {
                         print_line(&format!("The clients of the beta release {name} keep its content."));
                     }
                 }
-                Err(reason) => eprint_line(&format!("warning: cannot check for beta releases: {reason}")),
+                Err(reason) => warn(format!("cannot check for beta releases: {reason}")),
             }
         }
         ProposalCommand::Reject(DecisionArgs { config, id, reason }) => {
@@ -135,7 +136,7 @@ fn author(release: &ConfigRelease) -> String {
     format!("{}{}", release.author, if release.author_removed { " (removed)" } else { "" })
 }
 
-async fn list(scope: &ConfigScopeArgs, request: &ListReleases, output: OutputArgs) -> Result<(), Failure> {
+async fn list(scope: &ScopeArgs, request: &ListReleases, output: OutputArgs) -> Result<(), Failure> {
     let mut releases = scope.server.call(request).await?;
     if let Some(items) = releases.json.as_array_mut() {
         // An older node ignores these filters.
@@ -153,7 +154,7 @@ async fn list(scope: &ConfigScopeArgs, request: &ListReleases, output: OutputArg
         vec![namespace_id, group_name, data_id, id, author, date(proposed), edits, state.into(), note]
     };
     let header = ["NAMESPACE", "GROUP", "NAME", "ID", "AUTHOR", "PROPOSED", "EDITS", "STATE", "NOTE"];
-    rows(header, releases.escaped()?.into_iter().map(row));
+    rows(&header, releases.escaped()?.into_iter().map(row));
     Ok(())
 }
 
@@ -201,10 +202,7 @@ async fn show(
         print_edit(edit, edit.secret && !request.reveal)?;
     }
     if let Some(refusal) = &review.refusal {
-        eprint_line(&escape::line(&format!(
-            "muster: warning: it cannot be approved now: {}",
-            refusal.message
-        )));
+        warn(format!("it cannot be approved now: {}", refusal.message));
     }
     Ok(())
 }

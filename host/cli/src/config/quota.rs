@@ -1,15 +1,15 @@
 //! `muster config quota`.
 
-use super::ConfigScopeArgs;
+use super::ScopeArgs;
 use crate::Failure;
-use crate::output::{OutputArgs, rows};
+use crate::output::OutputArgs;
 use muster_api::namespaces::{CapacityScope, GetCapacity, SetCapacity};
 use muster_core::ids::PUBLIC;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct QuotaArgs {
     #[command(flatten)]
-    pub(super) scope: ConfigScopeArgs,
+    pub(super) scope: ScopeArgs,
     /// Maximum number of configurations; 0 means unlimited
     #[arg(long = "max-count", alias = "most", value_name = "COUNT")]
     most: Option<u64>,
@@ -38,12 +38,8 @@ pub(super) async fn run(
         args.server.call(&request).await?;
     }
     let capacity = args.server.call(&GetCapacity { scope }).await?;
-    if output.print(&capacity.json)? {
-        return Ok(());
-    }
     let enforced = capacity.data.set.unwrap_or_default();
     let limit = |number: u64| if number == 0 { "any".to_owned() } else { number.to_string() };
     let row = vec![capacity.data.usage.to_string(), limit(enforced.quota), limit(enforced.max_size)];
-    rows(["CONFIGURATIONS", "MAX COUNT", "MAX SIZE"], std::iter::once(row));
-    Ok(())
+    output.table(&capacity.json, &["CONFIGURATIONS", "MAX COUNT", "MAX SIZE"], std::iter::once(row))
 }

@@ -1,89 +1,8 @@
-//! `muster explain config` and `muster explain listener`.
+//! Text output of `muster explain config` and `muster explain listener`.
 
-use super::{exit_code, format_duration, namespace_id, table};
-use crate::node_api::NodeClient;
-use crate::output::OutputArgs;
-use crate::{Failure, print_line, runtime};
-use muster_api::Route;
-use muster_api::common::ConfigParams;
-use muster_api::configs::{
-    ConfigExplanation, ExplainConfig, ExplainListener, ListenerExplanation, ListenerVersion,
-};
-use muster_base::clock::Clock;
-use muster_core::ids::{DEFAULT_GROUP, PUBLIC};
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct ExplainConfigArgs {
-    /// Data ID of the configuration
-    name: String,
-    /// Namespace ID or name
-    #[arg(long, short, value_name = "NAMESPACE", default_value = PUBLIC)]
-    namespace: String,
-    /// Group name
-    #[arg(long, short, default_value = DEFAULT_GROUP)]
-    group: String,
-    /// IP address of the client
-    #[arg(long)]
-    ip: Option<String>,
-    /// Tag of the client
-    #[arg(long)]
-    tag: Option<String>,
-    /// Connection labels of the client, such as region=eu,zone=a
-    #[arg(long)]
-    labels: Option<String>,
-    #[command(flatten)]
-    server: NodeClient,
-    #[command(flatten)]
-    output: OutputArgs,
-}
-
-#[derive(Debug, clap::Args)]
-pub(crate) struct ExplainListenerArgs {
-    /// IP address of the client
-    ip: String,
-    #[command(flatten)]
-    server: NodeClient,
-    #[command(flatten)]
-    output: OutputArgs,
-}
-
-pub(super) fn run(args: &ExplainConfigArgs) -> Result<u8, Failure> {
-    let request = ExplainConfig {
-        config: ConfigParams {
-            namespace_id: Some(namespace_id(&args.server, &args.namespace)?),
-            group_name: args.group.clone(),
-            data_id: args.name.clone(),
-        },
-        ip: args.ip.clone(),
-        tag: args.tag.clone(),
-        labels: args.labels.clone(),
-        aggregation: None,
-    };
-    let data = show(&args.server, &request, args.output, as_text)?;
-    exit_code(&data.missing_members, data.silent_members)
-}
-
-pub(super) fn run_listener(args: &ExplainListenerArgs) -> Result<u8, Failure> {
-    let request = ExplainListener { ip: args.ip.clone(), aggregation: None };
-    let data = show(&args.server, &request, args.output, listener_as_text)?;
-    exit_code(&data.missing_members, data.silent_members)
-}
-
-/// Prints the response to `request`, and returns it.
-fn show<R: Route>(
-    server: &NodeClient,
-    request: &R,
-    output: OutputArgs,
-    as_text: fn(&R::Response, u64) -> String,
-) -> Result<R::Response, Failure> {
-    let received = runtime()?.block_on(server.call(request))?;
-    if output.is_structured() {
-        print_line(&output.format(&received.json));
-    } else {
-        server.print(&as_text(&received.escaped()?, Clock::system().date().0));
-    }
-    Ok(received.data)
-}
+use super::format_duration;
+use crate::columns::with_header;
+use muster_api::configs::{ConfigExplanation, ListenerExplanation, ListenerVersion};
 
 fn name(name: Option<&str>) -> &str {
     match name {
@@ -107,28 +26,28 @@ fn listener_table<'a, const N: usize>(
     entries: impl Iterator<Item = ([&'a str; N], &'a ListenerVersion)>,
     now: u64,
 ) -> Option<String> {
-    let mut rows = vec![cells(&[&headings[..], &["has", "gets", "out of date for"]].concat())];
-    rows.extend(entries.map(|(columns, status)| {
+    let rows = Vec::from_iter(entries.map(|(columns, status)| {
         let is_older = status.version.is_none() && !status.md5.is_empty();
         let current = if is_older { "older content" } else { name(status.version.as_deref()) };
         let stale_for = status.stale_since.map_or_else(|| "-".into(), |since| ago(since, now));
         cells(&[&columns[..], &[current, name(status.gets.as_deref()), &stale_for]].concat())
     }));
-    (rows.len() > 1).then(|| table(&rows))
+    (!rows.is_empty())
+        .then(|| with_header(&[&headings[..], &["HAS", "GETS", "OUT OF DATE FOR"]].concat(), rows))
 }
 
-fn as_text(data: &ConfigExplanation, now: u64) -> String {
-    let mut versions = vec![cells(&["", "version", "for", "md5", "changed"])];
-    versions.extend(data.versions.iter().map(|version| {
+pub(super) fn as_text(data: &ConfigExplanation, now: u64) -> String {
+    let versions = data.versions.iter().map(|version| {
         let rule = version.rule.as_ref().map(|rule| format!("{} {}", rule.kind, rule.expr));
         let audience = rule.as_deref().unwrap_or("all clients");
         let marker = if data.sees.as_ref() == Some(&version.name) { "->" } else { "" };
         let changed = format!("{} ago", ago(version.modified, now));
         cells(&[marker, name(Some(&version.name)), audience, &version.md5, &changed])
-    }));
-    let clients = listener_table(["client"], data.listeners.iter().map(|one| ([&*one.ip], &one.status)), now);
+    });
+    let versions = with_header(&["", "VERSION", "FOR", "MD5", "CHANGED"], versions);
+    let clients = listener_table(["CLIENT"], data.listeners.iter().map(|one| ([&*one.ip], &one.status)), now);
     let clients = clients.as_deref().unwrap_or("no listeners");
-    let mut text = format!("serving  {}\n\n{}\n\n{clients}", name(data.sees.as_deref()), table(&versions));
+    let mut text = format!("serving  {}\n\n{versions}\n\n{clients}", name(data.sees.as_deref()));
     if data.ip.is_none() && data.silent_members == 0 {
         let unmatched =
             data.versions.iter().filter(|beta| beta.rule.is_some() && !data.has_listener(&beta.name));
@@ -137,11 +56,11 @@ fn as_text(data: &ConfigExplanation, now: u64) -> String {
     text
 }
 
-fn listener_as_text(data: &ListenerExplanation, now: u64) -> String {
+pub(super) fn listener_as_text(data: &ListenerExplanation, now: u64) -> String {
     let entries =
         data.configs.iter().map(|one| ([&*one.namespace_id, &one.group_name, &one.data_id], &one.status));
-    let no_listeners = || format!("no client at {} listens to a configuration", data.ip);
-    listener_table(["namespace", "group", "name"], entries, now).unwrap_or_else(no_listeners)
+    let no_listeners = || format!("No client at {} listens to a configuration.", data.ip);
+    listener_table(["NAMESPACE", "GROUP", "NAME"], entries, now).unwrap_or_else(no_listeners)
 }
 
 #[cfg(test)]
@@ -164,11 +83,11 @@ mod tests {
         let expected = [
             "serving  beta",
             "",
-            "    version  for             md5  changed",
+            "    VERSION  FOR             MD5  CHANGED",
             "->  beta     beta 127.0.0.9  b    3.0 s ago",
             "    formal   all clients     a    4.0 s ago",
             "",
-            "client     has            gets  out of date for",
+            "CLIENT     HAS            GETS  OUT OF DATE FOR",
             "127.0.0.9  older content  beta  3.0 s",
         ];
         assert_eq!(as_text(&serde_json::from_value(data).unwrap(), 4_000), expected.join("\n"));
@@ -186,12 +105,12 @@ mod tests {
         };
         let data = at_address(&[entry("a", "x", Some(""), None), entry("b", "", None, Some(1_000))]);
         let expected = [
-            "namespace  group  name  has     gets    out of date for",
+            "NAMESPACE  GROUP  NAME  HAS     GETS    OUT OF DATE FOR",
             "dev        G      a     formal  formal  -",
             "dev        G      b     none    formal  3.0 s",
         ];
         assert_eq!(listener_as_text(&data, 4_000), expected.join("\n"));
         let no_listeners = listener_as_text(&at_address(&[]), 0);
-        assert_eq!(no_listeners, "no client at 127.0.0.9 listens to a configuration");
+        assert_eq!(no_listeners, "No client at 127.0.0.9 listens to a configuration.");
     }
 }

@@ -1,11 +1,17 @@
 //! Text output of `muster explain instance`.
 
-use super::{check_source, format_duration, health_name, pairs, table};
+use super::{check_source, format_duration, health_name};
+use crate::columns::{table, with_header};
+use crate::output::pairs;
 use crate::overrides;
 use muster_api::explain::{
     CheckParameter, CheckProfile, InstanceExplanation, ListPresence, ProbeState, ProtectionState,
     ThresholdComparison,
 };
+
+/// The parameters that are durations.
+const TIMES: [&str; 6] =
+    ["first-delay", "first-spread", "flap-half-life", "max-interval", "min-interval", "timeout"];
 
 pub(super) fn as_text(data: &InstanceExplanation) -> String {
     let mut rows = vec![
@@ -36,9 +42,17 @@ pub(super) fn as_text(data: &InstanceExplanation) -> String {
         return table(&rows);
     }
     let parameters = data.profile.parameters().map(|(name, CheckParameter { value, source })| {
-        vec![format!("  {name}"), value.to_string(), source.clone()]
+        let key = setting_key(name);
+        let is_time = TIMES.contains(&key.as_str());
+        vec![key, format!("{value}{}", if is_time { "ms" } else { "" }), source.clone()]
     });
-    format!("{}\n\nparameters (times in ms)\n{}", table(&rows), table(&parameters))
+    format!("{}\n\n{}", table(&rows), with_header(&["SETTING", "VALUE", "SOURCE"], parameters))
+}
+
+/// Converts the name of a parameter in JSON to its key in `[health]`.
+fn setting_key(name: &str) -> String {
+    let letter = |c: char| c.is_ascii_uppercase().then_some('-').into_iter().chain([c.to_ascii_lowercase()]);
+    name.chars().flat_map(letter).collect()
 }
 
 fn row(name: &str, text: String) -> Vec<String> {
@@ -188,7 +202,8 @@ mod tests {
             "facts       lag=0 role=primary",
             "counts      1 of 3 passes needed to become healthy",
             "damping     held unhealthy for 83.0 s more if it stays stable: penalty 2.61, released below 1.0",
-            "  rise            3      switches",
+            "rise             3        switches",
+            "flap-half-life   60000ms  switches",
         ] {
             assert!(text.lines().any(|found| found == line), "{line}\nin\n{text}");
         }

@@ -1,7 +1,9 @@
 //! Text output of `muster explain subscriber`.
 
+use super::health_name;
 use super::instance::protection;
-use super::{health_name, pairs, table};
+use crate::columns::{table, with_header};
+use crate::output::pairs;
 use muster_api::explain::{
     ExplainedInstance, ExplainedQuery, ExplainedSubscriber, FilterFault, FilterInputs, FilterStep,
     ListExplanation, ListStep, ListStepKind,
@@ -15,9 +17,8 @@ pub(super) fn as_text(ListExplanation { selection, subscriber, query, .. }: &Lis
     for (index, step) in selection.steps.iter().enumerate() {
         rows.push(vec![format!("{}. {}", index + 1, step.step.as_str()), describe_step(step, query)]);
     }
-    let mut instances = vec![["", "instance", "cluster", "health", "list"].map(str::to_owned).to_vec()];
-    instances.extend(selection.instances.iter().map(instance));
-    format!("{}\n\n{}", table(&rows), table(&instances))
+    let instances = selection.instances.iter().map(instance);
+    format!("{}\n\n{}", table(&rows), with_header(&["", "INSTANCE", "CLUSTER", "HEALTH", "LIST"], instances))
 }
 
 fn subscribed(subscriber: &ExplainedSubscriber) -> String {

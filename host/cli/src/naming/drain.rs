@@ -2,9 +2,10 @@
 
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
-use crate::{Failure, eprint_line, namespace};
+use crate::{Failure, eprint_line, print_line};
 use muster_api::naming::{AddressInstance, GetAddress, ReadConsistency};
 use muster_base::escape;
+use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
@@ -90,7 +91,11 @@ impl DrainArgs {
                 self.undo && found.instance.registered.as_ref().is_some_and(|own| !own.enabled);
             match self.client(found).send(&request).await {
                 Ok(()) if stays_disabled => {}
-                Ok(()) => self.server.print(&format!("{} {}", self.outcome(), self.label(found))),
+                Ok(()) => print_line(&format!(
+                    "{} {}.",
+                    if self.undo { "Enabled" } else { "Disabled" },
+                    self.label(found)
+                )),
                 Err(failure) => {
                     let cause = escape::line(&failure.to_string()).to_string();
                     eprint_line(&format!("muster: {}: {cause}", self.label(found)));
@@ -118,9 +123,9 @@ impl DrainArgs {
         let (changed, kept): (Vec<_>, Vec<_>) =
             done.into_iter().partition(|found| found.instance.values.enabled == self.undo);
         for found in kept.iter().filter(|_| self.undo) {
-            self.server.print(&format!("{} stays disabled, as its client registered it", self.label(found)));
+            print_line(&format!("{} stays disabled, as its client registered it.", self.label(found)));
         }
-        self.server.print(&format!("{} of {total} at {} are {outcome}", changed.len(), self.address.0));
+        print_line(&format!("{} of {total} at {} are {outcome}.", changed.len(), self.address.0));
         Ok(())
     }
 }
@@ -128,9 +133,9 @@ impl DrainArgs {
 pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
     let DrainArgs { address: (ip, port), server, .. } = arguments;
     let namespace_id = match &arguments.namespace {
-        Some(argument) => {
-            Some(ServiceKey::new(&namespace::resolve(server, argument).await?, "", "").namespace().to_owned())
-        }
+        Some(argument) => Some(
+            ServiceKey::new(&namespaces::resolve(server, argument).await?, "", "").namespace().to_owned(),
+        ),
         None => None,
     };
     let request =
@@ -139,14 +144,14 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
     if before.instances.is_empty() {
         let among = if before.complete { "" } else { " in the services that you may read" };
         return Err(Failure::failed(format!(
-            "there is no instance at this address{among}; see `muster instance list`"
+            "there is no instance at this address{among}; see `muster instance list SERVICE`"
         )));
     }
     if arguments.dry_run {
         for found in before.instances.iter().filter(|found| arguments.needs_change(found)) {
             let action = if arguments.undo { "enable" } else { "disable" };
             let obstacle = if found.writable { "" } else { ", but you may not change that service" };
-            server.print(&format!("would {action} {}{obstacle}", arguments.label(found)));
+            print_line(&format!("Would {action} {}{obstacle}.", arguments.label(found)));
         }
     }
     arguments.check_last_instances(&before.instances)?;

@@ -47,14 +47,14 @@ pub(super) async fn run(
         let cells = changed.iter().map(|(address, test)| {
             vec![address.clone(), describe(test.current.as_ref()), describe(test.result.as_ref())]
         });
-        rows(["INSTANCE", "NOW", "WOULD BE"], cells);
+        rows(&["INSTANCE", "NOW", "WOULD BE"], cells);
     }
     let skipped = match instances.len() - tests.len() {
         0 => String::new(),
         count => format!(", and {count} more instances were not probed"),
     };
     print_line(&format!(
-        "{} of {} verdicts would change{skipped}; nothing was saved",
+        "{} of {} verdicts would change{skipped}; nothing was saved.",
         changed.len(),
         tests.len()
     ));

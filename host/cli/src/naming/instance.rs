@@ -1,14 +1,16 @@
 //! `muster instance`: manages the instances of a service.
 
 use super::drain::{self, DrainArgs};
-use super::scope::{ServiceArgs, pair};
-use crate::explain::table;
-use crate::output::{OutputArgs, rows};
+use crate::arguments::pair;
+use crate::columns::table;
+use crate::output::{OutputArgs, or_dash, pairs, rows};
 use crate::overrides::{self, yes_or_no};
-use crate::{Failure, eprint_line, exit, print_line, runtime};
+use crate::scope::ServiceArgs;
+use crate::{Failure, exit, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use muster_api::naming::{InstanceState, InstanceValues, ServiceState, format_address};
-use muster_command::service_client::{Request, ServiceClient, format_pairs};
+use muster_base::shell::quote;
+use muster_command::service_client::{Request, ServiceClient};
 use muster_core::facts;
 use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::naming::OverrideField;
@@ -29,6 +31,7 @@ pub(crate) enum Command {
         output: OutputArgs,
     },
     /// Show an instance with its overrides; `muster explain instance` shows the reasons for its health
+    #[command(visible_alias = "get")]
     Show {
         #[command(flatten)]
         instance: InstanceArgs,
@@ -128,6 +131,13 @@ impl InstanceArgs {
         format_address(&self.address.0, self.address.1)
     }
 
+    /// Returns a suggested command for this instance.
+    fn command(&self, action: &str, client: &ServiceClient<'_>) -> String {
+        let cluster =
+            self.cluster.as_ref().map(|name| format!(" --cluster {}", quote(name))).unwrap_or_default();
+        format!("muster instance {action}{cluster} {} {}", client.arguments(), quote(&self.label()))
+    }
+
     fn matching<'a>(&self, state: &'a ServiceState) -> Vec<&'a InstanceState> {
         let matches = |instance: &&InstanceState| {
             (&instance.ip, instance.port) == (&self.address.0, self.address.1)
@@ -145,7 +155,8 @@ impl InstanceArgs {
         match self.matching(state)[..] {
             [instance] => Ok(instance),
             [] => Err(Failure::failed(format!(
-                "service {service} has no instance {address}; see `muster instance list`"
+                "service {service} has no instance {address}; see `muster instance list {}`",
+                client.arguments()
             ))),
             _ => Err(Failure::failed(format!(
                 "{address} is in several clusters of {service}; choose one with --cluster"
@@ -158,10 +169,7 @@ async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) 
     let client = service.client().await?;
     let mut instances = client.existing(client.state().await?)?.instances;
     instances.retain(|instance| cluster.is_none_or(|cluster| cluster == instance.cluster_name));
-    if !output.print(&json!(instances))? {
-        print_table(&instances);
-    }
-    Ok(())
+    output.table(&json!(instances), &COLUMNS, instances.iter().map(cells))
 }
 
 const COLUMNS: [&str; 6] = ["ADDRESS", "CLUSTER", "HEALTH", "ENABLED", "WEIGHT", "METADATA"];
@@ -174,12 +182,12 @@ fn cells(instance: &InstanceState) -> Vec<String> {
         instance.health().into(),
         yes_or_no(*enabled).into(),
         weight.to_string(),
-        format_pairs(metadata),
+        or_dash(pairs(metadata)),
     ]
 }
 
 pub(super) fn print_table(instances: &[InstanceState]) {
-    rows(COLUMNS, instances.iter().map(cells));
+    rows(&COLUMNS, instances.iter().map(cells));
 }
 
 async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), Failure> {
@@ -199,7 +207,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
     let RegisterArgs { instance: target, weight, metadata, disabled, ephemeral } = arguments;
     if let Some((key, _)) = metadata.iter().find(|(key, _)| facts::is_reserved(key)) {
         return Err(Failure::failed(format!(
-            "the metadata {key} is set by health checks; see `muster service update --facts`"
+            "the metadata {key} is set by health checks; see `muster service update SERVICE --facts NAMES`"
         )));
     }
     // JSON has no such numbers, so the request would omit the weight.
@@ -226,7 +234,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
         overrides: None,
     };
     client.send(&Request::register(&instance, *ephemeral)).await?;
-    client.server.print(&format!("registered {} in {}", target.label(), client.label()));
+    print_line(&format!("Registered {} in {}.", target.label(), client.label()));
 
     let after = client.state().await?.unwrap_or_default();
     let is_overridden = |listed: &&InstanceState| {
@@ -238,9 +246,8 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
                 .any(|(key, value)| listed.values.metadata.get(key) != Some(value))
     };
     if target.matching(&after).iter().any(is_overridden) {
-        eprint_line(
-            "muster: an earlier update of this instance overrides some values; see `muster instance show`",
-        );
+        let command = target.command("show", &client);
+        warn(format!("an earlier update of this instance overrides some values; see `{command}`"));
     }
     Ok(())
 }
@@ -254,10 +261,11 @@ async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
     if !arguments.matching(&client.state().await?.unwrap_or_default()).is_empty() {
         return Err(Failure::failed(format!(
             "{address} is still in {service}, because a running client registers it; stop the client, or use \
-             `muster instance disable`"
+             `{}`",
+            arguments.command("disable", &client)
         )));
     }
-    client.server.print(&format!("deregistered {address} from {service}"));
+    print_line(&format!("Deregistered {address} from {service}."));
     Ok(())
 }
 
@@ -265,7 +273,7 @@ async fn disable(arguments: &InstanceArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
     let state = client.existing(client.state().await?)?;
     client.send(&Request::patch(arguments.find(&client, &state)?, Some(false), None, None)).await?;
-    client.server.print(&format!("disabled {} in {}", arguments.label(), client.label()));
+    print_line(&format!("Disabled {} in {}.", arguments.label(), client.label()));
     Ok(())
 }
 
@@ -273,21 +281,19 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
     let state = client.existing(client.current_state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
-    let reason_for_override = match instance.overrides {
-        None => Some("the node runs an older release, which cannot remove overrides"),
-        Some(_) if instance.registered.as_ref().unwrap_or(&instance.values).enabled => None,
-        Some(_) => Some("the instance was registered as disabled"),
-    };
-    let request = match reason_for_override {
-        Some(_) => Request::patch(instance, Some(true), None, None),
-        None => Request::remove_overrides(instance, &[OverrideField::Enabled]),
+    let needs_override = !instance.registered.as_ref().unwrap_or(&instance.values).enabled;
+    let request = if needs_override {
+        Request::patch(instance, Some(true), None, None)
+    } else {
+        Request::remove_overrides(instance, &[OverrideField::Enabled])
     };
     client.send(&request).await?;
-    client.server.print(&format!("enabled {} in {}", arguments.label(), client.label()));
-    if let Some(reason) = reason_for_override {
-        eprint_line(&format!(
-            "muster: this is an override, because {reason}; its client cannot disable it until you run `muster \
-             instance reset`"
+    print_line(&format!("Enabled {} in {}.", arguments.label(), client.label()));
+    if needs_override {
+        warn(format!(
+            "this is an override, because the instance was registered as disabled; its client cannot disable it \
+             until you run `{}`",
+            arguments.command("reset", &client)
         ));
     }
     Ok(())
@@ -297,17 +303,11 @@ async fn reset(arguments: &InstanceArgs, only: &[OverrideField]) -> Result<(), F
     let client = arguments.service.client().await?;
     let state = client.existing(client.current_state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
-    if instance.overrides.is_none() {
-        return Err(Failure::failed(format!(
-            "{} runs an older release, which cannot remove overrides; upgrade it, or pass an upgraded member with --server",
-            client.server.url
-        )));
-    }
     let fields = if only.is_empty() { &OverrideField::ALL[..] } else { only };
     client.send(&Request::remove_overrides(instance, fields)).await?;
     let names = fields.iter().map(|field| field.as_str()).collect::<Vec<_>>().join(", ");
-    client.server.print(&format!(
-        "reset {} in {} to its registered values: {names}",
+    print_line(&format!(
+        "Reset {} in {} to its registered values: {names}.",
         arguments.label(),
         client.label()
     ));

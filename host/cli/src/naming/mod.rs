@@ -4,6 +4,5 @@ pub(super) mod apply;
 mod drain;
 mod dry_run;
 pub(super) mod instance;
-mod scope;
 pub(super) mod service;
 mod watch;

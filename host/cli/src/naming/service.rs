@@ -1,17 +1,19 @@
 //! `muster service`: manages services and their health checks.
 
-use super::scope::{NamingScopeArgs, ServiceArgs, pair};
 use super::{dry_run, watch};
-use crate::explain::{check_source, display_value, table};
-use crate::output::{OutputArgs, WatchFormat, rows};
-use crate::{Failure, eprint_line, exit, print_line, runtime};
+use crate::columns::table;
+use crate::explain::{check_source, display_value};
+use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
+use crate::scope::{ScopeArgs, ServiceArgs};
+use crate::{Failure, exit, print_line, runtime, warn};
+use muster_api::codes::SERVICE_DELETE_FAILURE;
 use muster_api::naming::{
     CheckSourceKind, CheckState, ListNacosServices, ListedNacosService, NacosServiceSummary, Pairs,
     ServiceState,
 };
 use muster_api::views::ListServiceSummaries;
-use muster_command::arguments::script_setting;
-use muster_command::service_client::{Request, format_pairs, or_dash};
+use muster_command::arguments::{pair, script_setting};
+use muster_command::service_client::Request;
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};
@@ -27,7 +29,7 @@ pub(crate) enum Command {
     /// List services with their numbers of instances
     List {
         #[command(flatten)]
-        scope: NamingScopeArgs,
+        scope: ScopeArgs,
         /// Names to list; * is a wildcard
         #[arg(value_name = "PATTERN", default_value = "*")]
         pattern: String,
@@ -35,6 +37,7 @@ pub(crate) enum Command {
         output: OutputArgs,
     },
     /// Show a service with its checks and instances
+    #[command(visible_alias = "get")]
     Show {
         #[command(flatten)]
         service: ServiceArgs,
@@ -177,7 +180,7 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
     result.map(|()| exit::OK)
 }
 
-async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), Failure> {
+async fn list(scope: &ScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), Failure> {
     let (namespace, mut items) = (scope.namespace_id().await?, Vec::new());
     for page in 1.. {
         let request = ListNacosServices {
@@ -212,25 +215,18 @@ async fn list(scope: &NamingScopeArgs, pattern: &str, output: OutputArgs) -> Res
         let disabled = disabled(item).map_or_else(|| "?".into(), usize::to_string);
         vec![item.group_name.clone(), item.name.clone(), total, healthy, disabled]
     };
-    if !output.print(&items.iter().map(to_json).collect::<Value>())? {
-        rows(["GROUP", "NAME", "INSTANCES", "HEALTHY", "DISABLED"], items.iter().map(to_row));
-    }
-    Ok(())
+    output.table(
+        &items.iter().map(to_json).collect::<Value>(),
+        &["GROUP", "NAME", "INSTANCES", "HEALTHY", "DISABLED"],
+        items.iter().map(to_row),
+    )
 }
 
-/// Returns the number of disabled instances of each service, which Nacos's list lacks. An older node reports none.
-async fn disabled_counts(
-    scope: &NamingScopeArgs,
-    namespace: &str,
-) -> Result<HashMap<ServiceKey, usize>, Failure> {
+/// Returns the number of disabled instances of each service, which Nacos's list lacks.
+async fn disabled_counts(scope: &ScopeArgs, namespace: &str) -> Result<HashMap<ServiceKey, usize>, Failure> {
     let request = ListServiceSummaries { namespace_id: Some(namespace.to_owned()), address: None };
-    match scope.server.call(&request).await {
-        Ok(response) => {
-            Ok(response.data.services.into_iter().map(|one| (one.name.0, one.health.disabled)).collect())
-        }
-        Err(failure) if failure.error.is_unknown_route() => Ok(HashMap::new()),
-        Err(failure) => Err(failure.into()),
-    }
+    let services = scope.server.call(&request).await?.data.services;
+    Ok(services.into_iter().map(|one| (one.name.0, one.health.disabled)).collect())
 }
 
 async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> {
@@ -243,13 +239,13 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
         ("service", client.label()),
         ("instances", if state.ephemeral { "ephemeral" } else { "persistent" }.into()),
         ("protect-threshold", state.protect_threshold.to_string()),
-        ("metadata", format_pairs(&state.metadata)),
+        ("metadata", or_dash(pairs(&state.metadata))),
     ];
     let summary = summary.into_iter().chain(state.dns_name.clone().map(|name| ("dns-name", name)));
     let summary: Vec<_> = summary.map(|(name, text)| vec![name.into(), text]).collect();
     print_line(&format!("{}\n", table(&summary)));
     let checks = state.checks.iter().map(|check| check_cells(check, state.ephemeral));
-    rows(["CLUSTER", "CHECK", "PORT", "FACTS", "METRICS", "SOURCE", "SETTINGS"], checks);
+    rows(&["CLUSTER", "CHECK", "PORT", "FACTS", "METRICS", "SOURCE", "SETTINGS"], checks);
     print_line("");
     super::instance::print_table(&state.instances);
     Ok(())
@@ -271,7 +267,7 @@ fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
         or_dash(check.facts.join(",")),
         or_dash(check.metrics.join(",")),
         check_source(&check.source),
-        format_pairs(&settings),
+        or_dash(pairs(&settings)),
     ]
 }
 
@@ -280,7 +276,7 @@ async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges
         (service.client().await?, ServiceState { ephemeral, ..ServiceState::default() });
     changes.apply(&mut state);
     client.send(&Request::save_service(&state, false)).await?;
-    client.server.print(&format!("created service {}", client.label()));
+    print_line(&format!("Created service {}.", client.label()));
     Ok(())
 }
 
@@ -296,18 +292,23 @@ async fn update(service: &ServiceArgs, changes: &ServiceChanges, removed: &[Stri
     }
     changes.apply(&mut state);
     if (&state.metadata, state.protect_threshold) == (&before.metadata, before.protect_threshold) {
-        client.server.print(&format!("service {} is unchanged", client.label()));
+        print_line(&format!("Service {} is unchanged.", client.label()));
         return Ok(());
     }
     client.send(&Request::save_service(&state, true)).await?;
-    client.server.print(&format!("updated service {}", client.label()));
+    print_line(&format!("Updated service {}.", client.label()));
     Ok(())
 }
 
 async fn delete(service: &ServiceArgs) -> Result<(), Failure> {
     let client = service.client().await?;
-    client.send(&Request::DeleteService).await?;
-    client.server.print(&format!("deleted service {}", client.label()));
+    client.send(&Request::DeleteService).await.map_err(|failure| {
+        if failure.error.has_code(SERVICE_DELETE_FAILURE) {
+            return Failure::failed(format!("{failure}: see `muster instance list {}`", client.arguments()));
+        }
+        failure.into()
+    })?;
+    print_line(&format!("Deleted service {}.", client.label()));
     Ok(())
 }
 
@@ -344,11 +345,9 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
         || "the default check".to_owned(),
         |check| format!("the check {}: {}", check.kind(), check_source(&check.source)),
     );
-    client.server.print(&format!("cluster {cluster} of {} has {check}", client.label()));
+    print_line(&format!("Cluster {cluster} of {} has {check}.", client.label()));
     if !state.instances.is_empty() && state.instances.iter().all(|one| one.cluster_name != *cluster) {
-        eprint_line(&format!(
-            "muster: no instance is in cluster {cluster}; select another one with --cluster"
-        ));
+        warn(format!("no instance is in cluster {cluster}; select another one with --cluster"));
     }
     Ok(())
 }

@@ -1,12 +1,11 @@
 //! `muster service watch`: prints the changes of a service's instances.
 
-use crate::output::{WatchFormat, print_raw};
-use crate::{Failure, eprint_line};
+use crate::output::{WatchFormat, date, or_dash, pairs, print_raw};
+use crate::{Failure, eprint_line, warn};
 use muster_api::naming::InstanceState;
 use muster_base::clock::Clock;
-use muster_base::date::format_utc;
 use muster_base::escape;
-use muster_command::service_client::{ServiceClient, format_pairs};
+use muster_command::service_client::ServiceClient;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +21,7 @@ pub(super) async fn run(client: &ServiceClient<'_>, format: WatchFormat) -> Resu
     let (mut known, mut is_connected) = (Instances::new(), true);
     let mut response = Ok(client.state().await?);
     if matches!(response, Ok(None)) {
-        eprint_line(&format!("muster: service {} does not exist yet; waiting for it", client.label()));
+        warn(format!("service {} does not exist yet; waiting for it", client.label()));
     }
     loop {
         match response {
@@ -39,11 +38,7 @@ pub(super) async fn run(client: &ServiceClient<'_>, format: WatchFormat) -> Resu
                                 .to_string()
                         }
                         WatchFormat::Table => {
-                            format!(
-                                "{}  {change:<7}  {}",
-                                format_utc(clock.date(), "%FT%TZ"),
-                                describe(instance)
-                            )
+                            format!("{}  {change:<7}  {}", date(clock.date().0), describe(instance))
                         }
                     };
                     print_raw(&format!("{}\n", escape::line(&line)))?;
@@ -52,7 +47,7 @@ pub(super) async fn run(client: &ServiceClient<'_>, format: WatchFormat) -> Resu
             }
             Err(reason) => {
                 if std::mem::take(&mut is_connected) {
-                    eprint_line(&format!("muster: {reason}; retrying"));
+                    warn(format!("{reason}; retrying"));
                 }
             }
         }
@@ -79,6 +74,6 @@ fn describe(instance: &InstanceState) -> String {
         instance.health(),
         if values.enabled { "enabled" } else { "disabled" },
         values.weight,
-        format_pairs(&values.metadata)
+        or_dash(pairs(&values.metadata))
     )
 }

@@ -1,13 +1,14 @@
 //! `muster plugin bind|unbind|filters`: manages the cluster's push filter bindings.
 
 use super::super::node_api::NodeClient;
-use super::super::{Failure, exit, namespace, print_line, runtime};
+use super::super::{Failure, exit, runtime};
 use crate::arguments::deadline;
 use crate::output::OutputArgs;
 use muster_api::Route;
 use muster_api::plugins::{
     BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
 };
+use muster_command::namespaces;
 use serde_json::json;
 use std::time::Duration;
 
@@ -62,94 +63,64 @@ pub(crate) struct FilterListArgs {
 }
 
 impl FilterScopeArgs {
-    fn params(&self, server: &NodeClient) -> Result<FilterBindingParams, Failure> {
+    async fn params(&self, server: &NodeClient) -> Result<FilterBindingParams, Failure> {
         let (name, group, service) = (self.name.clone(), self.group.clone(), self.service.clone());
-        Ok(FilterBindingParams { name, namespace: self.namespace_id(server)?, group, service })
+        Ok(FilterBindingParams { name, namespace: self.namespace_id(server).await?, group, service })
     }
 
     /// Resolves `--namespace`. An ID that a binding uses wins over a name, even if nothing else uses it.
-    fn namespace_id(&self, server: &NodeClient) -> Result<Option<String>, Failure> {
+    async fn namespace_id(&self, server: &NodeClient) -> Result<Option<String>, Failure> {
         let Some(argument) = &self.namespace else { return Ok(None) };
-        runtime()?.block_on(async {
-            let bindings = server.call(&ListFilterBindings {}).await.map(|bindings| bindings.data);
-            if bindings.iter().flatten().any(|binding| binding.namespace == self.namespace) {
-                return Ok(Some(argument.clone()));
-            }
-            Ok(Some(namespace::resolve(server, argument).await?))
-        })
+        let bindings = server.call(&ListFilterBindings {}).await.map(|bindings| bindings.data);
+        if argument.contains('*')
+            || bindings.iter().flatten().any(|binding| binding.namespace == self.namespace)
+        {
+            return Ok(Some(argument.clone()));
+        }
+        Ok(Some(namespaces::resolve(server, argument).await?))
     }
 }
 
 pub(super) fn bind(bind: &FilterBindArgs) -> Result<u8, Failure> {
     let request = BindFilter {
-        binding: bind.scope.params(&bind.server)?,
+        binding: runtime()?.block_on(bind.scope.params(&bind.server))?,
         settings: Some(bind.settings.clone()),
         on_fault: bind.on_fault.clone(),
         timeout: bind.timeout.map(|timeout| format!("{}ms", timeout.as_millis())),
     };
-    request_and_print(&bind.server, &request, OutputArgs::default(), FORMAT)
+    send(&bind.server, &request, OutputArgs::default())
 }
 
 pub(super) fn unbind(FilterUnbindArgs { scope, server }: &FilterUnbindArgs) -> Result<u8, Failure> {
-    request_and_print(server, &UnbindFilter { binding: scope.params(server)? }, OutputArgs::default(), FORMAT)
+    let request = UnbindFilter { binding: runtime()?.block_on(scope.params(server))? };
+    send(server, &request, OutputArgs::default())
 }
 
 pub(super) fn show(show: &FilterListArgs) -> Result<u8, Failure> {
-    request_and_print(&show.server, &ListFilterBindings {}, show.output, FORMAT)
+    send(&show.server, &ListFilterBindings {}, show.output)
 }
 
-/// Formatter for one entry, and the message for an empty list.
-pub(super) type ListFormat<T> = (fn(&T) -> String, &'static str);
-const FORMAT: ListFormat<PushFilterBinding> = (as_text, "no push filters are bound");
-
-/// Sends a request and prints the effective entries that it returns.
-pub(super) fn request_and_print<T>(
+/// Sends a request and prints the effective bindings that it returns.
+fn send(
     server: &NodeClient,
-    request: &impl Route<Response = Vec<T>>,
+    request: &impl Route<Response = Vec<PushFilterBinding>>,
     output: OutputArgs,
-    (as_text, empty_message): ListFormat<T>,
 ) -> Result<u8, Failure> {
-    let entries = runtime()?.block_on(server.call(request))?;
-    let lines: Vec<String> = entries.data.iter().map(as_text).collect();
-    match (output.is_structured(), lines.is_empty()) {
-        (true, _) => print_line(&output.format(&entries.json)),
-        (false, true) => server.print(empty_message),
-        (false, false) => server.print(&lines.join("\n")),
-    }
+    let bindings = runtime()?.block_on(server.call(request))?;
+    let header = ["PLUGIN", "NAMESPACE", "GROUP", "SERVICE", "ON-FAULT", "TIMEOUT", "SOURCE", "SETTINGS"];
+    output.table(&bindings.json, &header, bindings.data.into_iter().map(row))?;
     Ok(exit::OK)
 }
 
-pub(super) fn source_text(source: FilterSource) -> &'static str {
-    if source == FilterSource::Cluster { "on all members" } else { "from this node's settings" }
+pub(super) fn source_text(source: FilterSource) -> String {
+    if source == FilterSource::Cluster { "all members" } else { "this node's settings" }.to_owned()
 }
 
-fn as_text(binding: &PushFilterBinding) -> String {
+fn row(binding: PushFilterBinding) -> Vec<String> {
     let PushFilterBinding { plugin, namespace, group, service, settings, on_fault, timeout_millis, by } =
         binding;
-    let scope: Vec<String> = [("namespace", namespace), ("group", group), ("service", service)]
-        .into_iter()
-        .filter_map(|(key, value)| Some(format!("{key} {}", value.as_ref()?)))
-        .collect();
-    let scope = if scope.is_empty() { "every service".to_owned() } else { scope.join(", ") };
-    let (settings, source) = (json!(settings), source_text(*by));
-    format!("{plugin:<20} {scope}; {settings}; on-fault {on_fault}; {timeout_millis} ms; {source}")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn line_shows_scope_settings_and_source() {
-        let binding = json!({
-            "plugin": "canary", "namespace": null, "group": "G", "service": "orders", "settings": {"percent": "5"},
-            "onFault": "last", "timeoutMillis": 200, "by": "cluster",
-        });
-        let binding = serde_json::from_value(binding).unwrap();
-        let expected = "canary               group G, service orders; {\"percent\":\"5\"}; on-fault last; 200 ms; on all members";
-        assert_eq!(as_text(&binding), expected);
-        assert!(
-            as_text(&PushFilterBinding { group: None, service: None, ..binding }).contains("every service")
-        );
-    }
+    let [namespace, group, service] =
+        [namespace, group, service].map(|name| name.unwrap_or_else(|| "*".into()));
+    let timeout = format!("{timeout_millis}ms");
+    vec![plugin, namespace, group, service, on_fault, timeout, source_text(by), json!(settings).to_string()]
 }

@@ -63,7 +63,7 @@ impl GrantChangeArgs {
     /// Sends a change and prints the resulting access.
     fn send(&self, request: &impl Route<Response = PluginGrants>) -> Result<u8, Failure> {
         let grants = runtime()?.block_on(self.server.call(request))?;
-        self.server.print(&as_text(&grants.data));
+        print_line(&as_text(&grants.data));
         Ok(exit::OK)
     }
 }
@@ -84,11 +84,7 @@ pub(super) fn revoke(RevokeArgs { change, all }: &RevokeArgs) -> Result<u8, Fail
 
 pub(super) fn show(show: &GrantListArgs) -> Result<u8, Failure> {
     let grants = runtime()?.block_on(show.server.call(&ListPluginGrants { name: show.name.clone() }))?;
-    if show.output.is_structured() {
-        print_line(&show.output.format(&grants.json));
-    } else {
-        show.server.print(&grants.data.iter().map(as_text).collect::<Vec<_>>().join("\n"));
-    }
+    show.output.show(&grants.json, &grants.data.iter().map(as_text).collect::<Vec<_>>().join("\n"))?;
     Ok(exit::OK)
 }
 
@@ -116,9 +112,9 @@ fn as_text(plugin: &PluginGrants) -> String {
 fn limits_note(limits: &PluginLimits) -> String {
     let limits = [
         limits.connections.map(|max| format!("connections {max}")),
-        limits.cpu_millis.map(|max| format!("cpuMillis {max:?}")),
-        limits.memory_bytes.map(|max| format!("memoryBytes {max}")),
-        limits.traffic_bytes.map(|max| format!("trafficBytes {max}")),
+        limits.cpu_millis.map(|max| format!("cpu {max}ms")),
+        limits.memory_bytes.map(|max| format!("memory {max}B")),
+        limits.traffic_bytes.map(|max| format!("traffic {max}B")),
     ];
     let limits: Vec<String> = limits.into_iter().flatten().collect();
     if limits.is_empty() { String::new() } else { format!("; at most {}", limits.join(", ")) }

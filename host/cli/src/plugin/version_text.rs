@@ -1,7 +1,7 @@
 //! Formats the versions and the rollout of a plugin for the terminal.
 
-use super::super::backup::date;
 use crate::escaped;
+use crate::output::date;
 use muster_api::plugins::{
     FormerPluginVersion, MemberPlugins, PluginHistoryEntry, PluginRollback, PluginVersion,
     PluginVersionState as State, PluginVersions, Rollout,

@@ -91,7 +91,7 @@ impl PluginNameArgs {
         runtime()?.block_on(async {
             self.server.call(command).await?;
             let plugins = fetch_plugins(&self.server, &self.name).await?;
-            self.server.print(&as_text(select(&plugins, self.kind.as_deref(), &self.name)?));
+            print_line(&as_text(select(&plugins, self.kind.as_deref(), &self.name)?));
             Ok(exit::OK)
         })
     }
@@ -113,11 +113,14 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
     let (server, wasm) = (&install.server, package.component.wasm);
     runtime()?.block_on(async {
         let stored = server.upload(&request, COMPONENT_MEDIA_TYPE, wasm).await?.data;
-        server.print(&format!("{name}: stored, sha256 {}", stored.sha256));
+        print_line(&format!("Stored {name} (sha256 {}).", stored.sha256));
         if install.wait {
             return wait_for_rollout(server, &name, kind.world(), &stored).await;
         }
-        print_line(&format!("follow the rollout with `muster plugin status {name} --server {}`", server.url));
+        print_line(&format!(
+            "Follow the rollout with `muster plugin status {name} --server {}`.",
+            server.url
+        ));
         Ok(exit::OK)
     })
 }
@@ -211,8 +214,7 @@ pub(super) fn status(status: &PluginStatusArgs) -> Result<u8, Failure> {
     let request =
         ListPluginVersions { name: status.name.clone(), scope: status.cluster.then(|| "cluster".into()) };
     let list = runtime()?.block_on(status.server.call(&request))?;
-    if status.output.is_structured() {
-        print_line(&status.output.format(&list.json));
+    if status.output.print(&list.json)? {
         return Ok(exit::OK);
     }
     let text = match &list.data {
@@ -222,6 +224,6 @@ pub(super) fn status(status: &PluginStatusArgs) -> Result<u8, Failure> {
     if text.is_empty() {
         return Err(unknown_plugin(status.name.as_deref().unwrap_or_default()));
     }
-    status.server.print(&text);
+    print_line(&text);
     Ok(exit::OK)
 }

@@ -1,6 +1,6 @@
 //! `muster raft doctor`.
 
-use super::super::{Failure, exit, print_line};
+use super::super::{Failure, exit};
 use super::{DataDirArgs, format_index};
 use crate::output::OutputArgs;
 use muster_raft::OpenError;
@@ -29,12 +29,8 @@ pub(super) fn run(doctor: &DoctorArgs) -> Result<u8, Failure> {
         ),
         Err(error) => return Err(Failure::usage(error)),
     };
-    let text = if doctor.output.is_structured() {
-        doctor.output.format(&serde_json::to_value(&examination).map_err(Failure::usage)?)
-    } else {
-        as_text(&locked.file.display().to_string(), &examination)
-    };
-    print_line(&text);
+    let json = serde_json::to_value(&examination).map_err(Failure::usage)?;
+    doctor.output.show(&json, &as_text(&locked.file.display().to_string(), &examination))?;
     Ok(if examination.findings.is_empty() { exit::OK } else { exit::FAILED })
 }
 

@@ -1,6 +1,6 @@
 //! `muster raft export`.
 
-use super::super::{Failure, eprint_line, exit};
+use super::super::{Failure, eprint_line, exit, warn};
 use super::DataDirArgs;
 use muster_base::atomic_file::PRIVATE;
 use muster_raft::offline::{self, ExportError, ExportSummary};
@@ -42,9 +42,12 @@ pub(super) fn run(export: &RaftExportArgs) -> Result<u8, Failure> {
     };
     match written {
         Ok(ExportSummary { rows, last, unconfirmed }) => {
-            eprint_line(&format!("{rows} rows, with log entries up to {}", super::format_index(last)));
+            eprint_line(&format!(
+                "Exported {rows} rows, with log entries up to {}.",
+                super::format_index(last)
+            ));
             if unconfirmed > 0 {
-                eprint_line(&format!(
+                warn(format!(
                     "{unconfirmed} entries at the end of the log were not exported: this node does \
                      not know whether they were committed"
                 ));

@@ -40,14 +40,14 @@ fn as_text(recovered: &RecoverySummary) -> String {
     let uncommitted_note = match unconfirmed {
         0 => String::new(),
         count => {
-            format!("\n{count} of them were not known to be committed; they are now treated as committed")
+            format!("\n{count} of them were not known to be committed; they are now treated as committed.")
         }
     };
     format!(
-        "node {node} is the only member of the new group {group}\n\
-         it has all log entries up to {last}{uncommitted_note}\n\
-         removed members: {}\n\
-         copy of the previous data: {}\n\
+        "Node {node} is the only member of the new group {group}.\n\
+         It has all log entries up to {last}.{uncommitted_note}\n\
+         Removed members: {}\n\
+         Copy of the previous data: {}\n\
          Now start this node, then start all others with empty data directories.",
         others.join(", "),
         backup.display()

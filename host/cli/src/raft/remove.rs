@@ -27,12 +27,10 @@ pub(crate) struct RemoveMemberArgs {
 
 pub(super) fn run(remove: &RemoveMemberArgs) -> Result<u8, Failure> {
     let remaining = runtime()?.block_on(remove.request_removal())?;
-    print_line(&remaining.map_or_else(
-        || "member removed".into(),
-        |RemainingVoters { voters, majority }| {
-            format!("member removed; {voters} voters remain, and the quorum is {majority}")
-        },
-    ));
+    let remaining = remaining.map(|RemainingVoters { voters, majority }| {
+        format!(" {voters} voters remain, and the quorum is {majority}.")
+    });
+    print_line(&format!("Removed member {}.{}", remove.member, remaining.unwrap_or_default()));
     Ok(exit::OK)
 }
 
@@ -40,11 +38,7 @@ impl RemoveMemberArgs {
     async fn request_removal(&self) -> Result<Option<RemainingVoters>, Failure> {
         let command =
             RunRaftCommand { command: "removePeer".into(), value: self.member.clone(), force: self.force };
-        let received = self.leader().await?.call(&command).await.map_err(|failure| {
-            // Translate the API parameter in the message to the CLI flag.
-            Failure::failed(failure.to_string().replace("\"force\": true", "--force"))
-        })?;
-        Ok(received.data)
+        Ok(self.leader().await?.call(&command).await?.data)
     }
 
     /// Returns a client for the leader, which alone can change the membership. Waits for an election in

@@ -1,7 +1,7 @@
 //! `muster raft status`.
 
 use super::super::node_api::NodeClient;
-use super::super::{Failure, exit, print_line, runtime};
+use super::super::{Failure, exit, runtime};
 use super::format_index;
 use crate::output::OutputArgs;
 use muster_api::members::{GetRaftGroup, QuarantineEntry, RaftGroupStatus, RaftMember};
@@ -16,11 +16,7 @@ pub(crate) struct RaftStatusArgs {
 
 pub(super) fn run(status: &RaftStatusArgs) -> Result<u8, Failure> {
     let received = runtime()?.block_on(status.server.call(&GetRaftGroup {}))?;
-    if status.output.is_structured() {
-        print_line(&status.output.format(&received.json));
-    } else {
-        status.server.print(&as_text(&received.data));
-    }
+    status.output.show(&received.json, &as_text(&received.data))?;
     Ok(exit::OK)
 }
 

@@ -34,7 +34,7 @@ impl RuleChecker {
                         "nobody has the role of the approvers in [[config.approval]] number {position}, so only \
                          administrators can approve"
                     ),
-                    "correct `approvers`, or run `muster role assign`",
+                    "correct `approvers`, or run `muster access role assign ROLE USER`",
                 ));
             }
         }

@@ -4,7 +4,7 @@ use super::prune::PruneArgs;
 use crate::Failure;
 use crate::config::findings::has_same_lines;
 use crate::config::write::{ABSENT, formal, read_state};
-use crate::config::{ConfigScopeArgs, list};
+use crate::config::{ScopeArgs, list};
 use muster_api::common::{ConfigParams, Verbatim};
 use muster_api::configs::{ChangeEdit, ConfigState, EditAction, PublishConfig};
 use muster_config::archive::{ArchiveItem, DirectoryContents};
@@ -31,7 +31,7 @@ pub(super) struct Change {
 
 /// Returns the changes, with the deletions last.
 pub(super) async fn plan(
-    scope: &ConfigScopeArgs,
+    scope: &ScopeArgs,
     files: DirectoryContents,
     prune: &PruneArgs,
 ) -> Result<Vec<Change>, Failure> {

@@ -66,7 +66,7 @@ impl PruneArgs {
             print_finding(
                 name,
                 false,
-                "kept, as it is a secret; use `muster config delete`, or pass --prune-secrets",
+                "kept, as it is a secret; use `muster config delete NAME`, or pass --prune-secrets",
             );
         }
         is_kept

@@ -3,9 +3,10 @@
 mod plan;
 
 use crate::node_api::NodeClient;
-use crate::output::{OutputArgs, announce_server};
-use crate::{Failure, eprint_line, exit, namespace, print_line, runtime};
+use crate::output::{OutputArgs, count};
+use crate::{Failure, exit, print_line, runtime, warn};
 use muster_base::escape;
+use muster_command::namespaces;
 use muster_command::service_client::ServiceClient;
 use muster_settings::declaration::{self, DeclaredService};
 use plan::{Action, Change};
@@ -46,7 +47,7 @@ pub(crate) fn run(arguments: &ApplyArgs) -> Result<u8, Failure> {
 async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<(), Failure> {
     let ApplyArgs { dry_run, prune, server, output, .. } = arguments;
     for id in services.iter().map(|declared| declared.key.namespace()).collect::<BTreeSet<_>>() {
-        namespace::warn_if_missing(server, id).await;
+        namespaces::missing(server, id).await.into_iter().for_each(warn);
     }
     let mut plans = Vec::new();
     for declared in services {
@@ -59,9 +60,6 @@ async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<()
     }
 
     let is_text = output.is_table();
-    if is_text {
-        announce_server(&server.url);
-    }
     let (mut reports, mut applied, mut failure) = (Vec::new(), 0, None);
     for plan in &plans {
         for change in &plan.changes {
@@ -96,16 +94,16 @@ async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<()
         )));
     }
     if is_text {
-        let changes = if total == 1 { "1 change".into() } else { format!("{total} changes") };
+        let changes = count(total, "change");
         print_line(&match (total, dry_run) {
-            (0, _) => "no changes".into(),
-            (_, true) => format!("{changes} planned; run without --dry-run to apply"),
-            (_, false) => format!("{changes} made"),
+            (0, _) => "There are no changes.".into(),
+            (_, true) => format!("{changes} planned; run without --dry-run to apply."),
+            (_, false) => format!("{changes} made."),
         });
     }
     for plan in plans.iter().filter(|plan| is_created_empty(plan)) {
-        eprint_line(&format!(
-            "muster: service {} has no instances; it is removed with its checks unless one registers within \
+        warn(format!(
+            "service {} has no instances; it is removed with its checks unless one registers within \
              naming.empty-service-expiry",
             plan.client.label()
         ));
@@ -120,9 +118,7 @@ fn warn_of_unused_checks(plan: &ServicePlan<'_>) {
     for cluster in checks.keys().filter(|_| !instances.is_empty()) {
         if instances.iter().all(|instance| instance.cluster != *cluster) {
             let service = plan.client.label();
-            eprint_line(&format!(
-                "muster: {service} has a check for cluster {cluster}, but declares no instance in it"
-            ));
+            warn(format!("{service} has a check for cluster {cluster}, but declares no instance in it"));
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::survey::cluster::ClusterSurvey;
 use crate::survey::problem::{Finding, Problem, Subject};
 use muster_api::overview::{ProblemCode as Code, Severity};
 use muster_api::views::ServiceSummary;
+use muster_base::shell;
 use muster_core::Millis;
 use muster_core::config::ConfigKey;
 use muster_core::naming::ServiceStatus;
@@ -15,26 +16,32 @@ pub(crate) fn of_service(
     service: &ServiceSummary,
     since: impl FnOnce() -> Option<Millis>,
 ) -> Option<Problem> {
-    const EXPLAIN: &str = "see why with `muster explain instance`";
+    let explain = || {
+        let arguments = arguments(service);
+        format!(
+            "find the instances with `muster instance list {arguments}`, and see why with \
+             `muster explain instance {arguments} HOST:PORT`"
+        )
+    };
     let health = &service.health;
     let failing =
         || format!("has unhealthy instances: {} of {}", health.unhealthy(), health.total - health.disabled);
     let (code, state, advice) = match health.status {
-        ServiceStatus::Down => (Code::ServiceDown, "has no healthy instance".to_owned(), EXPLAIN),
+        ServiceStatus::Down => (Code::ServiceDown, "has no healthy instance".to_owned(), explain()),
         ServiceStatus::Degraded if health.protected => (
             Code::ServiceProtected,
             format!("{}; its protection threshold lists them as healthy", failing()),
-            EXPLAIN,
+            explain(),
         ),
-        ServiceStatus::Degraded => (Code::ServiceDegraded, failing(), EXPLAIN),
+        ServiceStatus::Degraded => (Code::ServiceDegraded, failing(), explain()),
         ServiceStatus::Empty if service.subscribers > 0 => (
             Code::ServiceEmpty,
             "has subscribers but no enabled instance".to_owned(),
-            "start its providers, or check the name that its subscribers use",
+            "start its providers, or check the name that its subscribers use".to_owned(),
         ),
         ServiceStatus::Empty | ServiceStatus::Healthy => return None,
     };
-    let mut problem = service_problem(service, code, &state, advice).with_since(since());
+    let mut problem = service_problem(service, code, &state, &advice).with_since(since());
     if code == Code::ServiceEmpty && problem.since.is_some() {
         problem.severity = Severity::Critical;
     }
@@ -43,20 +50,27 @@ pub(crate) fn of_service(
 
 /// Returns the problem of a service that declares a single primary, and has none or several.
 pub(crate) fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
-    let (code, state, advice) = match service.health.primaries? {
+    let (primaries, list) =
+        (service.health.primaries?, format!("muster instance list {}", arguments(service)));
+    let (code, state, advice) = match primaries {
         0 => (
             Code::ServiceNoPrimary,
             "has no confirmed primary".to_owned(),
-            "see the roles with `muster instance list`; promote a replica, or fix the check",
+            format!("see the roles with `{list}`; promote a replica, or fix the check"),
         ),
         1 => return None,
         count => (
             Code::ServiceMultiplePrimaries,
             format!("has {count} primaries"),
-            "see which with `muster instance list`; demote, stop or disable all but one",
+            format!("see which with `{list}`; demote, stop or disable all but one"),
         ),
     };
-    Some(service_problem(service, code, &state, advice))
+    Some(service_problem(service, code, &state, &advice))
+}
+
+fn arguments(service: &ServiceSummary) -> String {
+    let key = &service.name.0;
+    shell::select(key.namespace(), key.group(), key.name())
 }
 
 fn service_problem(service: &ServiceSummary, code: Code, state: &str, advice: &str) -> Problem {
@@ -83,7 +97,7 @@ pub(crate) fn of_configs(
             [key.namespace(), key.group(), key.data_id()].map(str::to_owned);
         let finding = Finding::new(
             format!("the configuration {namespace_id}/{group_name}/{data_id} is out of date on {listeners} of its listeners"),
-            "find them with `muster explain config`",
+            format!("find them with `muster explain config {}`", shell::select(&namespace_id, &group_name, &data_id)),
         );
         let subject = Subject::Config { namespace_id, group_name, data_id, listeners };
         Problem::new(Code::ConfigStale, subject, vec![finding]).with_since(Some(since))

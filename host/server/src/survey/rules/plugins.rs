@@ -4,6 +4,7 @@ use crate::survey::cluster::ClusterSurvey;
 use crate::survey::problem::{Finding, Problem, Subject};
 use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
+use muster_base::shell;
 use muster_core::Millis;
 use muster_core::plugin_failure::{FailureKind, PluginFailure};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,8 +76,8 @@ pub(crate) fn of_rollouts(
         let finding = Finding::new(
             format!("the rollout of the plugin {name} is paused: the new version differs from the active one"),
             format!(
-                "review the differences with `muster plugin status {name}`, then run `muster plugin accept` or \
-                 `muster plugin rollback`"
+                "review the differences with `muster plugin status {name}`, then run `muster plugin accept {name}` or \
+                 `muster plugin rollback {name}`"
             ),
         );
         let subject = Subject::Plugin { plugin: name.clone(), members: Vec::new(), detail: None };
@@ -99,22 +100,28 @@ fn quarantine(member: &str, plugin: &str) -> Finding {
 fn describe(member: &str, failure: &PluginFailure) -> Finding {
     let PluginFailure { plugin, message, count, .. } = failure;
     let (service, target) = (failure.service().unwrap_or_default(), failure.target.as_deref().unwrap_or("-"));
+    let [namespace, group, name] = [&failure.namespace_id, &failure.group_name, &failure.service_name]
+        .map(|name| name.as_deref().unwrap_or_default());
+    let see = |subject: &str| {
+        let (service, target) = (shell::select(namespace, group, name), shell::quote(target));
+        format!("see `muster explain {subject} {service} {target}` and `muster plugin status {plugin}`")
+    };
     let (subject, advice) = match failure.kind {
         FailureKind::Lookup => (
             format!("the lookup {plugin}"),
-            "the last member list stays in use; fix its source or settings, and try them with `muster lookup show`",
+            "the last member list stays in use; fix its source or settings, and try them with `muster lookup show`".into(),
         ),
         FailureKind::Check => (
             format!("the check {plugin} of instance {target} of {service}"),
-            "the instance keeps its last health, unchecked; see `muster explain instance` and `muster plugin status`",
+            format!("the instance keeps its last health, unchecked; {}", see("instance")),
         ),
         FailureKind::Filter => (
             format!("the filter {plugin} for subscriber {target} of {service}"),
-            "the subscriber gets the list that on-fault selects; see `muster explain subscriber` and `muster plugin status`",
+            format!("the subscriber gets the list that on-fault selects; {}", see("subscriber")),
         ),
         FailureKind::Hook => (
             format!("the hook {target} ({plugin})"),
-            "events are not delivered; check its endpoint and settings",
+            "events are not delivered; check its endpoint and settings".into(),
         ),
     };
     let since = format_utc(failure.since, "%F %T UTC");

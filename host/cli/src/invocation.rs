@@ -1,0 +1,103 @@
+//! Parses the command line. Options that many commands share may also precede the command's name.
+//!
+//! They are not global arguments of clap, which every command would accept, even one that ignores them.
+
+use crate::Cli;
+use clap::{Command, CommandFactory, FromArgMatches};
+use std::ffi::OsString;
+
+/// The long and the short name of each shared option. All take a value.
+const SHARED_OPTIONS: [(&str, Option<&str>); 5] = [
+    ("--server", None),
+    ("--ca", None),
+    ("--cert", None),
+    ("--output", Some("-o")),
+    ("--namespace", Some("-n")),
+];
+
+/// Returns the definition of all commands.
+pub(crate) fn command() -> Command {
+    Cli::command().mut_subcommands(|child| {
+        if child.get_name() == "plugin" { crate::plugin::with_headings(child) } else { child }
+    })
+}
+
+pub(crate) fn parse(arguments: impl Iterator<Item = OsString>) -> Result<Cli, clap::Error> {
+    let command = command();
+    let arguments = move_shared_options(&command, arguments);
+    Cli::from_arg_matches_mut(&mut command.try_get_matches_from(arguments)?)
+}
+
+/// Moves the shared options behind the last name of the command.
+fn move_shared_options(mut command: &Command, mut rest: impl Iterator<Item = OsString>) -> Vec<OsString> {
+    let (mut names, mut options) = (Vec::from_iter(rest.next()), Vec::new());
+    while command.has_subcommands() {
+        let Some(argument) = rest.next() else { return names };
+        if let Some((name, value)) = argument.to_str().and_then(shared_option) {
+            // By its long name: `-o` and `-n` have another meaning in some commands.
+            let mut option = OsString::from(format!("{name}="));
+            option.push(value.map(OsString::from).or_else(|| rest.next()).unwrap_or_default());
+            options.push(option);
+        } else if let Some(child) = command.find_subcommand(&argument) {
+            names.push(argument);
+            command = child;
+        } else {
+            // A request for help, or a mistake that clap reports.
+            return names.into_iter().chain([argument]).chain(rest).collect();
+        }
+    }
+    names.into_iter().chain(options).chain(rest).collect()
+}
+
+/// Returns the long name of a shared option, and its value if that is part of `argument`.
+fn shared_option(argument: &str) -> Option<(&'static str, Option<&str>)> {
+    SHARED_OPTIONS.into_iter().find_map(|(long, short)| {
+        let after_long = argument.strip_prefix(long).filter(|rest| rest.is_empty() || rest.starts_with('='));
+        let rest = after_long.or_else(|| argument.strip_prefix(short?))?;
+        Some((long, (!rest.is_empty()).then(|| rest.strip_prefix('=').unwrap_or(rest))))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(line: &str) -> Result<String, String> {
+        let arguments = ["muster"].into_iter().chain(line.split(' ')).map(Into::into);
+        parse(arguments).map(|cli| format!("{cli:?}")).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn shared_options_may_stand_anywhere() {
+        let expected = parsed("service list --server http://a -o json -n dev").unwrap();
+        for line in [
+            "--server http://a -o json -n dev service list",
+            "--server=http://a service -ojson list -n dev",
+            "--namespace dev -o=json service list --server http://a",
+        ] {
+            assert_eq!(parsed(line).unwrap(), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_command_refuses_a_shared_option_that_it_lacks() {
+        for (line, expected) in [
+            ("--server http://a serve", "'--server'"),
+            ("-o json plugin record TCP", "'--output'"),
+            ("-n 5 audit", "'--namespace'"),
+            ("-o json servce list", "'servce'"),
+        ] {
+            assert!(parsed(line).unwrap_err().contains(expected), "{line}");
+        }
+    }
+
+    #[test]
+    fn plugin_help_has_a_heading_for_each_audience() {
+        let help = parsed("plugin --help").unwrap_err();
+        let at = |text| help.find(text).unwrap();
+        assert!(
+            ["For operators", "  install ", "For authors", "  new ", "Options:"].map(at).is_sorted(),
+            "{help}"
+        );
+    }
+}
