@@ -112,7 +112,8 @@ setup_zookeeper() {
     printf '%s\n' dataDir=zookeeper admin.enableServer=false clientPortAddress=127.0.0.1 clientPort=2181 > zoo.cfg
     java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp /usr/share/java/zookeeper.jar \
         org.apache.zookeeper.server.ZooKeeperServerMain ./zoo.cfg > zookeeper.log 2>&1 &
-    await bash -c 'exec 3<> /dev/tcp/127.0.0.1/2181 && printf srvr >&3 && grep Mode: <&3'
+    # It never answers a connection that it accepts during its start.
+    await timeout 2 bash -c 'exec 3<> /dev/tcp/127.0.0.1/2181 && printf srvr >&3 && grep Mode: <&3'
 }
 
 # The working directory is the built Rust project `ping`.
