@@ -71,12 +71,12 @@ pub(super) fn validator_unsupported() -> Failure {
     )
 }
 
-/// Whether `[plugins.grants]` of the settings file applies to a call.
+/// The command that makes a call.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Grants {
-    Apply,
-    /// The plugin gets any secret, and has the limits of its manifest.
-    Ignore,
+pub(super) enum CallCommand {
+    Run,
+    /// Calls only health checks, and ignores `[plugins.grants]`: the plugin gets any secret, and the limits of its manifest.
+    Probe,
 }
 
 /// A plugin loaded into its own host.
@@ -129,7 +129,7 @@ impl LoadedPlugin {
 impl PluginCallArgs {
     /// Loads the plugin, calls it and records a trace.
     pub(super) async fn record(&self) -> Result<(LoadedPlugin, TestCallReport), Failure> {
-        let (loaded, call) = self.prepare(Grants::Apply).await?;
+        let (loaded, call) = self.prepare(CallCommand::Run).await?;
         let target = self.target.as_deref().unwrap_or_default();
         let call = call.map_err(|verdict| Failure::failed(format!("{target}: {}", verdict.message)))?;
         let mut report = loaded.record(call).await?;
@@ -143,7 +143,7 @@ impl PluginCallArgs {
     /// Loads the plugin and builds its call. A target whose name cannot be resolved has a verdict instead.
     pub(super) async fn prepare(
         &self,
-        grants: Grants,
+        command: CallCommand,
     ) -> Result<(LoadedPlugin, Result<LiveCall, Verdict>), Failure> {
         let settings =
             self.config.as_ref().map(|file| Settings::load(file)).transpose().map_err(Failure::usage)?;
@@ -153,9 +153,16 @@ impl PluginCallArgs {
                 .map_err(Failure::usage)?
                 .with_grants(settings.plugins.granted_secrets()),
         };
-        let settings = settings.filter(|_| grants == Grants::Apply).unwrap_or_default();
+        let settings = settings.filter(|_| command == CallCommand::Run).unwrap_or_default();
         let loaded = LoadedPlugin::with_grants(&self.plugin, &settings).await?;
-        let plugin_settings = self.settings(&loaded, &settings.lookup, &secrets, grants).await?;
+        if command == CallCommand::Probe && loaded.kind != PluginKind::HealthCheck {
+            return Err(Failure::usage(format!(
+                "{} is a {}, not a health check",
+                self.plugin,
+                loaded.kind.world()
+            )));
+        }
+        let plugin_settings = self.settings(&loaded, &settings.lookup, &secrets, command).await?;
         let call = self.call(&loaded, &settings, Arc::new(plugin_settings)).await?;
         Ok((loaded, call))
     }
@@ -238,7 +245,7 @@ impl PluginCallArgs {
         loaded: &LoadedPlugin,
         lookup: &settings::LookupSettings,
         secrets: &SecretStore,
-        grants: Grants,
+        command: CallCommand,
     ) -> Result<plugin::Settings, Failure> {
         let mut plugin_settings = parse_plugin_settings(&self.settings)?;
         let is_configured_lookup = loaded.kind == PluginKind::MemberLookup && loaded.name() == lookup.kind;
@@ -252,7 +259,7 @@ impl PluginCallArgs {
             return Err(Failure::usage(format!("--settings: {}", lines.join("; "))));
         }
         // As on a node, only a health check needs a grant for its secrets.
-        if loaded.kind == PluginKind::HealthCheck && self.config.is_some() && grants == Grants::Apply {
+        if loaded.kind == PluginKind::HealthCheck && self.config.is_some() && command == CallCommand::Run {
             return secrets.resolve_granted(&loaded.descriptor, &plugin_settings).map_err(Failure::usage);
         }
         secrets.resolve(&loaded.descriptor, &plugin_settings).map_err(Failure::usage)

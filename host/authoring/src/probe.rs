@@ -1,10 +1,10 @@
 //! `muster probe run`: `muster plugin run` for a health check, with the JSON and the exit codes that it has always had.
 
-use crate::call::{Grants, as_text, code, end_lines};
+use crate::call::{CallCommand, as_text, code, end_lines};
 use crate::run::{self, PluginRunArgs};
 use muster_command::{Failure, runtime};
 use muster_core::plugin::Verdict;
-use muster_wasm::{HostCall, LiveCall, TraceEnd};
+use muster_wasm::{HostCall, TraceEnd};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -14,19 +14,15 @@ pub fn probe(arguments: &PluginRunArgs) -> Result<u8, Failure> {
         return run::run(arguments);
     }
     let runtime = runtime()?;
-    let (loaded, call) = runtime.block_on(arguments.call.prepare(Grants::Ignore))?;
+    let (loaded, call) = runtime.block_on(arguments.call.prepare(CallCommand::Probe))?;
     let (text, end, took, calls) = match call {
-        Ok(call @ LiveCall::Check(_)) => {
+        Ok(call) => {
             let mut report = runtime.block_on(loaded.record(call))?;
             if !loaded.is_script() {
                 // Another plugin may send a secret in a form that the host cannot redact.
                 report.calls.iter_mut().for_each(|call| (call.sent, call.received) = Default::default());
             }
             (as_text(&report), report.outcome, report.took, report.calls)
-        }
-        Ok(_) => {
-            let (name, kind) = (loaded.name(), loaded.kind.world());
-            return Err(Failure::usage(format!("{name} is a {kind}, not a health check")));
         }
         Err(Verdict { outcome, code, message, .. }) => {
             let end =

@@ -22,7 +22,7 @@ const MESSAGES: [(&str, &str); 16] = [
     ("specified service {} already exists!", "service {} already exists"),
     ("service {} not found!", "there is no service {}"),
     ("instance format invalid: The weights range from {} to", "the weight must be from {} to"),
-    ("content is blank{} :", "the content is blank"),
+    ("content is blank{} : ", "the content is blank"),
     ("namespaceId [{}] mismatch the pattern", "the namespace ID {} may have only letters, digits, - and _"),
     ("namespaceId [{}] is default namespace id and already exist.", "namespace {} already exists"),
     ("namespaceId [{}] already exist.", "namespace {} already exists"),
