@@ -102,7 +102,7 @@ fn an_export_applies_unchanged_and_an_edit_makes_one_record() {
     };
     assert_eq!(described("public"), json!(["a: 2\r\n", "yaml", "shop", "eu", "Notes"]));
 
-    checkout.apply(&node, &["-n", "qa"], 1, &["namespace qa does not exist"]);
+    checkout.apply(&node, &["-n", "qa"], 1, &["`muster namespace create qa`"]);
     node.post("/nacos/v3/admin/core/namespace?namespaceId=qa&namespaceName=qa").data();
     checkout.apply(&node, &["-n", "qa"], 0, &["5 changes made"]);
     assert_eq!(described("qa"), described("public"));

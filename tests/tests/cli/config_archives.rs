@@ -69,7 +69,7 @@ fn an_export_counts_its_configurations_and_fails_without_any() {
     config_ok(&node, &["import", &write_archive(&node, &[("G/a", b"x"), ("H/b", b"y")])]);
     let file = node.directory().join("export.zip");
     let path = file.to_str().expect("a path");
-    assert_fails(&node, &["export", path, "-n", "prdo"], "namespace prdo does not exist");
+    assert_fails(&node, &["export", path, "-n", "prdo"], "has the ID prdo");
     assert_fails(&node, &["export", path, "-g", "OTHER"], "Nothing was exported");
     assert!(!file.exists());
     assert!(config_ok(&node, &["export", path, "-g", "*"]).contains("2 configurations"));

@@ -47,7 +47,7 @@ fn a_partial_drain_is_a_failure() {
     let node = start_with_auth(Config::new().text("health", "first-delay", "1h"));
     let admin = UserSession::admin(&node);
     for service in ["a", "b", "c", "hidden -n prod"] {
-        muster(&admin, 0, &format!("instance register {service} 127.0.0.5:80"), "registered");
+        muster(&admin, 0, &format!("instance register {service} 127.0.0.5:80"), "Registered");
     }
     let rights = [("public:*:*", "r"), ("public:*:naming/a", "w"), ("public:*:naming/c", "w")];
     let dana = admin.create_user("dana", &rights);

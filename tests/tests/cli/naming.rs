@@ -94,7 +94,7 @@ fn services_and_instances_are_managed_and_watched() {
     exits(&node, 0, "service update web --single-primary=false");
     assert_eq!(json(&node, "service show web")["metadata"], shown["metadata"]);
 
-    prints(&node, 1, "service delete web", "not empty");
+    prints(&node, 1, "service delete web", "still has instances");
     exits(&node, 0, "instance deregister web 127.0.0.5:80");
     wait_for_change("removed  127.0.0.5:80");
     exits(&node, 0, "service delete web");
