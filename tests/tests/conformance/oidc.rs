@@ -173,9 +173,9 @@ fn logins_are_listed_audited_and_ended_by_person() {
 
     for (name, message, remaining) in [
         ("oidc:nobody", "no login of oidc:nobody is known", 6),
-        ("oidc:park", "oidc:lee (1): logged out", 3),
+        ("oidc:park", "Logged out oidc:lee (1)", 3),
         ("ldap:kim@a.example", "no login of ldap:kim@a.example is known", 2),
-        ("oidc:kim", "oidc:kim@b.example (3): logged out", 1),
+        ("oidc:kim", "Logged out oidc:kim@b.example (3)", 1),
         ("oidc:lee", "no login of oidc:lee is known", 1),
     ] {
         let (status, output) =
