@@ -11,7 +11,7 @@
 //!
 //! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
-use super::seeds::{SeedError, SeedLifetime, Seeded, Seeds};
+use super::seeds::{OwnedInstanceKey, SeedError, SeedLifetime, Seeded, Seeds, instance_key};
 use super::{Effect, MAX_STEP_ITEMS, Naming};
 use crate::cluster::message::SeededRecords;
 use crate::ids::{ClientId, ServiceKey};
@@ -20,9 +20,6 @@ use crate::time::Millis;
 use arcstr::ArcStr;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
-
-/// IP address, port and service cluster.
-pub(super) type OwnedInstanceKey = (ArcStr, u16, ArcStr);
 
 /// Last-known instances by service.
 #[derive(Debug, Default)]
@@ -136,10 +133,6 @@ impl LastKnownInstances {
             self.services.remove(service);
         }
     }
-}
-
-pub(super) fn instance_key(instance: &Instance) -> OwnedInstanceKey {
-    (instance.ip.clone(), instance.port, instance.cluster.clone())
 }
 
 /// Removes the instances at `ip:port` in all service clusters.

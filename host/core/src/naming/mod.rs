@@ -9,6 +9,7 @@ mod census;
 mod checks;
 mod client_map;
 mod committed;
+mod counters;
 mod distro;
 mod draft;
 mod effect;
@@ -30,6 +31,7 @@ mod quota;
 mod registration;
 mod registrations;
 mod registry;
+mod ring;
 mod seeds;
 mod service_set;
 mod services;
@@ -46,6 +48,7 @@ pub use checks::{
     FactSamples, FactSeries, FactValue, MAX_FACT_SAMPLES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState,
     VerdictHistory, VerdictStreak,
 };
+pub use counters::NamingCounters;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use fitness::ISOLATION_GRACE;
@@ -64,7 +67,7 @@ pub use snapshot::{
     ExclusionStep, InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot, ThresholdCheck,
 };
 pub use summary::{HealthSummary, ServiceStatus};
-pub use view::{HealthExplanation, NamingCounters, PublisherView};
+pub use view::{HealthExplanation, PublisherView};
 
 use crate::cluster::fitness::Fitness;
 use crate::ids::{ClientId, ServiceKey, ServiceKeySet};
@@ -73,9 +76,10 @@ use crate::switches::Switches;
 use crate::time::Millis;
 use crate::wheel::TimerWheel;
 use checks::HealthChecks;
-use distro::{Distro, Ring};
+use distro::Distro;
 use push::PushScheduler;
 use registry::Registry;
+use ring::Ring;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

@@ -7,7 +7,6 @@
 //! In a two-way link, providers also move to the source. A seed is then hidden only while it may be a leftover,
 //! and a provider whose connection ends becomes a seed until the source has had time to list it.
 
-use super::last_known::{OwnedInstanceKey, instance_key};
 use crate::cluster::message::{MAX_INSTANCES, SeedPage, SeedRecord, SeedStanding, SeededRecords};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
@@ -124,6 +123,13 @@ impl Seed {
         let moved = leftover.map_or(now, |known| known.moved);
         Self { changed, ..Self::new(instance, now + lifetime.ttl, standing, moved) }
     }
+}
+
+/// IP address, port and service cluster.
+pub(super) type OwnedInstanceKey = (ArcStr, u16, ArcStr);
+
+pub(super) fn instance_key(instance: &Instance) -> OwnedInstanceKey {
+    (instance.ip.clone(), instance.port, instance.cluster.clone())
 }
 
 type SeedMap = BTreeMap<OwnedInstanceKey, Seed>;

@@ -28,9 +28,9 @@ pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
 pub use probe::{ProbeLimits, ProbeReport, ProbeState};
 pub(super) use subject::Subject;
 
-use super::distro::Ring;
 use super::fact_mask::FactMasks;
 use super::registry::Registry;
+use super::ring::Ring;
 use super::{Effect, NamingCounters, TargetId};
 use crate::health::CheckRules;
 use crate::ids::{ServiceKey, ServiceMap};

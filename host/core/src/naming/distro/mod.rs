@@ -11,6 +11,7 @@ mod scan;
 mod stale;
 mod verify;
 
+use super::ring::Ring;
 use super::{Effect, Naming};
 use crate::cluster::ledger::VersionLedger;
 use crate::cluster::message::{MAX_INSTANCES, MAX_KEYS, MAX_RECORDS};
@@ -28,7 +29,6 @@ use stale::StaleCopies;
 use std::collections::BTreeMap;
 
 pub use load::LOAD_TIMEOUT;
-pub(super) use ownership::Ring;
 pub use ownership::{CLIENT_EXPIRY, RECONNECT_GRACE};
 pub use verify::VERIFY_INTERVAL;
 

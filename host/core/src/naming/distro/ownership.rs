@@ -2,10 +2,11 @@
 
 use super::scan::ScanJob;
 use super::stale::Suspicion;
-use crate::cluster::{MemberView, NodeId, PublicationKey, owner};
+use crate::cluster::{MemberView, NodeId, PublicationKey};
 use crate::ids::{ClientId, ServiceKey};
 use crate::naming::Naming;
 use crate::naming::registry::{ContactSource, LastContact, OptionalDeadline};
+use crate::naming::ring::Ring;
 use crate::time::Millis;
 use std::collections::BTreeSet;
 
@@ -17,32 +18,6 @@ pub const CLIENT_EXPIRY: Millis = Millis::from_secs(180);
 pub const RECONNECT_GRACE: Millis = Millis::from_secs(30);
 /// Interval of the scan for expired connections. Source: Nacos `ConnectionBasedClientManager`.
 const SWEEP_INTERVAL: Millis = Millis::from_secs(5);
-
-/// The serving members, among which rendezvous hashing divides the clients. Empty on a standalone node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(in crate::naming) struct Ring {
-    /// The id of this node, which is not among `members` while it has withdrawn.
-    pub(super) this: Option<NodeId>,
-    pub(super) members: BTreeSet<NodeId>,
-}
-
-impl Ring {
-    /// Returns the member that probes the instances of `client`, and tracks its heartbeats if it sends any.
-    pub(in crate::naming) fn owner(&self, client: &ClientId) -> Option<NodeId> {
-        owner::owner(&self.members, client.text())
-    }
-
-    /// Returns whether this node is the [`owner`](Self::owner).
-    pub(in crate::naming) fn owns(&self, client: &ClientId) -> bool {
-        self.owner(client) == self.this
-    }
-
-    /// Returns up to `count` other members, in order of their weight for `client`.
-    pub(in crate::naming) fn others(&self, client: &ClientId, count: usize) -> Vec<NodeId> {
-        let ranked = owner::ranked(&self.members, client.text());
-        ranked.into_iter().filter(|node| Some(*node) != self.this).take(count).collect()
-    }
-}
 
 impl Naming {
     /// Returns the member that tracks the heartbeats of an HTTP client; `None` for connections and on a

@@ -2,10 +2,10 @@
 //!
 //! Publications may change between two slices. Every scan is repeated or backed by a timeout, so it may miss those.
 
-use super::Ring;
 use crate::cluster::ledger::LedgerEntry;
 use crate::cluster::{MemberView, NodeId, PublicationKey, Version};
 use crate::ids::ClientId;
+use crate::naming::ring::Ring;
 use crate::naming::{MAX_STEP_ITEMS, Naming};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};

@@ -1,0 +1,31 @@
+//! The division of clients among the members.
+
+use crate::cluster::{NodeId, owner};
+use crate::ids::ClientId;
+use std::collections::BTreeSet;
+
+/// The serving members, among which rendezvous hashing divides the clients. Empty on a standalone node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Ring {
+    /// The id of this node, which is not among `members` while it has withdrawn.
+    pub(super) this: Option<NodeId>,
+    pub(super) members: BTreeSet<NodeId>,
+}
+
+impl Ring {
+    /// Returns the member that probes the instances of `client`, and tracks its heartbeats if it sends any.
+    pub(super) fn owner(&self, client: &ClientId) -> Option<NodeId> {
+        owner::owner(&self.members, client.text())
+    }
+
+    /// Returns whether this node is the [`owner`](Self::owner).
+    pub(super) fn owns(&self, client: &ClientId) -> bool {
+        self.owner(client) == self.this
+    }
+
+    /// Returns up to `count` other members, in order of their weight for `client`.
+    pub(super) fn others(&self, client: &ClientId, count: usize) -> Vec<NodeId> {
+        let ranked = owner::ranked(&self.members, client.text());
+        ranked.into_iter().filter(|node| Some(*node) != self.this).take(count).collect()
+    }
+}
