@@ -10,7 +10,7 @@ use muster_tests::login::{UserSession, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::process::run;
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, Reply, Request, encode, eventually};
+use muster_tests::{Config, Node, Reply, Request, encode, eventually, never};
 use serde_json::{Value, json};
 use std::process::Command;
 use std::time::Duration;
@@ -340,4 +340,21 @@ fn a_refusal_ends_or_fails_probation_and_is_kept_across_a_restart_unless_it_is_a
         paused.contains("a.txt in namespace public (in an earlier call) would get another verdict"),
         "{paused}"
     );
+}
+
+#[test]
+fn a_refusal_that_the_active_version_no_longer_makes_does_not_end_probation() {
+    let node = start_with_guest_and(Config::new().text("plugins.rollout", "probation", "100ms"));
+    publish(&node, "a.txt", "forbidden").has(400, "is forbidden");
+    install(&node, "forbids:lenient", has_state("paused"));
+    plugin_command(&node, &["accept", "guest"]);
+    let rollout =
+        || node.get("/nacos/v3/admin/muster/plugins/versions?name=guest").data()[0]["rollout"].take();
+    eventually(DEADLINE, || {
+        publish(&node, "b.txt", "fine").data();
+        ensure(rollout().is_null(), || rollout().to_string())
+    });
+    install(&node, "forbids:lenient-too", |plugin| plugin["rollout"]["stage"] == "probation");
+    publish(&node, "c.txt", "fine").data();
+    never(Duration::from_secs(2), || ensure(rollout()["stage"] == "probation", || node.log()));
 }

@@ -502,15 +502,21 @@ fn restart_keeps_the_recorded_failures_and_every_paused_candidate() {
     assert_paused(&node);
 }
 
-#[test]
-fn member_that_was_down_pauses_a_version_that_differs_on_its_calls() {
-    let (mut cluster, servers) = (cluster("500ms"), [Redis::start(LOADING)]);
+/// Rolls out `variant` while the only member that has seen the reply, and kept its verdict `code`, is down. Then
+/// that member returns. Returns the version's digest.
+fn roll_out_without_the_witness(
+    cluster: &mut Cluster,
+    reply: &'static str,
+    code: &str,
+    variant: &str,
+) -> Value {
+    let servers = [Redis::start(reply)];
     let plugin = Plugin::new('a', cluster.all());
     plugin.roll_out("fixed");
     plugin.register(&servers);
     let has_failure = |node: &Node| {
         std::fs::read_to_string(node.data().join("plugins/calls.json"))
-            .is_ok_and(|calls| calls.contains("\"error\""))
+            .is_ok_and(|calls| calls.contains(&format!("{code:?}")))
     };
     let witness = eventually(TIMEOUT, || {
         cluster.all().position(has_failure).ok_or_else(|| "no call is stored".to_owned())
@@ -518,10 +524,48 @@ fn member_that_was_down_pauses_a_version_that_differs_on_its_calls() {
     servers[0].set(MASTER);
     plugin.wait_healthy(1);
     cluster.kill(witness);
-    wait_for_leader(&cluster, 3);
-    let wrong = Plugin::new('a', cluster.all()).roll_out("passes-errors");
+    wait_for_leader(cluster, 3);
+    let wrong = Plugin::new('a', cluster.all()).roll_out(variant);
     cluster.revive(witness);
     cluster.wait_all_ready();
+    wrong
+}
+
+#[test]
+fn member_that_was_down_pauses_a_version_that_differs_on_its_calls() {
+    let mut cluster = cluster("500ms");
+    let wrong = roll_out_without_the_witness(&mut cluster, LOADING, "error", "passes-errors");
     Plugin::new('a', cluster.all())
         .wait(|status| status["rollout"]["stage"] == "paused" && status["rollout"]["sha256"] == wrong);
+}
+
+#[test]
+fn member_that_was_down_rolls_back_everywhere_a_version_that_traps_on_its_calls() {
+    let mut cluster = cluster("500ms");
+    let wrong = roll_out_without_the_witness(&mut cluster, REPLICA, "role", "replica-trap");
+    Plugin::new('a', cluster.all())
+        .wait(|status| status["failed"]["sha256"] == wrong && status["versions"][0]["sha256"] != wrong);
+}
+
+/// After a crash, the last entries of the log are applied again only once a leader has confirmed them. Until then the
+/// member's rows name the previous version, as they would after an operator's rollback.
+#[test]
+fn crash_after_an_activation_rolls_nothing_back() {
+    let mut cluster = cluster("1h");
+    let plugin = Plugin::new('a', cluster.all());
+    plugin.install("fixed");
+    plugin.wait(|status| status["versions"][0]["state"] == "active");
+    let second = plugin.install("unchanged");
+    let is_active = |status: &Value| {
+        status["versions"][0]["sha256"] == second && status["rollout"]["stage"] == "probation"
+    };
+    plugin.wait(is_active);
+    cluster.kill(1);
+    cluster.isolate(1);
+    cluster.revive(1);
+    cluster.heal(1);
+    cluster.wait_all_ready();
+    Plugin::new('a', cluster.all()).wait(is_active);
+    let log = cluster.node(1).log();
+    assert!(!log.contains("rolled back"), "{log}");
 }

@@ -172,6 +172,8 @@ fn without_digits(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use muster_core::config::{ConfigKey, ConfigType, ValidatorFinding, ValidatorInput};
+    use muster_core::plugin::Descriptor;
     use muster_wasm::SimulatedReceiver;
 
     /// Returns whether a failure is kept.
@@ -191,6 +193,35 @@ mod tests {
         let restarted = CallLog::default();
         restarted.restore(serde_json::from_value(serde_json::json!(log.storable())).unwrap());
         assert_eq!([see(&restarted, 0, 0, 0), see(&restarted, 0, 7, 0)], [false, true]);
+    }
+
+    #[test]
+    fn refusal_of_another_version_replaces_the_kept_one() {
+        let log = CallLog::default();
+        let versions = ["1", "2"].map(|version| Descriptor {
+            name: "guest".into(),
+            version: version.into(),
+            summary: String::new(),
+            settings: Vec::new(),
+        });
+        let refuse = |version: usize, content: &str| {
+            let input = ValidatorInput {
+                key: ConfigKey::new("", "G", "a.txt"),
+                format: ConfigType::Text,
+                content: content.into(),
+                previous: None,
+                rules: None,
+                settings: Arc::default(),
+            };
+            let error =
+                ValidatorFinding { is_error: true, path: String::new(), line: None, message: "no".into() };
+            log.keep_findings(&versions[version], &input, &Ok(vec![error]));
+            serde_json::json!(log.all()).to_string()
+        };
+        assert!(refuse(0, "outdated").contains("outdated"));
+        assert!(refuse(0, "repeated").contains("outdated"));
+        let kept = refuse(1, "current");
+        assert!(kept.contains("current") && !kept.contains("outdated"), "{kept}");
     }
 
     #[test]
