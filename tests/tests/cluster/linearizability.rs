@@ -5,12 +5,13 @@ use muster_tests::linearizability::{Operation, RegisterAction, linearizable};
 use muster_tests::observe::{wait_all_up, wait_for_leader};
 use muster_tests::wait::ensure;
 use muster_tests::{Cluster, Http, Request, Stopwatch, eventually, name};
+use std::io::ErrorKind;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 /// How many writes, and how many reads, of each key must be answered after each fault or recovery.
-const PHASE_OPERATIONS: usize = 15;
+const PHASE_OPERATIONS: usize = 30;
 const PHASE_DEADLINE: Duration = Duration::from_secs(120);
 const KEYS: usize = 2;
 
@@ -32,6 +33,9 @@ impl HistoryClients {
         );
         let start = self.clock.elapsed();
         let reply = self.nodes[node].try_send(&Request::new("POST", target));
+        if reply.as_ref().is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused) {
+            return;
+        }
         let acknowledged = reply.is_ok_and(|reply| reply.status == 200);
         let end = acknowledged.then(|| self.clock.elapsed());
         self.record(key, Operation { start, end, action: RegisterAction::Write(value) });
@@ -78,16 +82,10 @@ impl HistoryClients {
         });
     }
 
-    fn run(&self, number: usize) {
-        let mut iteration = number;
+    /// Runs one client. It keeps to its node, so that those who wait for an isolated node do not hold up the others.
+    fn run(&self, operation: fn(&Self, usize, usize), key: usize, node: usize) {
         while !self.stopped.load(Ordering::Relaxed) {
-            iteration += 1;
-            let (key, node) = (number % KEYS, iteration % self.nodes.len());
-            if number < 2 * KEYS {
-                self.write(key, node)
-            } else {
-                self.read(key, node)
-            }
+            operation(self, key, node);
             // Keeps the history small enough to search.
             muster_tests::wait::pause(Duration::from_millis(60));
         }
@@ -108,9 +106,10 @@ fn reads_and_writes_are_linearizable_under_crashes_and_partitions() {
         histories: (0..KEYS).map(|_| Mutex::default()).collect(),
     };
     std::thread::scope(|scope| {
-        for number in 0..4 * KEYS {
+        for (key, node) in (0..KEYS).flat_map(|key| (0..3).map(move |node| (key, node))) {
             let clients = &clients;
-            scope.spawn(move || clients.run(number));
+            scope.spawn(move || clients.run(HistoryClients::write, key, node));
+            scope.spawn(move || clients.run(HistoryClients::read, key, node));
         }
         // Stops the clients even if a step panics.
         let _over = StopGuard(&clients.stopped);

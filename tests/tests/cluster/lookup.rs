@@ -1,7 +1,7 @@
 //! Member lookup: file, address server, cached list, and switching at run time.
 
 use muster_tests::node::{START_DEADLINE, command};
-use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, listed_members, member_states, ports};
+use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, listed_members, member_states};
 use muster_tests::ports::free_port;
 use muster_tests::process::Process;
 use muster_tests::target::HttpTarget;
@@ -88,13 +88,19 @@ fn n306_member_added_to_cluster_conf_joins() {
     write_list(&second, &[first_address.clone(), second_address.clone()]);
     let one = Node::with(with_file(&one.set("cluster", "expect", "1"), &first));
     let service = name("web");
-    one.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip=10.0.0.9&port=1&ephemeral=true")).ok();
+    let lasting = "preserved.heart.beat.timeout%3D600000,preserved.ip.delete.timeout%3D600000";
+    one.post(format!("/nacos/v1/ns/instance?serviceName={service}&ip=127.0.0.9&port=1&metadata={lasting}"))
+        .ok();
 
     write_list(&first, &[first_address.clone(), second_address.clone()]);
     wait_members(&one, &[&first_address, &second_address], SHORT_TIMEOUT);
 
     let two = Node::with(with_file(&two, &second));
-    assert_eq!(ports(&two, &service), [1], "a new member has everything before it serves");
+    let list = eventually(ELECTION_TIMEOUT, || {
+        let reply = two.get(format!("/nacos/v1/ns/instance/list?serviceName={service}"));
+        ensure(reply.status != 503, || reply.body.clone()).map(|()| reply.json())
+    });
+    assert_eq!(list["hosts"][0]["port"], 1, "a new member has everything before it serves: {list}");
     eventually(ELECTION_TIMEOUT, || {
         let seen = [member_states(&one), member_states(&two)];
         ensure(seen == [["UP"; 2], ["UP"; 2]], || format!("{seen:?}"))

@@ -52,13 +52,12 @@ fn leader_partitioned_during_a_write_can_lead_again() {
         });
         load.wait_for_progress();
         let (service, last) = (name("large"), raft_status_field(isolated, "lastLog"));
-        let mut number = 0;
-        eventually(ELECTION_TIMEOUT, || {
-            number += 1;
-            write_large(other, &service, number)?;
-            let purged = raft_status_field(other, "purged");
-            ensure(purged > last, || format!("the log begins at {purged}, not after {last}"))
+        // It takes about a hundred writes, however long those take.
+        let is_purged = (0..1_000).any(|number| {
+            eventually(ELECTION_TIMEOUT, || write_large(other, &service, number));
+            raft_status_field(other, "purged") > last
         });
+        assert!(is_purged, "the log still has the entry {last}");
         cluster.heal(old);
         load.wait_converged(cluster);
         // Of the two members that run in the end, only the old leader has all writes, so only it can be elected.
