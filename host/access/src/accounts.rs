@@ -309,6 +309,10 @@ impl AccountIndex {
         self.roles.read().contains_key(name)
     }
 
+    pub(crate) fn role(&self, name: &str) -> Option<Role> {
+        self.roles.read().get(name).cloned()
+    }
+
     pub(crate) fn roles(&self) -> BTreeMap<String, Role> {
         self.roles.read().clone()
     }

@@ -4,7 +4,7 @@ use crate::nacos_tokens::PASSWORD_CHANGED;
 use crate::passwords::LOCKED_PREFIX;
 use crate::users::validate_name;
 use crate::{AccessControl, AccessError};
-use muster_api::import_items::AccessItem;
+use muster_api::import_items::{AccessItem, OTHER_HOLDERS};
 use muster_core::access::{AccessCommand, Permission, RedactedString, User};
 use muster_core::import::{ImportResult, ImportStatus};
 use muster_core::persist::outcome::{CreateOutcome, UpdateOutcome};
@@ -75,6 +75,9 @@ impl AccessControl {
             AccessItem::User(name, hash) => {
                 return self.import_user(name, hash.as_ref(), dry_run, overwrite).await;
             }
+            AccessItem::CompareRole(role, users, permissions) => {
+                return Ok(self.compare_role(role, users, permissions));
+            }
             AccessItem::DeleteUser(name) => match accounts.user(name) {
                 Some(entry) if !is_imported(&entry.user) => {
                     return Ok(ImportStatus::Conflicting.because("written-here"));
@@ -98,7 +101,7 @@ impl AccessControl {
         }
         match item {
             _ if dry_run => {}
-            AccessItem::User(..) => {}
+            AccessItem::User(..) | AccessItem::CompareRole(..) => {}
             AccessItem::DeleteUser(name) => self.delete_user(name).await?,
             AccessItem::Role(user, role) => self.assign_role(role, user).await?,
             AccessItem::DeleteRole(user, role) => self.unassign_role(role, Some(user)).await?,
@@ -108,6 +111,25 @@ impl AccessControl {
             }
         }
         Ok(if is_delete { ImportStatus::Changed } else { ImportStatus::New }.into())
+    }
+
+    fn compare_role(
+        &self,
+        name: &str,
+        users: &BTreeSet<String>,
+        permissions: &[(String, String)],
+    ) -> ImportResult {
+        let Some(role) = self.0.accounts.role(name) else { return ImportStatus::New.into() };
+        let permissions: BTreeSet<_> = permissions
+            .iter()
+            .filter_map(|(resource, action)| Permission::new(resource, action).ok())
+            .collect();
+        let status = if role.permissions.is_subset(&permissions) {
+            ImportStatus::Unchanged
+        } else {
+            ImportStatus::Conflicting
+        };
+        status.because(if role.users.is_subset(users) { "" } else { OTHER_HOLDERS })
     }
 
     async fn import_user(

@@ -44,7 +44,7 @@ types! {
         #[serde(default = "Vec::<C>::new")]
         pub configs: Vec<C>,
         /// At most 32 objects, each with one of the keys `user`, `role`, `permission`, `deleteUser`,
-        /// `deleteRole` and `deletePermission`.
+        /// `deleteRole`, `deletePermission` and `compareRole`.
         #[serde(default = "Vec::<A>::new")]
         pub access: Vec<A>,
     }

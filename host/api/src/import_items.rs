@@ -4,6 +4,10 @@ use muster_core::Millis;
 use muster_core::access::RedactedString;
 use muster_core::config::{ConfigKey, GrayRule, HistoryOp, Md5, PublishMetadata};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// A code in the result of [`AccessItem::CompareRole`].
+pub const OTHER_HOLDERS: &str = "other-holders";
 
 /// A namespace, or a part of a configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -88,4 +92,7 @@ pub enum AccessItem {
     DeleteRole(String, String),
     /// Revokes a permission.
     DeletePermission(String, String, String),
+    /// Compares a role with these users, and these resources and actions. Writes nothing. The role is new if it does not
+    /// exist, and conflicting if it has another permission. The code [`OTHER_HOLDERS`] says that it has another holder.
+    CompareRole(String, BTreeSet<String>, Vec<(String, String)>),
 }

@@ -91,6 +91,14 @@ impl EntryId {
         matches!(self, Self::User(_) | Self::Role(..) | Self::Permission(..))
     }
 
+    /// Returns the role of an assignment or a permission.
+    pub(super) fn role(&self) -> Option<&str> {
+        match self {
+            Self::Role(_, role) | Self::Permission(role, ..) => Some(role),
+            _ => None,
+        }
+    }
+
     /// Returns the entry that deletes it. Namespaces and history are never deleted.
     pub(super) fn deletion(&self) -> Option<Entry> {
         let item = match self.clone() {

@@ -14,6 +14,7 @@ use muster_core::migration::{
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
 const DURATION: Duration = Duration::from_millis(LEASE.0);
@@ -63,9 +64,11 @@ pub(super) struct Lease<'a> {
     renewed: Cell<Instant>,
     /// The next report. Its lag is that at the given time.
     report: RefCell<(LinkReport, Instant)>,
-    /// What the cluster has stored. A request takes the findings out while it is under way.
+    /// Held during a renewal, so that an older report cannot replace a newer one.
+    renewing: Mutex<()>,
+    /// What the cluster has stored.
     pub bases: RefCell<BTreeMap<String, String>>,
-    findings: Cell<Option<Option<LinkFindings>>>,
+    findings: Mutex<Option<LinkFindings>>,
     /// Whether the cluster could not store them last time, because a member may run release 0.4.0.
     pub is_forgetful: Cell<bool>,
 }
@@ -121,7 +124,8 @@ impl<'a> Lease<'a> {
             renewed: now.into(),
             report: (stored, now).into(),
             bases: read_bases(server).await?.into(),
-            findings: Some(None).into(),
+            renewing: Mutex::new(()),
+            findings: Mutex::new(None),
             is_forgetful: false.into(),
         })
     }
@@ -130,26 +134,31 @@ impl<'a> Lease<'a> {
     pub(super) async fn keep(&self) -> Result<(), Failure> {
         loop {
             sleep(RENEWAL_PAUSE).await;
-            let (sent, (mut report, reported)) = (Instant::now(), self.report.borrow().clone());
-            report.lag_millis = report
-                .lag_millis
-                .saturating_add(reported.elapsed().as_millis().try_into().unwrap_or(u64::MAX));
-            let request =
-                ChangeMigration { change: MigrationChange::Renew { holder: self.holder.clone(), report } };
-            match self
-                .server
-                .send(&request, |request| request.with_timeout(RENEWAL_TIMEOUT))
-                .await
-                .map(|result| result.data)
-            {
-                Ok(MigrationResult::Done) => self.renewed.set(sent),
+            match self.renew().await {
                 Ok(MigrationResult::Missing) => return Ok(()),
                 Ok(MigrationResult::Held) => return Err(Failure::failed(TAKEN_OVER)),
-                Err(failure) if failure.error.is_denied() => return Err(failure.into()),
-                // The rounds report it.
-                Err(_) => {}
+                Err(Failure::Request(request)) if request.error.is_denied() => {
+                    return Err(Failure::Request(request));
+                }
+                // The rounds report a failure.
+                Ok(MigrationResult::Done) | Err(_) => {}
             }
         }
+    }
+
+    /// Sends the report, which renews the lease.
+    async fn renew(&self) -> Result<MigrationResult, Failure> {
+        let _renewing = self.renewing.lock().await;
+        let (sent, (mut report, reported)) = (Instant::now(), self.report.borrow().clone());
+        report.lag_millis =
+            report.lag_millis.saturating_add(reported.elapsed().as_millis().try_into().unwrap_or(u64::MAX));
+        let request =
+            ChangeMigration { change: MigrationChange::Renew { holder: self.holder.clone(), report } };
+        let result = self.server.send(&request, |request| request.with_timeout(RENEWAL_TIMEOUT)).await?.data;
+        if result == MigrationResult::Done {
+            self.renewed.set(sent);
+        }
+        Ok(result)
     }
 
     /// Fails if another link may have taken the lease.
@@ -164,12 +173,6 @@ impl<'a> Lease<'a> {
     /// Edits the next report.
     pub(super) fn report(&self, edit: impl FnOnce(&mut LinkReport)) {
         edit(&mut self.report.borrow_mut().0);
-    }
-
-    /// Reports that everything which changed before `time` has been seen.
-    pub(super) fn report_progress(&self, time: Instant) {
-        let (report, reported) = &mut *self.report.borrow_mut();
-        (report.lag_millis, *reported) = (0, time);
     }
 
     /// Makes a change that needs the lease.
@@ -228,13 +231,23 @@ impl<'a> Lease<'a> {
         Ok(())
     }
 
-    /// Stores `findings` if they have changed, unless another request is doing so.
-    pub(super) async fn record_findings(&self, findings: LinkFindings) -> Result<(), Failure> {
-        let (Some(stored), findings) = (self.findings.take(), Some(findings)) else { return Ok(()) };
-        let outcome =
-            if stored == findings { Ok(true) } else { self.record(BTreeMap::new(), findings.clone()).await };
-        self.findings.set(Some(findings.filter(|_| matches!(outcome, Ok(true)))));
-        outcome.map(drop)
+    /// Stores `findings`, and then reports that everything which changed before `started` has been seen. The report
+    /// waits for the next renewal unless it `is_urgent`.
+    pub(super) async fn report_round(
+        &self,
+        started: Instant,
+        findings: LinkFindings,
+        is_urgent: bool,
+    ) -> Result<(), Failure> {
+        let mut stored = self.findings.lock().await;
+        if stored.as_ref() != Some(&findings) {
+            // A request that fails may have stored them.
+            *stored = None;
+            *stored = self.record(BTreeMap::new(), Some(findings.clone())).await?.then_some(findings);
+        }
+        self.report(|report| report.lag_millis = 0);
+        self.report.borrow_mut().1 = started;
+        if is_urgent { check(self.renew().await?) } else { Ok(()) }
     }
 
     /// Lets a successor start at once. If this fails, the lease expires.

@@ -19,6 +19,7 @@ mod namespaces;
 mod plan;
 mod progress;
 mod report;
+mod roles;
 mod seeds;
 mod services;
 pub mod source;

@@ -12,6 +12,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
+/// By how much a lag may be too low, because a report takes time to arrive and the members' clocks differ.
+const LAG_TOLERANCE: Duration = Duration::from_secs(1);
 const NO_MIGRATION: &str = "no migration is in progress; `muster import URL --follow --two-way` begins one";
 
 /// A registry, as an argument.
@@ -74,12 +76,12 @@ pub enum Command {
     /// End the migration: Muster is writable, and the link exits
     ///
     /// It is refused while providers are registered in Nacos, there are conflicts, or the link is behind. If Nacos is
-    /// writable, it switches to Muster first.
+    /// writable, it switches to Muster first. It then waits until the link has compared both sides once more.
     End {
         /// End at once, without these checks
         #[arg(long)]
         force: bool,
-        /// Cancel the switch if it takes longer
+        /// Give up if the switch or the last comparison takes longer
         #[arg(long, value_name = "TIME", default_value = "120s", value_parser = muster_command::arguments::deadline)]
         timeout: Duration,
         #[command(flatten)]
@@ -261,20 +263,36 @@ fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
     [link, seeds, conflicts].into_iter().flatten().collect()
 }
 
+/// Makes Muster writable, and returns the state after a round of the link that began since. Fails at any obstacle.
+async fn prepare_end(server: &NodeClient, timeout: Duration) -> Result<Migration, Failure> {
+    let mut started = Instant::now();
+    loop {
+        let waited = started.elapsed();
+        let (migration, summary) = current(server).await?;
+        let mut obstacles = obstacles(&migration, &summary);
+        obstacles.extend((waited > timeout).then(|| "the link did not complete a round in time".to_owned()));
+        if !obstacles.is_empty() {
+            return Err(Failure::Failed(format!(
+                "the migration goes on. Resolve this, or pass --force:\n  {}",
+                obstacles.join("\n  ")
+            )));
+        }
+        if migration.writable == MigrationSide::Nacos {
+            switch(server, MigrationSide::Muster, false, timeout).await?;
+            started = Instant::now();
+        } else if Duration::from_millis(summary.lag_millis) + LAG_TOLERANCE < waited {
+            return Ok(migration);
+        }
+        sleep(POLL_PAUSE).await;
+    }
+}
+
 async fn end(server: &NodeClient, force: bool, timeout: Duration) -> Result<(), Failure> {
-    let Some((migration, summary)) = read(server).await? else {
+    let Some((migration, _)) = read(server).await? else {
         print_line("No migration is in progress.");
         return Ok(());
     };
-    let obstacles = obstacles(&migration, &summary).join("\n  ");
-    if !force && !obstacles.is_empty() {
-        return Err(Failure::Failed(format!(
-            "the migration goes on. Resolve this, or pass --force:\n  {obstacles}"
-        )));
-    }
-    if !force && migration.writable == MigrationSide::Nacos {
-        switch(server, MigrationSide::Muster, false, timeout).await?;
-    }
+    let migration = if force { migration } else { prepare_end(server, timeout).await? };
     change(server, MigrationChange::End {}).await?;
     print_line("Ended the migration. Configurations are writable in Muster, and nothing is copied any more.");
     differences(&migration).iter().for_each(|line| print_line(&escape::line(line)));

@@ -6,6 +6,7 @@ use super::entry::{Entry, EntryId, Item, Label, Seen};
 use super::left_out::LeftOut;
 use super::progress::Progress;
 use super::report::{Report, reason};
+use super::roles;
 use super::services::{self, DurableService, SourceServices};
 use super::spool::Spool;
 use super::target::{Batcher, Mode, Sent};
@@ -172,21 +173,22 @@ impl<'a> Plan<'a> {
     async fn compare_access(&mut self, mut entries: Vec<Entry>) -> Result<(), Failure> {
         entries.sort_by(|left, right| left.id.cmp(&right.id));
         let (mut batcher, mut progress) = (Batcher::new(self.server, Mode::Compare), Progress::start());
-        for stage in entries.chunk_by(|left, right| left.id.label().kind == right.id.label().kind) {
-            for entry in stage {
-                progress.update(|| format!("comparing: {}", entry.id.label()));
-                if let Some(code) = lacks_holder(&entry.id, &self.entries) {
-                    self.report.add(entry.id.label(), &ImportStatus::Skipped.because(code));
-                    continue;
-                }
-                if matches!(&entry.id, EntryId::Permission(_, resource, _) if !is_usual_pattern(resource)) {
-                    self.report.note("unusual-pattern", entry.id.label().name);
-                }
-                let sent = batcher.push(entry.clone()).await?;
-                self.add(sent)?;
+        let mut compared = Vec::new();
+        for entry in entries {
+            progress.update(|| format!("comparing: {}", entry.id.label()));
+            compared.extend(batcher.push(entry).await?);
+        }
+        compared.extend(batcher.flush().await?);
+        roles::mark_conflicts(self.server, &mut compared, &BTreeSet::new()).await?;
+        for (entry, result) in compared {
+            if let Some(code) = lacks_holder(&entry.id, &self.entries) {
+                self.report.add(entry.id.label(), &ImportStatus::Skipped.because(code));
+                continue;
             }
-            let sent = batcher.flush().await?;
-            self.add(sent)?;
+            if matches!(&entry.id, EntryId::Permission(_, resource, _) if !is_usual_pattern(resource)) {
+                self.report.note("unusual-pattern", entry.id.label().name);
+            }
+            self.add(vec![(entry, result)])?;
         }
         let administrators = self.entries.iter().filter_map(|(id, seen)| match id {
             EntryId::Role(user, role) if role == ADMINISTRATOR && seen.is_copied => Some(user),

@@ -46,6 +46,10 @@ pub(super) fn reason(result: &ImportResult) -> &str {
         "newer-here" => "an earlier import brought a newer version",
         "differs" => "it differs on Muster",
         "registered-here" => "it was registered on Muster, or imported by release 0.4.0 or older",
+        "own-role" => {
+            "Muster has its own role of that name. Rename the role on one side; or merge the two with --apply \
+             --on-conflict overwrite, which gives the holders of each the permissions of both"
+        }
         "ambiguous" => {
             "the source has different contents under the namespaces '' and 'public', which are one on Muster. \
              Make them equal or delete one; --on-conflict overwrite takes the later one"
@@ -82,8 +86,8 @@ pub(super) fn reason(result: &ImportResult) -> &str {
             "roles of users that are not imported are not assigned; resolve the user and import again"
         }
         "unused-role" => {
-            "permissions of roles without an imported user have no effect, and are skipped; assign the role in the \
-             source and import again"
+            "permissions of roles that no imported user gets are not copied; assign the role in the source, or resolve \
+             its conflict, and import again"
         }
         "unusual-pattern" => {
             "these permissions are not of the form NAMESPACE:GROUP:KIND/NAME, and may match other resources than \

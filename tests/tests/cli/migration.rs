@@ -1,15 +1,16 @@
-//! Configurations and the lease under `muster import --follow --two-way`. A second node or the mock stands for Nacos.
+//! Configurations, roles and the lease under `muster import --follow --two-way`. A second node or the mock stands for Nacos.
 
 use super::DEADLINE;
-use super::import::{import, start};
+use super::import::{count, import, import_json, start};
 use muster_tests::grpc::SETUP;
-use muster_tests::nacos::{MockNacos, NACOS_2, PASSWORD};
+use muster_tests::login::run_cli;
+use muster_tests::nacos::{MockNacos, NACOS_2, PASSWORD, PASSWORD_HASH};
 use muster_tests::node::binary;
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, wait_for_line};
 use muster_tests::wait::ensure;
 use muster_tests::{Grpc, Node, eventually};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::process::Command;
 
 const CONFIGS: &str = "/nacos/v1/cs/configs";
@@ -138,6 +139,7 @@ fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
         "{}",
         second.log.text()
     );
+    muster(&node, 0, "migration status", "With a version of their own in Nacos: 2");
     let contents = |side| json!(["both", "there", "here"].map(|name| content(side, name)));
     assert_eq!(contents(&nacos), json!(["nacos", "nacos", "muster"]));
     assert_eq!(contents(&node), json!(["muster", "1", "muster"]));
@@ -172,17 +174,23 @@ fn a_second_link_is_refused_and_a_silent_one_is_replaced() {
     assert!(status.code() == Some(1) && output.contains("has taken over the link"), "{output}");
 }
 
-fn link_mock(node: &Node, nacos: &MockNacos, flags: &str) -> Process {
+fn mock_source(node: &Node, nacos: &MockNacos) -> String {
     std::fs::write(node.directory().join("password"), PASSWORD).expect("written");
-    let login = "--source-user nacos --source-password-file password --skip-users";
-    start(node, &format!("{} {login} --follow --two-way --interval 100ms{flags}", nacos.url()))
+    format!("{} --source-user nacos --source-password-file password", nacos.url())
 }
 
-/// Returns a Nacos 2 without services, with `count` configurations that all have the content `1`.
-fn mock(count: usize) -> MockNacos {
+fn link_mock(node: &Node, nacos: &MockNacos, flags: &str) -> Process {
+    start(
+        node,
+        &format!("{} --skip-users --follow --two-way --interval 100ms{flags}", mock_source(node, nacos)),
+    )
+}
+
+/// Returns a Nacos 2 without services, with `size` configurations that all have the content `1`.
+fn mock(size: usize) -> MockNacos {
     let nacos = MockNacos::start(NACOS_2);
     let items: Vec<_> =
-        (0..count).map(|id| json!({"dataId": format!("c{id}"), "group": "G", "content": "1"})).collect();
+        (0..size).map(|id| json!({"dataId": format!("c{id}"), "group": "G", "content": "1"})).collect();
     let page = |items: &[_]| json!({"totalCount": items.len(), "pageItems": items}).to_string();
     nacos.respond("/v1/console/namespaces", 200, r#"{"code":200,"data":[]}"#);
     nacos.respond("/v1/cs/configs?search=accurate&tenant=", 200, &page(&items));
@@ -258,4 +266,120 @@ fn a_write_that_nacos_2_does_not_store_is_left_out() {
         ) > 0
     );
     muster(&node, 1, "migration switch nacos", "public/G/c0 differs");
+}
+
+/// Gives Nacos these users with a role each, and lets these roles write a namespace each.
+fn serve_accounts(nacos: &MockNacos, users: &[(&str, &str)], grants: &[(&str, &str)]) {
+    let respond = |kind: &str, items: &[(&str, &str)], item: fn(&(&str, &str)) -> Value| {
+        let page = json!({"totalCount": items.len(), "pageItems": items.iter().map(item).collect::<Value>()});
+        nacos.respond(&format!("/v1/auth/{kind}"), 200, &page.to_string());
+    };
+    respond("users", users, |(user, _)| json!({"username": user, "password": PASSWORD_HASH}));
+    respond("roles", users, |(user, role)| json!({"username": user, "role": role}));
+    respond(
+        "permissions",
+        grants,
+        |(role, id)| json!({"role": role, "resource": format!("{id}:*:*"), "action": "rw"}),
+    );
+}
+
+/// Runs `muster access role`.
+fn role(node: &Node, line: &str) -> String {
+    run_cli(node, &["access", "role"].into_iter().chain(line.split(' ')).collect::<Vec<_>>())
+}
+
+/// Returns the permissions of all roles, and the users that have one of the tests' roles.
+fn grants_and_holders(node: &Node) -> String {
+    let users = run_cli(node, &["access", "user", "list"]);
+    let holders = users.lines().filter(|line| line.contains("developers") || line.contains("approvers"));
+    role(node, "list") + &holders.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ")
+}
+
+#[track_caller]
+fn wait_for_roles(node: &Node, text: &str, is_listed: bool) {
+    eventually(DEADLINE, || {
+        let roles = grants_and_holders(node);
+        ensure(roles.contains(text) == is_listed, || roles)
+    });
+}
+
+#[test]
+fn a_role_with_the_name_of_one_of_musters_is_merged_only_on_request() {
+    let (nacos, node) = (mock(0), Node::start());
+    role(&node, "assign developers oidc-group:staff");
+    role(&node, "grant developers own:*:* r");
+    role(&node, "assign approvers oidc-group:staff");
+    let users = [("dev1", "developers"), ("dev2", "approvers")];
+    serve_accounts(&nacos, &users, &[("developers", "prod")]);
+    let (source, before) = (mock_source(&node, &nacos), grants_and_holders(&node));
+    let plan = import_json(&node, 1, &format!("{source} --apply"));
+    assert_eq!([count(&plan, "role", "conflicting"), count(&plan, "permission", "new")], [2, 0], "{plan}");
+    assert!(plan["conflicts"].to_string().contains("Rename the role on one side"), "{plan}");
+
+    let _link = link(&node, &format!("{source} --follow --two-way --interval 100ms --on-conflict skip"));
+    muster(&node, 0, "migration status", "role developers of dev1 is not copied: Muster has its own role");
+    assert_eq!(grants_and_holders(&node), before);
+    // A holder in common does not make it the same role.
+    role(&node, "assign developers dev1");
+    eventually(DEADLINE, || {
+        let (_, status) = try_muster(&node, "migration status");
+        ensure(status.contains("permission prod:*:* rw of developers is not copied"), || status)
+    });
+    assert!(!grants_and_holders(&node).contains("prod:*:*"));
+
+    import(&node, 0, &format!("{source} --apply --on-conflict overwrite"));
+    let roles = grants_and_holders(&node);
+    assert!(["dev2", "prod:*:*", "own:*:*"].iter().all(|text| roles.contains(text)), "{roles}");
+    assert_eq!(import_json(&node, 0, &format!("{source} --apply"))["written"], 0);
+}
+
+#[test]
+fn an_imported_role_follows_nacos_although_a_group_holds_it() {
+    let (nacos, node) = (mock(0), Node::start());
+    let (source, users) = (mock_source(&node, &nacos), [("dev1", "developers")]);
+    let grants = ["first", "second", "third"].map(|namespace| ("developers", namespace));
+    serve_accounts(&nacos, &users, &grants[..1]);
+    import(&node, 0, &format!("{source} --apply"));
+    role(&node, "assign developers oidc-group:staff");
+    serve_accounts(&nacos, &users, &grants[..2]);
+    assert_eq!(import_json(&node, 0, &format!("{source} --apply"))["written"], 1);
+
+    let line = format!("{source} --follow --two-way --interval 100ms");
+    let mut first = link(&node, &line);
+    serve_accounts(&nacos, &users, &grants);
+    wait_for_roles(&node, "third:*:*", true);
+    serve_accounts(&nacos, &[], &grants);
+    wait_for_roles(&node, "dev1", false);
+    first.terminate();
+    assert!(first.wait(DEADLINE).success(), "{}", first.log.text());
+
+    serve_accounts(&nacos, &[], &grants[..2]);
+    let _second = link(&node, &line);
+    let roles = grants_and_holders(&node);
+    assert!(roles.contains("second:*:*") && !roles.contains("third:*:*"), "{roles}");
+    serve_accounts(&nacos, &[("dev2", "developers")], &grants[..2]);
+    wait_for_roles(&node, "dev2", true);
+}
+
+#[test]
+fn the_end_sees_what_changed_in_nacos_just_before() {
+    let (nacos, node) = (mock(0), Node::start());
+    serve_accounts(&nacos, &[("dev1", "developers")], &[]);
+    let _link = link(&node, &format!("{} --follow --two-way --interval 1s", mock_source(&node, &nacos)));
+    muster(&node, 0, "migration switch muster", "writable in Muster");
+    let list = |items: Value| {
+        let page = json!({"totalCount": items.as_array().expect("items").len(), "pageItems": items});
+        for search in ["accurate&tenant=", "blur"] {
+            nacos.respond(&format!("/v1/cs/configs?search={search}"), 200, &page.to_string());
+        }
+    };
+    list(json!([{"dataId": "late", "group": "G", "content": "1"}]));
+    muster(&node, 1, "migration end", "conflicts: 1");
+    list(json!([]));
+    eventually(DEADLINE, || {
+        let (_, status) = try_muster(&node, "migration status");
+        ensure(!status.contains("public/G/late"), || status)
+    });
+    serve_accounts(&nacos, &[], &[]);
+    muster(&node, 0, "migration end", "user dev1 was removed in Nacos, but not on Muster");
 }

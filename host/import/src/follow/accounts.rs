@@ -1,12 +1,12 @@
 //! Copies changed namespaces, users, roles and permissions from the source, by a comparison with their bases.
 
 use super::{Follower, Lane, Stop};
-use crate::bases;
 use crate::entry::{Entry, EntryId, Seen};
 use crate::plan::lacks_holder;
 use crate::report::reason;
 use crate::source::{Error, Record, Selection, Source};
 use crate::target::{Batcher, Mode};
+use crate::{bases, roles};
 use muster_core::import::{ImportResult, ImportStatus};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -76,16 +76,21 @@ impl Follower<'_> {
             absent.retain(|id| !listed.contains_key(id));
         }
         let held = |id: &EntryId| if let EntryId::Role(_, role) = id { Some(role.clone()) } else { None };
-        let roles: BTreeSet<_> = listed.keys().filter_map(held).collect();
-        let compared = Batcher::new(self.server, Mode::Compare).send_all(listed.into_values()).await?;
+        let assigned: BTreeSet<_> = listed.keys().filter_map(held).collect();
+        let mut compared = Batcher::new(self.server, Mode::Compare).send_all(listed.into_values()).await?;
+        let held_by_others =
+            roles::mark_conflicts(self.server, &mut compared, bases.as_ref().unwrap_or(&BTreeSet::new()))
+                .await?;
+        let loses_last_holder =
+            |role: &String| is_following && !assigned.contains(role) && !held_by_others.contains(role);
         // Without bases, whatever Muster lacks may have been removed there.
         let missing = compared.iter().filter(|(_, result)| result.status == ImportStatus::New);
         let bases = bases.get_or_insert_with(|| missing.map(|(entry, _)| entry.id.clone()).collect());
         let (mut found, mut equal) = (Found { left_out, differences: Vec::new() }, BTreeMap::new());
         for (entry, result) in compared {
-            // On Muster, a role loses its permissions with its last user. They are copied anew if Nacos assigns it
+            // On Muster, a role loses its permissions with its last holder. They are copied anew if Nacos assigns it
             // again, except for those that were revoked on Muster.
-            if matches!(&entry.id, EntryId::Permission(role, ..) if !roles.contains(role))
+            if matches!(&entry.id, EntryId::Permission(role, ..) if loses_last_holder(role))
                 && result.status == ImportStatus::Unchanged
             {
                 bases.remove(&entry.id);

@@ -75,9 +75,11 @@ impl Follower<'_> {
         if let Some(link) = &mut link {
             self.read_target(link).await?;
         }
-        lane.accounts.is_due |=
-            lane.round.is_multiple_of(ACCESS_CYCLE) || link.as_ref().is_some_and(|link| link.is_switching);
         let is_following = link.as_ref().is_none_or(|link| link.writable == MigrationSide::Nacos);
+        // While Muster is writable, any round may be the last one, for which `muster migration end` waits.
+        lane.accounts.is_due |= lane.round.is_multiple_of(ACCESS_CYCLE)
+            || !is_following
+            || link.as_ref().is_some_and(|link| link.is_switching);
         self.copy_accounts(&mut lane.accounts, is_following).await?;
         let (started, none) = (Instant::now(), TargetDigests::default());
         let listing =

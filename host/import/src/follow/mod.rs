@@ -23,7 +23,7 @@ use crate::source::{Error, Selection, Server};
 use accounts::Accounts;
 use muster_base::escape;
 use muster_command::node_api::NodeClient;
-use muster_command::{Failure, eprint_line};
+use muster_command::{Failure, eprint_line, print_line};
 use muster_core::import::{ImportResult, ImportStatus};
 use status::{Gap, Lane};
 use std::cell::RefCell;
@@ -104,10 +104,12 @@ impl Follower<'_> {
             Ok(()) => None,
         };
         self.status.borrow_mut().end_round(lane, failure);
+        let announcement = self.status.borrow_mut().announcement(self.is_text, self.is_two_way);
         if let Some(lease) = self.lease {
-            let findings = self.status.borrow().report(lease);
-            if let Some(findings) = findings
-                && let Err(failure) = lease.record_findings(findings).await
+            let round = self.status.borrow().report(lease);
+            // Whoever reads the announcement must find the same in `muster migration status`.
+            if let Some((started, findings)) = round
+                && let Err(failure) = lease.report_round(started, findings, announcement.is_some()).await
             {
                 self.warn(format!("cannot report what differs: {failure}"));
             }
@@ -115,7 +117,9 @@ impl Follower<'_> {
                 self.warn(FORGETFUL.into());
             }
         }
-        self.status.borrow_mut().announce(self.is_text, self.is_two_way);
+        if let Some(line) = announcement {
+            print_line(&line);
+        }
         tokio::time::sleep(self.interval).await;
         self.status.borrow_mut().start_round(lane);
         Ok(true)

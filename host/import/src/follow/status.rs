@@ -4,7 +4,7 @@ use crate::lease::Lease;
 use crate::left_out::LeftOut;
 use muster_base::clock::Clock;
 use muster_base::escape;
-use muster_command::{Failure, eprint_line, print_line};
+use muster_command::{Failure, eprint_line};
 use muster_core::Millis;
 use muster_core::migration::{LinkFindings, MAX_LISTED_CONFLICTS};
 use serde_json::json;
@@ -147,16 +147,17 @@ impl FollowStatus {
             .filter_map(move |(item, found)| (*found == gap).then_some(item))
     }
 
-    /// Updates the link's report. Returns its findings once both lanes have completed a round.
-    pub(super) fn report(&self, lease: &Lease<'_>) -> Option<LinkFindings> {
+    /// Updates the link's report. Once both lanes have completed a round, returns when the earlier one began, and the
+    /// findings.
+    pub(super) fn report(&self, lease: &Lease<'_>) -> Option<(Instant, LinkFindings)> {
         let all = || self.items(Gap::LeftOut).chain(self.planned.values()).chain(self.items(Gap::Difference));
         lease.report(|report| {
             report.error = self.lanes.iter().find_map(|lane| lane.failure.as_deref()).map(shorten);
             report.left_out = all().count();
         });
-        lease.report_progress(self.lanes[0].completed.min(self.lanes[1].completed)?);
+        let started = self.lanes[0].completed.min(self.lanes[1].completed)?;
         let differences = all().take(MAX_LISTED_CONFLICTS).map(|item| shorten(item)).collect();
-        Some(LinkFindings { seeds: self.seeds, differences })
+        Some((started, LinkFindings { seeds: self.seeds, differences }))
     }
 
     /// Describes what is left out, except what the plan lists and a flag accepts.
@@ -177,17 +178,17 @@ impl FollowStatus {
         (!parts.is_empty()).then(|| parts.join("; "))
     }
 
-    /// Prints the state if both lanes are current, and it has changed.
-    pub(super) fn announce(&mut self, is_text: bool, is_two_way: bool) {
+    /// Returns the line that describes the state if both lanes are current, and it has changed.
+    pub(super) fn announcement(&mut self, is_text: bool, is_two_way: bool) -> Option<String> {
         let shortfall = self.shortfall(true);
         let verdict = Some(shortfall.is_none());
         let is_current = self.lanes.iter().all(|lane| lane.completed.is_some() && lane.failure.is_none());
         if !is_current || (self.announced == verdict && self.changes == 0) {
-            return;
+            return None;
         }
         let changes = std::mem::take(&mut self.changes);
         (self.announced, self.has_finished_round) = (verdict, true);
-        print_line(&match (shortfall, is_text) {
+        Some(match (shortfall, is_text) {
             (None, true) => format!("caught up; changes copied: {changes}"),
             (Some(items), true) => format!("incomplete; changes copied: {changes}; left out: {items}"),
             (None, false) => {
@@ -196,7 +197,7 @@ impl FollowStatus {
             (Some(items), false) => {
                 json!({ "event": "incomplete", "changes": changes, "leftOut": items }).to_string()
             }
-        });
+        })
     }
 
     /// Returns the result of the command when it stops.

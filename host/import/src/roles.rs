@@ -1,0 +1,90 @@
+//! Keeps a role of the source apart from a role of Muster that has the same name.
+//!
+//! Merging them would give the holders of each the permissions of the other. Muster does not store where a role came
+//! from. It counts as the source's if the two have a holder in common, and Muster has granted it nothing of its own.
+
+use super::entry::{Entry, EntryId, Item};
+use super::target::{Batcher, Mode, Sent};
+use http::StatusCode;
+use muster_api::import_items::{AccessItem, OTHER_HOLDERS};
+use muster_command::Failure;
+use muster_command::node_api::NodeClient;
+use muster_command::node_error::NodeError;
+use muster_core::access::ADMINISTRATOR;
+use muster_core::import::ImportStatus;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a role has in the source, or had when it was copied.
+#[derive(Default)]
+struct SourceRole {
+    users: BTreeSet<String>,
+    permissions: Vec<(String, String)>,
+}
+
+/// Turns the new assignments and permissions of Muster's own roles into conflicts. `compared` has all accounts of the
+/// source, and `bases` those that both sides have had.
+///
+/// Returns the roles that have holders on Muster which did not come from the source.
+pub(super) async fn mark_conflicts(
+    server: &NodeClient,
+    compared: &mut [Sent],
+    bases: &BTreeSet<EntryId>,
+) -> Result<BTreeSet<String>, Failure> {
+    let roles = compare(server, compared.iter().map(|(entry, _)| &entry.id).chain(bases)).await?;
+    let common: BTreeSet<_> = compared
+        .iter()
+        .filter(|(_, result)| matches!(result.status, ImportStatus::Unchanged | ImportStatus::Changed))
+        .map(|(entry, _)| &entry.id)
+        .collect();
+    let has_common_holder =
+        |id: &&EntryId| matches!(id, EntryId::Role(user, _) if common.contains(&EntryId::User(user.clone())));
+    let related: BTreeSet<_> =
+        common.iter().copied().filter(has_common_holder).chain(bases).filter_map(EntryId::role).collect();
+    let (mut own, mut held_by_others) = (BTreeSet::new(), BTreeSet::new());
+    for (entry, result) in &roles {
+        let Some(role) = entry.id.role() else { continue };
+        let is_own = match result.status {
+            // It means the same on both sides.
+            _ if role == ADMINISTRATOR => false,
+            ImportStatus::New => false,
+            ImportStatus::Unchanged => !related.contains(role),
+            _ => true,
+        };
+        own.extend(is_own.then_some(role));
+        held_by_others.extend((result.code == OTHER_HOLDERS).then(|| role.to_owned()));
+    }
+    for (entry, result) in compared {
+        if result.status == ImportStatus::New && entry.id.role().is_some_and(|role| own.contains(role)) {
+            *result = ImportStatus::Conflicting.because("own-role");
+        }
+    }
+    Ok(held_by_others)
+}
+
+/// Compares each role that `ids` name as a whole.
+async fn compare(server: &NodeClient, ids: impl Iterator<Item = &EntryId>) -> Result<Vec<Sent>, Failure> {
+    let mut roles = BTreeMap::<String, SourceRole>::new();
+    for id in ids.collect::<BTreeSet<_>>() {
+        match id.clone() {
+            EntryId::Role(user, role) => drop(roles.entry(role).or_default().users.insert(user)),
+            EntryId::Permission(role, resource, action) => {
+                roles.entry(role).or_default().permissions.push((resource, action));
+            }
+            _ => {}
+        }
+    }
+    let entries = roles.into_iter().map(|(role, SourceRole { users, permissions })| Entry {
+        id: EntryId::Role(String::new(), role.clone()),
+        item: Item::Access(AccessItem::CompareRole(role, users, permissions)),
+    });
+    Batcher::new(server, Mode::Compare).send_all(entries).await.map_err(|failure| match &failure {
+        Failure::Request(request)
+            if matches!(&*request.error, NodeError::Rejected { status: StatusCode::BAD_REQUEST, .. }) =>
+        {
+            Failure::Failed(format!(
+                "{failure}\nrelease 0.4.0 cannot compare roles: upgrade all members, or pass --skip-users"
+            ))
+        }
+        _ => failure,
+    })
+}
