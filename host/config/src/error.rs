@@ -84,8 +84,14 @@ pub enum PublishError {
     /// An administrator approves their own proposal without a reason.
     #[error("approving your own proposal is for emergencies: give a reason, which the audit log records")]
     ReasonRequired,
-    /// No waiting proposal has the id.
-    #[error("no proposal with this id is waiting: it has ended. See `muster config proposal show`")]
+    /// The caller sees no proposal with the id that edits the configuration.
+    #[error(
+        "you can see no proposal with this id for this configuration: check its namespace, group and id with \
+         `muster config proposal list -A`"
+    )]
+    ProposalUnknown,
+    /// The proposal has ended.
+    #[error("no proposal with this id is waiting: it has ended")]
     ProposalOutdated,
     /// Another author's proposal is waiting, and a voter allows only one.
     #[error(

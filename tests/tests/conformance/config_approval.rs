@@ -68,6 +68,7 @@ fn a_proposal_is_invisible_until_a_second_person_approves_it() {
     eve.send("DELETE", &format!("{RELEASE}?{named}&id={id}")).failure(400, 60005, "approval denied");
     assert_eq!(node.put(format!("{RELEASE}?{named}&id={id}&src_user=bob")).status, 403);
     approve(&bob, "a", &outdated).failure(409, 60003, "proposal outdated");
+    approve(&bob, "other", &id).has(409, "check its namespace, group and id");
     assert_eq!(read(&node).status, 404);
 
     approve(&bob, "a", &id).data();

@@ -340,6 +340,7 @@ impl From<PublishError> for HandlerError {
             | PublishError::VersionConflict
             | PublishError::ApprovalDenied(_)
             | PublishError::ReasonRequired
+            | PublishError::ProposalUnknown
             | PublishError::ProposalOutdated
             | PublishError::ProposalExists
             | PublishError::TooManyProposals

@@ -172,7 +172,9 @@ impl From<PublishError> for ApiError {
             PublishError::ChangeTooLarge => Self::bad_request(codes::CHANGE_TOO_LARGE, error.to_string()),
             PublishError::NotFound => Self::not_found(codes::RESOURCE_NOT_FOUND, error.to_string()),
             PublishError::VersionConflict => conflict(codes::VERSION_CONFLICT, &error),
-            PublishError::ProposalOutdated => conflict(codes::PROPOSAL_OUTDATED, &error),
+            PublishError::ProposalUnknown | PublishError::ProposalOutdated => {
+                conflict(codes::PROPOSAL_OUTDATED, &error)
+            }
             PublishError::ProposalExists => conflict(codes::PROPOSAL_EXISTS, &error),
             PublishError::UpgradeRequired(_) => conflict(codes::UPGRADE_REQUIRED, &error),
             // Not 403, after which SDKs log in again.

@@ -275,8 +275,10 @@ async fn decision(call: &Call<'_>) -> Result<(Arc<ProposedChange>, bool, Option<
     common::guards(call)?.reject_remaining("a decision on a proposal")?;
     selection.id.ok_or_else(|| ApiError::missing("id"))?;
     configs.read_barrier_before_write().await.map_err(PublishError::from)?;
-    let found = selection.find(call).filter(|found| found.decision.is_none());
-    let (proposal, rules) = (found.ok_or(PublishError::ProposalOutdated)?, configs.rules());
+    let (proposal, rules) = (selection.find(call).ok_or(PublishError::ProposalUnknown)?, configs.rules());
+    if proposal.decision.is_some() {
+        return Err(PublishError::ProposalOutdated.into());
+    }
     if proposal.keys().any(|key| rules.approval.resolve(key).is_some()) {
         call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
     }
