@@ -250,7 +250,7 @@ impl ServiceClient<'_> {
             metadata: Some(json!(check.metadata).to_string()),
             compare: Some(true),
         };
-        Ok(self.server.call(&request).await?.data)
+        Ok(self.server.send(&request, |request| request.read_only()).await?.data)
     }
 
     /// Has the node validate a checker, and returns whether it equals the stored one.

@@ -66,7 +66,16 @@ impl<'a> SectionReader<'a> {
         let SettingEntry { node, location } = self.remove(key)?;
         let node = if T::IS_LIST { node.into_list(&location) } else { Ok(node) };
         let read = |node: SettingValue| {
-            T::read(&node).map_err(|expected| format!("must be {expected}, is {}", node.describe()))
+            T::read(&node).map_err(|expected| match &node {
+                // The items are not shown, since they may be keys.
+                SettingValue::List(items) if T::IS_LIST => {
+                    format!(
+                        "must be {expected}, {}",
+                        if items.is_empty() { "is empty" } else { "has other items" }
+                    )
+                }
+                _ => format!("must be {expected}, is {}", node.describe()),
+            })
         };
         node.and_then(read).map_err(|message| self.problem_at(&location, key, message)).ok()
     }

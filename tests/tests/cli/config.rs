@@ -228,7 +228,7 @@ fn search_diff_export_and_import() {
     let (succeeded, output) =
         config(&node, &["diff", "app.yaml", "--file", &path("two"), "--namespace", "a b"]);
     assert!(
-        !succeeded && output.contains("illegal"),
+        !succeeded && output.contains("not allowed"),
         "a failed request must not count as empty content: {output}"
     );
 

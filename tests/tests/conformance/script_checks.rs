@@ -173,7 +173,7 @@ fn dry_run_lists_the_verdicts_that_would_change() {
     }
     let output = run_cli(&node, &["service", "check", "s", "HTTP", "--dry-run"]);
     let row = format!("127.0.0.1:{} passed failed-now http.status (status 500) status=500", bad.port);
-    let expected = format!("INSTANCE NOW WOULD BE {row} 1 of 2 verdicts would change; nothing was saved");
+    let expected = format!("INSTANCE NOW WOULD BE {row} 1 of 2 verdicts would change; nothing was saved.");
     assert_eq!(output.split_whitespace().collect::<Vec<_>>().join(" "), expected);
     assert!(!run_cli(&node, &["service", "show", "s"]).contains("HTTP"));
     // A fact counts once it is published.

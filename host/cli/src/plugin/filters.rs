@@ -4,6 +4,7 @@ use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, runtime};
 use crate::arguments::deadline;
 use crate::output::OutputArgs;
+use clap::builder::NonEmptyStringValueParser;
 use muster_api::Route;
 use muster_api::plugins::{
     BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
@@ -19,13 +20,13 @@ struct FilterScopeArgs {
     #[arg(value_name = "NAME")]
     name: String,
     /// Apply only to services in the namespace with this ID or name
-    #[arg(long, short)]
+    #[arg(long, short, value_parser = NonEmptyStringValueParser::new())]
     namespace: Option<String>,
     /// Apply only to services in this group
-    #[arg(long, short)]
+    #[arg(long, short, value_parser = NonEmptyStringValueParser::new())]
     group: Option<String>,
     /// Apply only to this service. In all three, `*` is a wildcard
-    #[arg(long)]
+    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
     service: Option<String>,
 }
 

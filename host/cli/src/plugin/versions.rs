@@ -142,8 +142,13 @@ async fn wait_for_rollout(
             .find(|version| version.has_digests(&stored.sha256, &stored.manifest_sha256));
         let history =
             history_lines(installed.and_then(|version| version.story.as_deref()).unwrap_or_default());
-        history.iter().filter(|line| !printed.contains(*line)).for_each(|line| print_line(line));
-        printed = history;
+        // Behind a load balancer, each poll may reach another member.
+        for line in history {
+            if !printed.contains(&line) {
+                print_line(&line);
+                printed.push(line);
+            }
+        }
         match installed.map(|version| version.state) {
             Some(State::Active | State::Quarantined) => return Ok(exit::OK),
             Some(State::Failed | State::Withdrawn) => {

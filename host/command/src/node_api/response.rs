@@ -67,7 +67,7 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
             data.or(message).unwrap_or("request rejected").to_owned()
         }
         (_, Some(message)) if status == StatusCode::FORBIDDEN && json.get("path").is_some() => {
-            format!("{message}{}", authentication_hint(json["reason"].as_str()))
+            json["reason"].as_str().and_then(denial).unwrap_or(message).to_owned()
         }
         // Nacos reports a failed compare-and-set with status 500.
         (Some(data), _) if status.is_client_error() || code == Some(RESOURCE_CONFLICT.number.into()) => {
@@ -79,23 +79,55 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
         _ if status == StatusCode::BAD_REQUEST && body.first().is_some_and(u8::is_ascii_alphabetic) => {
             excerpt(body)
         }
+        _ if status.is_server_error() && body.starts_with(b"<") => format!(
+            "{UNEXPECTED} {status} from a proxy, which may have found no member that serves; ask a member itself \
+             with `muster status --server URL`"
+        ),
         _ => format!("{UNEXPECTED} {status}: {}", excerpt(body)),
     };
     NodeError::Rejected { status, code, message: reword(&message) }
 }
 
-/// Returns what to do about the `reason` of a 403 response.
-fn authentication_hint(reason: Option<&str>) -> &'static str {
-    match reason {
-        Some("unauthenticated") => ": run `muster login`, or set MUSTER_TOKEN",
-        Some("expired") => ": run `muster login` again",
-        Some("forbidden") => {
-            " The user lacks a permission; an administrator can find out which with `muster access check USER ACTION RESOURCE`"
+/// Returns the cause and the fix for the `reason` of a 403 response whose message is Nacos's.
+fn denial(reason: &str) -> Option<&'static str> {
+    Some(match reason {
+        "unauthenticated" => "the credentials are missing or wrong: run `muster login`, or set MUSTER_TOKEN",
+        "invalid-token" => {
+            "the token is revoked, mistyped or from another cluster, as after a restore: run `muster login` again, \
+             or check MUSTER_TOKEN"
         }
-        _ => "",
-    }
+        "expired" => "the token has expired: run `muster login` again",
+        "forbidden" => {
+            "the user lacks a permission. Check the namespace; an administrator can find out more with \
+             `muster access check USER ACTION RESOURCE`"
+        }
+        _ => return None,
+    })
 }
 
 pub(super) fn excerpt(body: &[u8]) -> String {
     String::from_utf8_lossy(body).chars().take(300).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(status: u16, body: &'static str) -> String {
+        rejection(&Response::builder().status(status).body(body.into()).unwrap()).to_string()
+    }
+
+    #[test]
+    fn refused_token_names_the_fix() {
+        let body =
+            r#"{"path":"/","message":"Code: 401, Message: Invalid signature.","reason":"invalid-token"}"#;
+        assert!(message(403, body).ends_with("run `muster login` again, or check MUSTER_TOKEN"));
+        assert_eq!(message(403, r#"{"path":"/","message":"wait","reason":"throttled"}"#), "wait");
+    }
+
+    #[test]
+    fn page_of_a_proxy_is_not_printed() {
+        let message = message(502, "<html>502 Bad Gateway</html>");
+        assert!(message.contains("502 Bad Gateway from a proxy") && !message.contains('<'), "{message}");
+    }
 }

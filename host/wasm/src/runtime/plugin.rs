@@ -97,7 +97,10 @@ pub(crate) struct LoadedPlugin {
     pub(crate) pool: ProbeConnectionPool,
     pub(crate) code: Arc<LazyCode<LinkedWorld>>,
     breakers: Mutex<CircuitBreakers>,
-    #[expect(clippy::vec_box, reason = "calls hold an instance by its box, so that their futures stay small")]
+    #[expect(
+        clippy::vec_box,
+        reason = "calls hold an instance by its box, so that their futures stay small"
+    )]
     idle: Mutex<Vec<Box<GuestInstance>>>,
     /// Replaced by another version; nothing is pooled any more.
     retired: AtomicBool,

@@ -45,7 +45,10 @@ impl PruneArgs {
                 print_finding(
                     &group,
                     false,
-                    format!("kept, as the group has no files; to delete it, pass --prune-group {group}"),
+                    format!(
+                        "kept, as the group has no files; to delete it, pass --prune-group {group}, and --prune-secrets if \
+                         it has secrets"
+                    ),
                 );
                 omitted.retain(|name| name.0 != group);
             } else if !names.into_iter().any(|name| stored.contains_key(name)) {
