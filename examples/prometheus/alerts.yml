@@ -43,7 +43,7 @@ groups:
         expr: increase(muster_raft_elections_total[10m]) > 5
         labels: {severity: warning}
         annotations:
-          summary: "Unstable leadership: {{ $value }} elections in ten minutes"
+          summary: 'Unstable leadership: {{ $value | printf "%.0f" }} elections in ten minutes'
           description: "Check the network between members, and whether disk writes take more than a second."
 
       - alert: MusterMemberLags
