@@ -9,6 +9,7 @@ use super::version::Version;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::time::Millis;
+use arcstr::ArcStr;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -55,6 +56,12 @@ pub struct SeedRecord {
     pub remaining: Millis,
     /// Registration state of its provider.
     pub standing: SeedStanding,
+    /// Whether the other registry no longer lists it.
+    #[serde(default)]
+    pub is_omitted: bool,
+    /// For how long the last change of its weight or flag counts as recent: from its omission, or else from now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recent_for: Option<Millis>,
 }
 
 /// The seeds of a service.
@@ -77,8 +84,37 @@ pub struct SeedPage {
     pub has_more: bool,
 }
 
-/// A page of all data, in an order that the sender chooses.
+/// The position of a last-known instance: its service, and its IP address, port and service cluster.
+pub type LastKnownKey = (ServiceKey, (ArcStr, u16, ArcStr));
+
+/// Requests a page of the last-known instances that a member has saved.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct LastKnownRequest {
+    /// The last key received.
+    pub after: Option<LastKnownKey>,
+    /// The age of what the sender already has. Older instances are not sent.
+    pub max_age: Millis,
+}
+
+/// A page of the last-known instances that a member has saved.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct LastKnownPage {
+    /// The key from the request.
+    pub after: Option<LastKnownKey>,
+    /// Whether the sender has yet to restore them, so that the request must be repeated.
+    pub is_pending: bool,
+    /// The next instances, by service.
+    pub lists: Vec<(ServiceKey, Vec<Arc<Instance>>)>,
+    /// The key to continue after, or `None` at the end.
+    pub next: Option<LastKnownKey>,
+    /// How long ago they were saved.
+    pub age: Millis,
+    /// For how long the sender still lists them.
+    pub remaining: Millis,
+}
+
+/// A page of all data, in an order that the sender chooses.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LoadPage {
     /// The key from the request.
     pub after: Option<PublicationKey>,
@@ -97,6 +133,12 @@ pub struct LoadPage {
     /// Whether the next page follows without a request.
     #[serde(default)]
     pub is_followed: bool,
+    /// Whether the sender has last-known instances, or may still restore some.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub offers_last_known: bool,
+    /// The response to a [`LastKnownRequest`]. The other fields are unused then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_known: Option<Box<LastKnownPage>>,
 }
 
 /// A message between two members.
@@ -164,12 +206,20 @@ pub enum DistroMessage {
         /// Number of further pages to send without a request. Older members send none.
         #[serde(default)]
         read_ahead: u8,
+        /// Requests last-known instances instead, from a member that has offered them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        last_known: Option<LastKnownRequest>,
     },
     /// Response to `Load`.
     Page(LoadPage),
 }
 
 impl DistroMessage {
+    /// Returns a request for records and seeds.
+    pub fn load(after: Option<PublicationKey>, seeds_after: Option<ServiceKey>, read_ahead: u8) -> Self {
+        Self::Load { after, seeds_after, read_ahead, last_known: None }
+    }
+
     /// Returns a plain renewal.
     pub fn renew(heartbeats: Vec<(PublicationKey, Millis)>) -> Self {
         Self::Renew { heartbeats, inquiry: None, relay_to: None }

@@ -16,6 +16,15 @@ impl Naming {
         now < self.hold_end
     }
 
+    /// Returns whether this member may lack providers from before a restart: it has loaded no complete data, and they
+    /// have had no time to return, or could not because it has never been ready.
+    pub(super) fn awaits_providers(&self, now: Millis) -> bool {
+        let was_never_ready = !self.fitness.has_caught_up && !self.fitness.is_ready();
+        self.distro.is_some()
+            && !self.has_loaded_complete_data()
+            && (self.is_in_restart_hold(now) || was_never_ready)
+    }
+
     /// Extends the hold of a member that has restarted in isolation, since most providers are with members that it
     /// cannot hear. Once it has a quorum, they get the usual time.
     pub(super) fn adjust_hold(&mut self, now: Millis) {
@@ -28,11 +37,8 @@ impl Naming {
 
     /// Returns when held lists and last-known instances are released, if there are any.
     pub(super) fn release_at(&self) -> Option<Millis> {
-        let has_restored = self.registry.last_known.has_restored();
-        if has_restored && self.registry.last_known.is_superseded() {
-            return Some(Millis(0));
-        }
-        (has_restored || !self.held.is_empty()).then_some(self.hold_end)
+        let held = (!self.held.is_empty()).then_some(self.hold_end);
+        held.into_iter().chain(self.registry.last_known.next_discard(self.hold_end)).min()
     }
 
     pub(super) fn hold(&mut self, service: &ServiceKey, to: &[Arc<Subscription>]) {

@@ -7,58 +7,95 @@
 //!
 //! A member restores them only if its initial load brings no data that were complete after they were saved, as when
 //! all members restart together, and discards them if a later load does. A deregistration removes one only on the
-//! member that receives it.
+//! member that receives it. Such a member also borrows the instances that others saved later, and lists them no longer
+//! than those do.
 //!
 //! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
 use super::seeds::{OwnedInstanceKey, SeedError, SeedLifetime, Seeded, Seeds, instance_key};
 use super::{Effect, MAX_STEP_ITEMS, Naming};
-use crate::cluster::message::SeededRecords;
+use crate::cluster::message::{LastKnownKey, LastKnownPage, LastKnownRequest, MAX_INSTANCES, SeededRecords};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::time::Millis;
 use arcstr::ArcStr;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
+use std::ops::Bound;
 use std::sync::Arc;
+
+/// Maximum number of removed addresses that are remembered. A member that has seen more borrows nothing.
+const MAX_REMOVED: usize = 65_536;
+
+type Lists = Vec<(ServiceKey, Vec<Arc<Instance>>)>;
+
+/// Saved instances by service.
+#[derive(Debug, Default)]
+struct SavedLists {
+    services: BTreeMap<ServiceKey, BTreeMap<OwnedInstanceKey, Arc<Instance>>>,
+    /// Number of those that were removed because they had not registered again.
+    discarded: usize,
+    saved_at: Millis,
+}
 
 /// Last-known instances by service.
 #[derive(Debug, Default)]
 pub(super) struct LastKnownInstances {
-    /// Those from before the restart. Empty after the restart hold.
-    services: HashMap<ServiceKey, BTreeMap<OwnedInstanceKey, Arc<Instance>>>,
-    /// Number of those that were removed because they had not registered again.
-    discarded: usize,
-    /// When they were saved.
-    saved_at: Millis,
+    /// Those that this node saved. Empty after the restart hold.
+    own: SavedLists,
+    /// Whether `own` has been read, or is not needed.
+    pub(super) is_restored: bool,
+    /// Those that other members saved, and that are not in `own`.
+    borrowed: SavedLists,
+    /// When the first of those members stops listing them.
+    borrowed_until: Millis,
+    /// When the newest lists were saved that have been borrowed to their end.
+    borrowed_all_at: Millis,
+    /// The addresses that were removed since the start, which are not borrowed.
+    removed: HashSet<(ServiceKey, ArcStr, u16)>,
     /// Another member has sent all data up to this time.
     superseded_until: Millis,
     pub(super) seeds: Seeds,
 }
 
 impl LastKnownInstances {
-    pub(super) fn has_restored(&self) -> bool {
-        !self.services.is_empty()
+    fn is_superseded(&self, lists: &SavedLists) -> bool {
+        lists.saved_at < self.superseded_until
     }
 
-    pub(super) fn is_superseded(&self) -> bool {
-        self.saved_at < self.superseded_until
+    /// Returns when the own and the borrowed instances are discarded.
+    fn ends(&self, hold_end: Millis) -> [Millis; 2] {
+        [(&self.own, hold_end), (&self.borrowed, self.borrowed_until)]
+            .map(|(lists, end)| if self.is_superseded(lists) { Millis(0) } else { end })
+    }
+
+    pub(super) fn next_discard(&self, hold_end: Millis) -> Option<Millis> {
+        let all = self.saved().into_iter().zip(self.ends(hold_end));
+        all.filter(|(lists, _)| !lists.services.is_empty()).map(|(_, end)| end).min()
+    }
+
+    /// Returns the time that the lists of another member must be newer than to add anything.
+    pub(super) fn known_until(&self) -> Millis {
+        let borrowed = if self.borrowed.services.is_empty() { Millis(0) } else { self.borrowed_all_at };
+        self.own.saved_at.max(self.superseded_until).max(borrowed)
+    }
+
+    fn saved(&self) -> [&SavedLists; 2] {
+        [&self.own, &self.borrowed]
     }
 
     pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
-        self.services.contains_key(service) || self.seeds.contains_service(service)
+        self.saved().iter().any(|lists| lists.services.contains_key(service))
+            || self.seeds.contains_service(service)
     }
 
     pub(super) fn count(&self) -> usize {
-        self.services.values().map(BTreeMap::len).sum::<usize>() + self.seeds.count()
+        let services = self.saved().into_iter().flat_map(|lists| lists.services.values());
+        services.map(BTreeMap::len).sum::<usize>() + self.seeds.count()
     }
 
     pub(super) fn instances(&self, service: &ServiceKey) -> impl Iterator<Item = &Arc<Instance>> {
-        self.seeds.instances(service).chain(self.services.get(service).into_iter().flat_map(BTreeMap::values))
-    }
-
-    fn add(&mut self, service: &ServiceKey, instance: Instance) {
-        let all = self.services.entry(service.clone()).or_default();
-        all.insert(instance_key(&instance), Arc::new(instance));
+        let saved = self.saved().map(|lists| lists.services.get(service));
+        self.seeds.instances(service).chain(saved.into_iter().flatten().flat_map(BTreeMap::values))
     }
 
     /// Removes and returns the instances and seeds that a registration replaces.
@@ -85,28 +122,96 @@ impl LastKnownInstances {
         service: &ServiceKey,
         instance: &Instance,
     ) -> Vec<Arc<Instance>> {
+        let cluster = matches!(client, ClientId::Connection(_)).then_some(&instance.cluster);
+        self.take(service, &instance.ip, instance.port, cluster)
+    }
+
+    /// Removes and returns the instances at `ip:port`, in one service cluster or in all.
+    fn take(
+        &mut self,
+        service: &ServiceKey,
+        ip: &ArcStr,
+        port: u16,
+        cluster: Option<&ArcStr>,
+    ) -> Vec<Arc<Instance>> {
+        let mut taken = self.own.take(service, ip, port, cluster);
+        taken.extend(self.borrowed.take(service, ip, port, cluster));
+        taken
+    }
+
+    pub(super) fn drop_service(&mut self, service: &ServiceKey) {
+        self.own.services.remove(service);
+        self.borrowed.services.remove(service);
+        self.seeds.remove(service);
+    }
+
+    /// Adds an instance that another member saved later, unless it has been removed here.
+    fn borrow(&mut self, service: &ServiceKey, instance: Arc<Instance>) {
+        let own = self.own.services.get(service).and_then(|all| all.get(&instance_key(&instance)));
+        if own != Some(&instance)
+            && !self.removed.contains(&(service.clone(), instance.ip.clone(), instance.port))
+        {
+            self.own.take(service, &instance.ip, instance.port, Some(&instance.cluster));
+            self.borrowed.add(service, instance);
+        }
+    }
+}
+
+impl SavedLists {
+    fn add(&mut self, service: &ServiceKey, instance: Arc<Instance>) {
+        self.services.entry(service.clone()).or_default().insert(instance_key(&instance), instance);
+    }
+
+    fn take(
+        &mut self,
+        service: &ServiceKey,
+        ip: &ArcStr,
+        port: u16,
+        cluster: Option<&ArcStr>,
+    ) -> Vec<Arc<Instance>> {
         let Some(all) = self.services.get_mut(service) else { return Vec::new() };
-        let replaced = match client {
-            ClientId::Connection(_) => all.remove(&instance_key(instance)).into_iter().collect(),
-            ClientId::Address { .. } => take_address(all, &instance.ip, instance.port),
-        };
-        self.drop_if_empty(service);
-        replaced
+        let from: OwnedInstanceKey = (ip.clone(), port, ArcStr::new());
+        let keys = all.range(from..).map(|(key, _)| key).take_while(|key| key.0 == *ip && key.1 == port);
+        let keys: Vec<_> =
+            keys.filter(|key| cluster.is_none_or(|cluster| key.2 == *cluster)).cloned().collect();
+        let taken = keys.iter().filter_map(|key| all.remove(key)).collect();
+        if all.is_empty() {
+            self.services.remove(service);
+        }
+        taken
+    }
+
+    /// Returns the instances of one message that follow `after`, and the key of the last one if there may be more.
+    fn page(&self, after: Option<&LastKnownKey>) -> (Lists, Option<LastKnownKey>) {
+        let start = after.map_or(Bound::Unbounded, |(service, _)| Bound::Included(service));
+        let (mut lists, mut room) = (Lists::new(), MAX_INSTANCES);
+        for (service, all) in self.services.range::<ServiceKey, _>((start, Bound::Unbounded)) {
+            let start = after
+                .filter(|(last, _)| last == service)
+                .map_or(Bound::Unbounded, |(_, key)| Bound::Excluded(key));
+            let rest = all.range::<OwnedInstanceKey, _>((start, Bound::Unbounded));
+            let instances: Vec<_> = rest.take(room).map(|(_, instance)| instance.clone()).collect();
+            let Some(last) = instances.last().map(|last| instance_key(last)) else { continue };
+            room -= instances.len();
+            lists.push((service.clone(), instances));
+            if room == 0 {
+                return (lists, Some((service.clone(), last)));
+            }
+        }
+        (lists, None)
     }
 
     /// Removes and returns as many services as one step handles.
-    fn take_batch(&mut self) -> Vec<(ServiceKey, Vec<Arc<Instance>>)> {
+    fn take_batch(&mut self) -> Lists {
         let (mut batch, mut count) = (Vec::new(), 0);
-        for (service, instances) in self.services.extract_if(|_, _| true) {
+        while count < MAX_STEP_ITEMS
+            && let Some((service, instances)) = self.services.pop_first()
+        {
             count += instances.len();
             batch.push((service, instances.into_values().collect()));
-            if count >= MAX_STEP_ITEMS {
-                break;
-            }
         }
         self.discarded += count;
         if count > 0 && self.services.is_empty() {
-            self.services.shrink_to_fit();
             tracing::info!(
                 instances = self.discarded,
                 "removed last-known instances that did not register again"
@@ -114,37 +219,6 @@ impl LastKnownInstances {
         }
         batch
     }
-
-    /// Removes the instances at `ip:port`, and returns whether there were any.
-    fn take(&mut self, service: &ServiceKey, ip: &str, port: u16) -> bool {
-        let Some(all) = self.services.get_mut(service) else { return false };
-        let found = take_address(all, &ip.into(), port);
-        self.drop_if_empty(service);
-        !found.is_empty()
-    }
-
-    pub(super) fn drop_service(&mut self, service: &ServiceKey) {
-        self.services.remove(service);
-        self.seeds.remove(service);
-    }
-
-    fn drop_if_empty(&mut self, service: &ServiceKey) {
-        if self.services.get(service).is_some_and(BTreeMap::is_empty) {
-            self.services.remove(service);
-        }
-    }
-}
-
-/// Removes the instances at `ip:port` in all service clusters.
-fn take_address(
-    all: &mut BTreeMap<OwnedInstanceKey, Arc<Instance>>,
-    ip: &ArcStr,
-    port: u16,
-) -> Vec<Arc<Instance>> {
-    let from: OwnedInstanceKey = (ip.clone(), port, "".into());
-    let keys = all.range(from..).map(|(key, _)| key).take_while(|key| key.0 == *ip && key.1 == port);
-    let keys: Vec<OwnedInstanceKey> = keys.cloned().collect();
-    keys.iter().filter_map(|key| all.remove(key)).collect()
 }
 
 impl Naming {
@@ -155,13 +229,14 @@ impl Naming {
 
     /// Records when the last-known instances were saved.
     pub fn set_last_known_time(&mut self, saved_at: Millis) {
-        self.registry.last_known.saved_at = saved_at;
+        self.registry.last_known.own.saved_at = saved_at;
     }
 
     /// Returns whether last-known instances would be listed: the restart hold lasts, and no member has sent data that
     /// supersede them.
     pub fn needs_last_known(&self, now: Millis) -> bool {
-        self.is_in_restart_hold(now) && !self.registry.last_known.is_superseded()
+        let [own_end, _] = self.registry.last_known.ends(self.hold_end);
+        now < own_end
     }
 
     /// Records that another member has sent all data up to the time `until`.
@@ -182,28 +257,107 @@ impl Naming {
             return;
         }
         for (service, instances) in lists {
-            if self.is_ephemeral(&service) == Some(false) {
-                continue;
-            }
-            for instance in instances {
-                self.registry.last_known.add(&service, Instance { ephemeral: true, ..instance });
-            }
-            let entry = self.registry.services.get(&service);
-            for (client, publication) in entry.into_iter().flat_map(|entry| entry.publications.iter()) {
-                for instance in publication.instances.iter() {
-                    self.registry.last_known.take_registered(client, &service, instance);
+            self.add_last_known(now, &service, |last_known| {
+                for instance in instances {
+                    last_known.own.add(&service, Arc::new(Instance { ephemeral: true, ..instance }));
                 }
+            });
+        }
+    }
+
+    /// Records that all saved instances have been restored, or that none are needed. A member may then borrow those of
+    /// the others, until [`Naming::is_loaded`].
+    pub fn finish_restore(&mut self, now: Millis) {
+        let last_known = &mut self.registry.last_known;
+        last_known.is_restored = true;
+        if last_known.own.services.is_empty() {
+            // An empty file may only be that of an earlier start without data.
+            last_known.own.saved_at = Millis(0);
+        }
+        self.borrow_from_next(now);
+    }
+
+    /// Lists the instances of `service` that `add` adds, except those that are registered.
+    fn add_last_known(
+        &mut self,
+        now: Millis,
+        service: &ServiceKey,
+        add: impl FnOnce(&mut LastKnownInstances),
+    ) {
+        if self.is_ephemeral(service) == Some(false) {
+            return;
+        }
+        add(&mut self.registry.last_known);
+        let entry = self.registry.services.get(service);
+        for (client, publication) in entry.into_iter().flat_map(|entry| entry.publications.iter()) {
+            for instance in publication.instances.iter() {
+                self.registry.last_known.take_registered(client, service, instance);
             }
-            self.registry.invalidate_draft(&service);
-            self.mark_changed(now, &service);
+        }
+        self.registry.invalidate_draft(service);
+        self.mark_changed(now, service);
+    }
+
+    /// Returns whether this member lists instances that it saved, or may still restore some.
+    pub(super) fn offers_last_known(&self, now: Millis) -> bool {
+        let last_known = &self.registry.last_known;
+        if last_known.is_restored {
+            self.needs_last_known(now) && !last_known.own.services.is_empty()
+        } else {
+            self.is_in_restart_hold(now)
+        }
+    }
+
+    /// Returns the page that another member has requested.
+    pub(super) fn last_known_page(&self, now: Millis, request: LastKnownRequest) -> LastKnownPage {
+        let LastKnownInstances { own, is_restored, .. } = &self.registry.last_known;
+        let (age, is_offered) = (now.since(own.saved_at), self.offers_last_known(now));
+        let is_wanted = request.after.is_some() || age <= request.max_age;
+        let (lists, next) = if is_offered && *is_restored && is_wanted {
+            own.page(request.after.as_ref())
+        } else {
+            Default::default()
+        };
+        let (is_pending, remaining) = (is_offered && !is_restored, self.hold_end.since(now));
+        LastKnownPage { after: request.after, is_pending, lists, next, age, remaining }
+    }
+
+    /// Lists the instances that another member has sent.
+    pub(super) fn add_borrowed(&mut self, now: Millis, page: LastKnownPage) {
+        let is_wanted = self.awaits_providers(now) && self.registry.last_known.removed.len() < MAX_REMOVED;
+        if !is_wanted || page.lists.is_empty() {
+            return;
+        }
+        let last_known = &mut self.registry.last_known;
+        let (saved_at, until) = (now - page.age, now + page.remaining.min(self.options.restart_hold));
+        if last_known.borrowed.services.is_empty() {
+            (last_known.borrowed_until, last_known.borrowed_all_at) = (until, Millis(0));
+        }
+        last_known.borrowed_until = last_known.borrowed_until.min(until);
+        last_known.borrowed.saved_at = saved_at;
+        if page.next.is_none() {
+            last_known.borrowed_all_at = saved_at;
+        }
+        for (service, instances) in page.lists {
+            self.add_last_known(now, &service, |last_known| {
+                instances.into_iter().for_each(|instance| last_known.borrow(&service, instance));
+            });
+        }
+    }
+
+    /// Records that the instance at `ip:port` is gone, so that it is not borrowed from a member that has missed this.
+    pub(super) fn record_removal(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
+        if self.awaits_providers(now) && self.registry.last_known.removed.len() < MAX_REMOVED {
+            self.registry.last_known.removed.insert((service.clone(), ip.into(), port));
         }
     }
 
     /// Removes a last-known instance that was deregistered. If the list becomes empty, it is pushed without
     /// being held.
     pub(super) fn remove_last_known(&mut self, now: Millis, service: &ServiceKey, ip: &str, port: u16) {
+        self.record_removal(now, service, ip, port);
         let seeds = self.registry.last_known.seeds.mark_moved(now, service, ip, port);
-        if !self.registry.last_known.take(service, ip, port) && seeds.is_empty() {
+        if self.registry.last_known.take(service, &ip.into(), port, None).is_empty() && seeds.is_empty() {
             return;
         }
         if self.is_ephemeral(service) != Some(false) {
@@ -237,7 +391,7 @@ impl Naming {
         let seeded = last_known.seeds.refresh(now, service, instances, lifetime, &registered)?;
         // A last-known instance must not outlast its seed.
         for (ip, port) in addresses {
-            last_known.take(service, &ip, port);
+            last_known.take(service, &ip, port, None);
         }
         if seeded.changed {
             self.seeds_changed(now, service);
@@ -278,6 +432,7 @@ impl Naming {
         }
         let (ip, port) = client.ip_and_port();
         let Ok(port) = port.parse() else { return };
+        self.record_removal(now, service, ip, port);
         if !self.registry.last_known.seeds.mark_moved(now, service, ip, port).is_empty() {
             self.seeds_changed(now, service);
         }
@@ -299,14 +454,24 @@ impl Naming {
     /// Removes a batch of last-known instances, if they are no longer needed. Unless complete data has replaced them,
     /// they are reported as lost. The kind of their clients is not stored, so the cause is that they were not heard from.
     pub(super) fn discard_last_known(&mut self, now: Millis) {
-        if self.needs_last_known(now) {
-            return;
+        if !self.awaits_providers(now) {
+            self.registry.last_known.removed = HashSet::new();
         }
-        for (service, instances) in self.registry.last_known.take_batch() {
-            if !self.registry.last_known.is_superseded() {
+        let last_known = &mut self.registry.last_known;
+        let ends = last_known.ends(self.hold_end);
+        let lists = match ends.map(|end| end <= now) {
+            [true, _] if !last_known.own.services.is_empty() => &mut last_known.own,
+            [_, true] => &mut last_known.borrowed,
+            _ => return,
+        };
+        let is_lost = lists.saved_at >= last_known.superseded_until;
+        for (service, instances) in lists.take_batch() {
+            if is_lost {
                 self.effects.push(Effect::Lost(service.clone(), instances, Cause::Heartbeat));
             }
-            if !self.registry.services.contains_key(&service) {
+            if !self.registry.services.contains_key(&service)
+                && !self.registry.last_known.contains_service(&service)
+            {
                 self.effects.push(Effect::Unpublish(service.clone()));
             }
             self.registry.invalidate_draft(&service);

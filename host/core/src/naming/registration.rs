@@ -162,6 +162,9 @@ impl Naming {
     ) -> Option<Publication> {
         let previous = self.registry.unpublish(now, client, service)?;
         self.checks.remove_target(self.registry.view(service), &previous);
+        for instance in previous.instances.iter() {
+            self.record_removal(now, service, &instance.ip, instance.port);
+        }
         if is_lost {
             let is_connection = matches!(client, ClientId::Connection(_));
             let cause = if is_connection { Cause::Connection } else { Cause::Heartbeat };

@@ -77,17 +77,33 @@ struct Seed {
     moved: Millis,
     /// Since when the source no longer lists it.
     omitted: Option<Millis>,
-    /// When the source last changed its weight or flag.
-    changed: Option<Millis>,
+    /// [`RESTART_WINDOW`] after the source last changed its weight or flag. The change itself may precede this node's clock.
+    recent_until: Option<Millis>,
 }
 
 impl Seed {
     fn new(instance: Arc<Instance>, expires: Millis, standing: SeedStanding, now: Millis) -> Self {
-        Self { instance, expires, standing, moved: now, omitted: None, changed: None }
+        Self { instance, expires, standing, moved: now, omitted: None, recent_until: None }
     }
 
     const fn is_listed(&self) -> bool {
         !matches!(self.standing, SeedStanding::Moved | SeedStanding::Expired)
+    }
+
+    /// Returns `recent_until` for the case that the source now lists `instance`.
+    fn recent_until_for(&self, instance: &Instance, now: Millis) -> Option<Millis> {
+        let is_same = (self.instance.enabled, self.instance.weight) == (instance.enabled, instance.weight);
+        if is_same { self.recent_until } else { Some(now + RESTART_WINDOW) }
+    }
+
+    /// Returns the seed for another member's record. One that a refresh has already brought only gains the last change.
+    fn restored(known: Option<Self>, record: SeedRecord, now: Millis) -> Self {
+        let SeedRecord { instance, remaining, standing, is_omitted, recent_for } = record;
+        let omitted = is_omitted.then(|| known.as_ref().and_then(|known| known.omitted).unwrap_or(now));
+        let recent_until = recent_for.map(|time| omitted.unwrap_or(now) + time);
+        let sent = Self { omitted, recent_until, ..Self::new(instance, now + remaining, standing, now) };
+        let Some(known) = known else { return sent };
+        Self { recent_until: known.recent_until.max(sent.recent_until_for(&known.instance, now)), ..known }
     }
 
     /// Returns the seed for an instance that the source lists.
@@ -112,16 +128,12 @@ impl Seed {
             (true, false) => SeedStanding::Moved,
             (false, _) => SeedStanding::Remote,
         };
-        let changed = known.and_then(|known| {
-            let is_same =
-                (known.instance.enabled, known.instance.weight) == (instance.enabled, instance.weight);
-            if is_same { known.changed } else { Some(now) }
-        });
+        let recent_until = known.and_then(|known| known.recent_until_for(&instance, now));
         // An unchanged instance keeps its allocation, which the published list shares.
         let known = known.map(|known| &known.instance).filter(|known| ***known == instance);
         let instance = known.cloned().unwrap_or_else(|| Arc::new(instance));
         let moved = leftover.map_or(now, |known| known.moved);
-        Self { changed, ..Self::new(instance, now + lifetime.ttl, standing, moved) }
+        Self { recent_until, ..Self::new(instance, now + lifetime.ttl, standing, moved) }
     }
 }
 
@@ -204,8 +216,10 @@ impl Seeds {
             SeedStanding::Expired => RESTART_WINDOW,
             SeedStanding::Moved | SeedStanding::Shared | SeedStanding::Departed => return None,
         };
-        let has_drained_itself =
-            seed.omitted.zip(seed.changed).is_some_and(|(left, changed)| left.since(changed) < window);
+        let has_drained_itself = seed
+            .omitted
+            .zip(seed.recent_until)
+            .is_some_and(|(left, until)| left + (RESTART_WINDOW - window) < until);
         (!has_drained_itself).then_some(&seed.instance)
     }
 
@@ -313,6 +327,8 @@ impl Seeds {
                 instance: seed.instance.clone(),
                 remaining: seed.expires.since(now),
                 standing: seed.standing,
+                is_omitted: seed.omitted.is_some(),
+                recent_for: seed.recent_until.map(|until| until.since(seed.omitted.unwrap_or(now))),
             };
             let link = link.map(|link| (link.expires.since(now), link.grace));
             services.push(SeededRecords {
@@ -324,14 +340,18 @@ impl Seeds {
         (!services.is_empty()).then(|| SeedPage { services, has_more: rest.peek().is_some() })
     }
 
-    /// Takes another member's seeds of a service, except those that a refresh has already brought.
-    pub(super) fn restore(&mut self, now: Millis, SeededRecords { service, seeds, link }: SeededRecords) {
-        let seed = |SeedRecord { instance, remaining, standing }| {
-            (instance_key(&instance), Seed::new(instance, now + remaining, standing, now))
-        };
-        let mut seeds: SeedMap = seeds.into_iter().map(seed).collect();
-        if self.bytes + size(&service, &seeds) <= MAX_BYTES {
-            seeds.extend(self.remove(&service).into_iter().flat_map(|known| known.seeds));
+    /// Takes another member's seeds of a service.
+    pub(super) fn restore(&mut self, now: Millis, records: SeededRecords) {
+        let SeededRecords { service, seeds: records, link } = records;
+        let known = self.services.get(&service);
+        let mut seeds = known.map(|known| known.seeds.clone()).unwrap_or_default();
+        for record in records {
+            let key = instance_key(&record.instance);
+            let seed = Seed::restored(seeds.remove(&key), record, now);
+            seeds.insert(key, seed);
+        }
+        if self.bytes - known.map_or(0, |known| known.bytes) + size(&service, &seeds) <= MAX_BYTES {
+            self.remove(&service);
             self.insert(
                 &service,
                 seeds,

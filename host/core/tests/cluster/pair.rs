@@ -3,7 +3,8 @@
 use muster_core::cluster::fitness::Fitness;
 use muster_core::cluster::{DistroMessage, MemberView, NodeId};
 use muster_core::naming::{
-    CLIENT_EXPIRY, Effect, Heartbeat, Naming, NamingOptions, RECONNECT_GRACE, ServiceSnapshot, Subscription,
+    CLIENT_EXPIRY, Effect, Heartbeat, Naming, NamingOptions, RECONNECT_GRACE, SeedLifetime, ServiceSnapshot,
+    Subscription,
 };
 use muster_core::persist::{Row, RowChange, RowKey};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
@@ -93,6 +94,26 @@ impl Pair {
             }
             self.deliver(&lost);
         }
+    }
+
+    /// Replaces a node with one that has just requested the data of the other.
+    fn restart(&mut self, node: usize) {
+        let started = self.now - self.stalled[node];
+        self.nodes[node] = Naming::new(NamingOptions { started, ..NamingOptions::default() });
+        self.nodes[node].join(IDS[node]);
+        self.lists[node].clear();
+        self.set_peer_serving(node, true);
+        self.step(node, Naming::load);
+    }
+
+    /// Restores the instances that a node saved some seconds ago.
+    fn restore(&mut self, node: usize, saved_seconds_ago: u64, ports: impl IntoIterator<Item = u16>) {
+        let instances = ports.into_iter().map(|port| Instance::new("10.0.0.5", port)).collect();
+        self.step(node, |naming, now| {
+            naming.set_last_known_time(now - Millis::from_secs(saved_seconds_ago));
+            naming.restore_last_known(now, [(orders(), instances)]);
+            naming.finish_restore(now);
+        });
     }
 
     fn register(&mut self, node: usize, port: u16) {
@@ -273,6 +294,27 @@ fn new_owner_restarts_the_timeouts() {
 }
 
 #[test]
+fn new_owner_restarts_the_timeouts_of_a_client_that_uses_both_members() {
+    // The members that get the heartbeats, every 5 s after the registration with the second one.
+    for members in [&[0, 0][..], &[0, 1, 0, 0], &[0, 1]] {
+        let mut pair = Pair::new();
+        pair.advance(1, |_, _| false);
+        let port = pair.port_owned_by(0);
+        pair.register(1, port);
+        for node in members {
+            pair.advance(5, |_, _| false);
+            assert!(pair.beat(*node, port));
+        }
+        pair.advance(2, |_, _| false);
+        pair.set_peer_serving(1, false);
+        pair.advance(14, |_, _| true);
+        assert_eq!(pair.listed(1), [(port, true)], "{members:?}");
+        pair.advance(3, |_, _| true);
+        assert_eq!(pair.listed(1), [(port, false)], "{members:?}");
+    }
+}
+
+#[test]
 fn handover_includes_the_age_of_the_last_heartbeat() {
     let mut pair = Pair::new();
     let port = pair.port_owned_by(1);
@@ -412,17 +454,10 @@ fn isolate_first(pair: &mut Pair, seconds: u64) {
 
 /// Restarts the second node with a list that was saved some seconds ago, and returns whether it serves that.
 fn serves_last_known(pair: &mut Pair, saved_seconds_ago: u64) -> bool {
-    pair.nodes[1] = Naming::new(NamingOptions { started: pair.now, ..NamingOptions::default() });
-    pair.nodes[1].join(IDS[1]);
-    pair.lists[1].clear();
-    pair.set_peer_serving(1, true);
-    pair.step(1, |naming, now| naming.load(now));
+    pair.restart(1);
     pair.settle();
     assert!(pair.nodes[1].is_loaded());
-    pair.step(1, |naming, now| {
-        naming.set_last_known_time(now - Millis::from_secs(saved_seconds_ago));
-        naming.restore_last_known(now, [(orders(), vec![Instance::new("10.0.0.5", 81)])]);
-    });
+    pair.restore(1, saved_seconds_ago, [81]);
     pair.listed(1) == [(81, true)]
 }
 
@@ -440,6 +475,111 @@ fn an_interrupted_member_vouches_only_for_the_time_before() {
         let mut pair = Pair::new();
         interrupt(&mut pair, 1);
         assert!(!serves_last_known(&mut pair, 0), "interruption {index} is as short as an election");
+    }
+}
+
+/// Returns a pair whose nodes have restarted and loaded, and have yet to restore what they saved.
+fn restarted_pair() -> Pair {
+    let mut pair = Pair::new();
+    (0..2).for_each(|node| pair.restart(node));
+    pair.settle();
+    pair
+}
+
+#[test]
+fn a_member_without_saved_lists_waits_for_those_of_a_member_that_starts_with_it() {
+    let mut pair = restarted_pair();
+    pair.restore(1, 0, []);
+    pair.advance(12, |_, _| false);
+    assert!(!pair.nodes[1].is_loaded());
+    pair.restore(0, 20, 0..5_000);
+    pair.advance(2, |_, message| matches!(message, DistroMessage::Page(_)));
+    pair.advance(1, |_, _| false);
+    assert!(pair.nodes.iter().all(Naming::is_loaded));
+    assert_eq!([pair.listed(0).len(), pair.listed(1).len()], [5_000; 2]);
+}
+
+#[test]
+fn borrowed_instances_are_listed_no_longer_than_their_member_lists_them() {
+    let mut pair = restarted_pair();
+    pair.restore(0, 5, [80, 81]);
+    pair.advance(40, |_, _| false);
+    pair.restart(1);
+    pair.settle();
+    pair.restore(1, 100, [81, 82]);
+    pair.advance(19, |_, _| false);
+    assert_eq!(pair.listed(1), [(80, true), (81, true), (82, true)]);
+    pair.advance(1, |_, _| false);
+    assert_eq!([pair.listed(0), pair.listed(1)], [vec![], vec![(81, true), (82, true)]]);
+}
+
+#[test]
+fn older_registered_and_removed_instances_are_not_borrowed() {
+    let mut pair = restarted_pair();
+    pair.restore(0, 5, 80..84);
+    pair.restore(1, 100, [81, 90]);
+    pair.deregister(1, 81);
+    pair.register(1, 82);
+    pair.register(1, 83);
+    pair.step(1, |naming, now| naming.disconnect(now, &ClientId::address("10.0.0.5", 83, true)));
+    pair.deliver(|_, message| matches!(message, DistroMessage::Sync { .. }));
+    assert_eq!(pair.listed(0), [(80, true), (81, true), (82, true), (83, true)]);
+    assert_eq!(pair.listed(1), [(80, true), (82, true), (90, true)]);
+    assert_eq!(pair.nodes[1].last_known_count(), 2);
+}
+
+#[test]
+fn borrowing_gives_up_on_a_member_that_stays_silent() {
+    let mut pair = restarted_pair();
+    pair.restore(1, 0, []);
+    pair.advance(10, |_, _| true);
+    assert!(pair.nodes[1].is_loaded());
+}
+
+#[test]
+fn a_member_that_has_never_been_ready_supersedes_no_saved_lists() {
+    let mut pair = restarted_pair();
+    pair.step(0, |naming, now| naming.set_fitness(now, Fitness::STARTING));
+    pair.advance(100, |_, _| false);
+    assert!(serves_last_known(&mut pair, 200));
+}
+
+#[test]
+fn a_restarted_member_knows_whether_a_seed_drained_itself() {
+    let seed = |pair: &mut Pair, node, enabled: &[bool]| {
+        let instances =
+            enabled.iter().map(|enabled| Instance { enabled: *enabled, ..Instance::new("10.0.0.5", 80) });
+        let lifetime =
+            SeedLifetime { ttl: Millis::from_secs(120), grace: Millis::from_secs(10), two_way: false };
+        pair.step(node, |naming, now| naming.seed(now, &orders(), instances.collect(), lifetime)).unwrap();
+    };
+    // Seconds from the change to the restart, and whether that is recent enough to be a part of a shutdown.
+    for (seconds, is_enabled) in [(29, true), (30, false)] {
+        for (has_left, is_refreshed) in [(true, false), (false, false), (false, true)] {
+            let mut pair = Pair::new();
+            seed(&mut pair, 0, &[true]);
+            seed(&mut pair, 0, &[false]);
+            pair.advance(seconds, |_, _| false);
+            if has_left {
+                seed(&mut pair, 0, &[]);
+                pair.advance(5, |_, _| false);
+            }
+            pair.stalled[1] = pair.now; // Its clock starts at 0.
+            pair.restart(1);
+            if is_refreshed {
+                seed(&mut pair, 1, &[false]);
+            }
+            pair.settle();
+            if !has_left {
+                seed(&mut pair, 1, &[]);
+            }
+            pair.register(1, 80);
+            let listed = pair.lists[1][&orders()].instances.iter().next().unwrap();
+            assert_eq!(
+                listed.enabled, is_enabled,
+                "{seconds} s, left: {has_left}, refreshed: {is_refreshed}"
+            );
+        }
     }
 }
 

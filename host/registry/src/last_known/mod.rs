@@ -30,9 +30,13 @@ const MAX_AGE: Millis = Millis::from_secs(3_600);
 const TOUCH_INTERVAL: Millis = Millis::from_secs(60);
 /// Number of services that are restored in one step of the naming state.
 const RESTORE_BATCH: usize = 256;
+/// How often a starting member checks whether it has the last-known instances of the others.
+const BORROW_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Lists the stored instances, unless another member has sent data that supersede them, and stores the published lists from
-/// then on. Call this after the initial load: until then the file is neither read nor written.
+/// Lists the stored instances, unless another member has sent data that supersede them, waits for the newer ones of
+/// other members, and stores the published lists from then on.
+///
+/// Call this after the initial load: until then the file is neither read nor written.
 ///
 /// # Errors
 /// After a [`NamingError`], the file is unchanged.
@@ -57,6 +61,10 @@ pub async fn start(
             naming.step(move |naming, now| naming.restore_last_known(now, batch)).await?;
             tokio::task::yield_now().await;
         }
+    }
+    naming.step(|naming, now| naming.finish_restore(now)).await?;
+    while !naming.step(|naming, _| naming.is_loaded()).await? {
+        tokio::time::sleep(BORROW_POLL_INTERVAL).await;
     }
     start_writer(tasks, path, naming.published().clone(), clock);
     Ok(())

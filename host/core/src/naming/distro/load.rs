@@ -103,9 +103,11 @@ impl Naming {
         }
     }
 
-    /// Returns whether the initial load has finished.
+    /// Returns whether the initial load has finished, and no last-known instances are being borrowed.
     pub fn is_loaded(&self) -> bool {
-        self.distro.as_ref().is_none_or(|distro| distro.load.is_done())
+        self.distro
+            .as_ref()
+            .is_none_or(|distro| distro.load.is_done() && distro.borrowing.deadline().is_none())
     }
 
     /// Returns whether the initial load came from a member that had all data.
@@ -121,7 +123,7 @@ impl Naming {
             distro.load = InitialLoad::Done { tried };
             distro.restart_grace_until = Some(now + self.options.reconnect_grace);
             self.effects.push(Effect::Loaded);
-            return;
+            return self.borrow_from_next(now);
         };
         self.load_from(now, from, tried);
     }
@@ -130,7 +132,7 @@ impl Naming {
         let Some(distro) = &mut self.distro else { return };
         distro.load =
             InitialLoad::Loading { from, tried, after: None, until: now + LOAD_TIMEOUT, retries: 0 };
-        self.send(from, DistroMessage::Load { after: None, seeds_after: None, read_ahead: READ_AHEAD });
+        self.send(from, DistroMessage::load(None, None, READ_AHEAD));
     }
 
     /// Tries the next member after a timeout. A member that still serves is asked again instead, if it has begun to
@@ -148,7 +150,7 @@ impl Naming {
         if distro.view.is_serving(from) && (after.is_some() || !has_alternative) && *retries < MAX_RETRIES {
             (*until, *retries) = (now + LOAD_TIMEOUT, *retries + 1);
             // If the first response is only late, two overlapping series of pages would each cause further requests.
-            let request = DistroMessage::Load { after: after.clone(), seeds_after: None, read_ahead: 0 };
+            let request = DistroMessage::load(after.clone(), None, 0);
             return self.send(from, request);
         }
         tracing::warn!(member = from.0, "a member did not send its ephemeral instances");
@@ -175,7 +177,7 @@ impl Naming {
     }
 
     /// Sends a page of all data, and returns its last key if there are more. A node that found no member to load from
-    /// counts as complete once the restart hold has passed.
+    /// counts as complete once its providers have had time to return.
     fn send_page(
         &mut self,
         now: Millis,
@@ -184,7 +186,7 @@ impl Naming {
         seeds_after: Option<&ServiceKey>,
         may_follow: bool,
     ) -> Option<PublicationKey> {
-        let held = self.is_in_restart_hold(now);
+        let awaits_providers = self.awaits_providers(now);
         let distro = self.distro.as_ref()?;
         let (mut records, mut weight, mut last) = (Vec::new(), 0, None);
         let keys = distro.ledger.entries_after(after.as_ref()).map(|(key, _)| key);
@@ -201,19 +203,40 @@ impl Naming {
         }
         let next = keys.peek().is_some().then_some(last).flatten();
         drop(keys);
-        let had_all = distro.load.is_done() && (distro.is_complete || !held);
+        let had_all = distro.load.is_done() && !awaits_providers;
         let gap = distro.gap.filter(|gap| had_all && now <= gap.repaired_at);
         let behind = gap.map(|gap| distro.wall_time(now).since(gap.began));
         let complete = had_all && gap.is_none();
         let seeds = next.is_none().then(|| self.registry.last_known.seeds.page(now, seeds_after)).flatten();
         let is_followed = may_follow && next.is_some();
-        let page = LoadPage { after, records, next: next.clone(), complete, behind, seeds, is_followed };
+        let offers_last_known = self.offers_last_known(now);
+        let page = LoadPage {
+            after,
+            records,
+            next: next.clone(),
+            complete,
+            behind,
+            seeds,
+            is_followed,
+            offers_last_known,
+            last_known: None,
+        };
         self.send(to, DistroMessage::Page(page));
         next
     }
 
     pub(super) fn receive_page(&mut self, now: Millis, sender: NodeId, page: LoadPage) {
-        let LoadPage { after: requested, records, next, complete, behind, seeds, is_followed } = page;
+        let LoadPage {
+            after: requested,
+            records,
+            next,
+            complete,
+            behind,
+            seeds,
+            is_followed,
+            offers_last_known,
+            ..
+        } = page;
         // Late pages are valid too.
         for record in records {
             self.merge(now, sender, record);
@@ -232,12 +255,12 @@ impl Naming {
             *after = next.or(requested);
             (*until, *retries) = (now + LOAD_TIMEOUT, 0);
             if !is_followed {
-                let request =
-                    DistroMessage::Load { after: after.clone(), seeds_after, read_ahead: READ_AHEAD };
+                let request = DistroMessage::load(after.clone(), seeds_after, READ_AHEAD);
                 self.send(sender, request);
             }
             return;
         }
+        distro.borrowing.lenders.extend(offers_last_known.then_some(sender));
         tried.insert(sender);
         let mut tried = std::mem::take(tried);
         if complete {

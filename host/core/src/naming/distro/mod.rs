@@ -3,6 +3,7 @@
 //! Every node accepts writes, versions them and sends them to all others at once. Not used on a standalone
 //! node.
 
+mod borrow;
 mod inquiry;
 mod load;
 mod merge;
@@ -14,7 +15,7 @@ mod verify;
 use super::ring::Ring;
 use super::{Effect, Naming};
 use crate::cluster::ledger::VersionLedger;
-use crate::cluster::message::{MAX_INSTANCES, MAX_KEYS, MAX_RECORDS};
+use crate::cluster::message::{LoadPage, MAX_INSTANCES, MAX_KEYS, MAX_RECORDS};
 use crate::cluster::outbox::Outbox;
 use crate::cluster::version::HybridClock;
 use crate::cluster::{
@@ -23,6 +24,7 @@ use crate::cluster::{
 };
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
+use borrow::Borrowing;
 use load::{Gap, InitialLoad};
 use scan::Scans;
 use stale::StaleCopies;
@@ -55,6 +57,7 @@ pub(super) struct Distro {
     inquiries: Vec<(PublicationKey, Millis)>,
     verify_at: Option<Millis>,
     load: InitialLoad,
+    borrowing: Borrowing,
     /// Whether the initial load came from a member with complete data.
     is_complete: bool,
     /// The latest period in which this member may have missed writes.
@@ -127,6 +130,7 @@ impl Distro {
             inquiries: Vec::new(),
             verify_at: None,
             load: InitialLoad::NotStarted,
+            borrowing: Borrowing::default(),
             is_complete: false,
             gap: None,
             absent: BTreeMap::new(),
@@ -192,6 +196,7 @@ impl Distro {
             self.sweep_at,
             self.stale.inquire_at,
             self.load.deadline(),
+            self.borrowing.deadline(),
             self.scans.deadline(),
             self.ledger.next_purge(),
         ];
@@ -258,8 +263,12 @@ impl Naming {
                 self.send(originator, DistroMessage::renew(heartbeats))
             }
             DistroMessage::Renew { heartbeats, .. } => self.apply_renewals(now, heartbeats),
-            DistroMessage::Load { after, seeds_after, read_ahead } => {
+            DistroMessage::Load { last_known: Some(request), .. } => self.lend(now, from, request),
+            DistroMessage::Load { after, seeds_after, read_ahead, .. } => {
                 self.send_pages(now, from, after, seeds_after.as_ref(), read_ahead)
+            }
+            DistroMessage::Page(LoadPage { last_known: Some(page), .. }) => {
+                self.receive_borrowed(now, from, *page)
             }
             DistroMessage::Page(page) => self.receive_page(now, from, page),
         }
@@ -344,6 +353,7 @@ impl Naming {
         self.suspects_due(now);
         self.send_inquiries();
         self.load_due(now);
+        self.borrow_due(now);
     }
 
     pub(super) fn distro_deadline(&self) -> Option<Millis> {

@@ -4,6 +4,7 @@ use super::scan::ScanJob;
 use super::stale::Suspicion;
 use crate::cluster::{MemberView, NodeId, PublicationKey};
 use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{KEY_BEAT_INTERVAL, timing};
 use crate::naming::Naming;
 use crate::naming::registry::{ContactSource, LastContact, OptionalDeadline};
 use crate::naming::ring::Ring;
@@ -91,9 +92,10 @@ impl Naming {
     fn take_over(&mut self, now: Millis, key: &PublicationKey) {
         let Some(publication) = self.registry.publication(&key.client, &key.service) else { return };
         let Some(instance) = publication.instances.first().cloned() else { return };
-        let (last, source) = (publication.beat.at(), publication.beat.source());
-        let (unhealthy, _) = self.silence_limits(&key.service, &instance);
-        if source != ContactSource::Direct || now.since(last) > unhealthy {
+        let interval = timing(&instance.metadata, KEY_BEAT_INTERVAL)
+            .unwrap_or(Millis(self.switches.client_beat_interval));
+        // Even a client that has used only this member may have sent an overdue heartbeat to another.
+        if !publication.beat.is_exclusive() || now.since(publication.beat.at()) > interval {
             self.assume_heartbeat(now, &key.client, &key.service);
         }
         self.expect_beat(now, &key.client, &key.service);

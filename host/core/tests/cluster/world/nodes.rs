@@ -94,6 +94,7 @@ impl World {
         if matches!(effect, Effect::Loaded) && !self.has_bug(InjectedBug::DropsLastKnown) {
             let last_known = std::mem::take(&mut self.last_known[node]);
             self.step(node, |naming, now| naming.restore_last_known(now, last_known));
+            self.step(node, Naming::finish_restore);
         }
         let calm = !self.plan.partitions && self.plan.loss == 0;
         let (now, twice) = (self.now, self.has_bug(InjectedBug::PublishesTwice));
