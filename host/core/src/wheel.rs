@@ -74,7 +74,7 @@ impl<T> TimerWheel<T> {
             self.fire_slot(slot, &mut fire);
             self.cursor = slot + 1;
         }
-        self.cursor = self.cursor.max(last + 1);
+        self.cursor = last + 1;
         self.advanced = true;
         self.next = self.next_slot();
     }
@@ -122,6 +122,16 @@ mod tests {
         let mut out = Vec::new();
         wheel.advance(Millis(now), |item| out.push(item));
         out
+    }
+
+    #[test]
+    fn distant_first_timer_does_not_delay_later_ones() {
+        let mut wheel = TimerWheel::default();
+        wheel.insert(Millis(30_000), 1);
+        assert!(fired(&mut wheel, 100).is_empty());
+        wheel.insert(Millis(500), 2);
+        assert_eq!(fired(&mut wheel, 500), [2]);
+        assert_eq!(fired(&mut wheel, 30_000), [1]);
     }
 
     #[test]
