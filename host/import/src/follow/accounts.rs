@@ -17,9 +17,6 @@ const NOT_FOLLOWED: &str = "accounts do not follow Nacos while Muster is the wri
 pub(super) struct Accounts {
     /// The items that both sides have had. `None` until the first comparison, if that is not known.
     bases: Option<BTreeSet<EntryId>>,
-    /// Whether the next round compares both sides.
-    pub is_due: bool,
-    found: Found,
 }
 
 /// The result of a comparison.
@@ -31,26 +28,23 @@ struct Found {
 
 impl Accounts {
     pub(super) fn new(bases: Option<BTreeSet<EntryId>>) -> Self {
-        Self { bases, ..Self::default() }
+        Self { bases }
     }
 }
 
 impl Follower<'_> {
-    /// Compares both sides if that is due, and reports what differs. Unless `is_following`, it writes only namespaces.
+    /// Compares both sides, and reports what differs. Unless `is_following`, it writes only namespaces.
     pub(super) async fn copy_accounts(
         &self,
         accounts: &mut Accounts,
         is_following: bool,
     ) -> Result<(), Stop> {
-        if accounts.is_due {
-            accounts.found = self.compare_accounts(&mut accounts.bases, is_following).await?;
-            accounts.is_due = false;
-        }
+        let found = self.compare_accounts(&mut accounts.bases, is_following).await?;
         if let Some((lease, ids)) = self.lease.zip(accounts.bases.as_ref()) {
             bases::store_accounts(lease, ids).await?;
         }
-        accounts.found.left_out.iter().for_each(|item| self.leave_out(Lane::Configs, item.clone()));
-        accounts.found.differences.iter().for_each(|item| self.list_difference(Lane::Configs, item.clone()));
+        found.left_out.into_iter().for_each(|item| self.leave_out(Lane::Configs, item));
+        found.differences.into_iter().for_each(|item| self.list_difference(Lane::Configs, item));
         Ok(())
     }
 

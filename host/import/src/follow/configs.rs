@@ -19,8 +19,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Number of rounds after which users and namespaces are read again.
-const ACCESS_CYCLE: usize = 10;
 /// Number of rounds within which every configuration is read, unless that takes more than [`MAX_ROUTINE_READS`].
 const DETAIL_CYCLE: usize = 300;
 /// Maximum number of unchanged configurations per round, and of those with a beta release.
@@ -76,10 +74,6 @@ impl Follower<'_> {
             self.read_target(link).await?;
         }
         let is_following = link.as_ref().is_none_or(|link| link.writable == MigrationSide::Nacos);
-        // While Muster is writable, any round may be the last one, for which `muster migration end` waits.
-        lane.accounts.is_due |= lane.round.is_multiple_of(ACCESS_CYCLE)
-            || !is_following
-            || link.as_ref().is_some_and(|link| link.is_switching);
         self.copy_accounts(&mut lane.accounts, is_following).await?;
         let (started, none) = (Instant::now(), TargetDigests::default());
         let listing =
