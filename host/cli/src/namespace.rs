@@ -1,5 +1,6 @@
 //! `muster namespace`: manages namespaces.
 
+use crate::arguments::non_blank;
 use crate::node_api::NodeClient;
 use crate::output::OutputArgs;
 use crate::{Failure, exit, print_line, runtime};
@@ -63,11 +64,6 @@ pub(crate) struct NamespaceArgs {
     namespace: String,
     #[command(flatten)]
     server: NodeClient,
-}
-
-/// Rejects a blank value, such as an unset variable, for which a node would generate an ID.
-fn non_blank(text: &str) -> Result<String, &'static str> {
-    if text.trim().is_empty() { Err("must not be blank") } else { Ok(text.to_owned()) }
 }
 
 pub(crate) fn run(command: &Command) -> Result<u8, Failure> {

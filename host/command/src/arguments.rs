@@ -12,6 +12,11 @@ pub fn deadline(text: &str) -> Result<Duration, String> {
         .ok_or_else(|| "expected a duration such as 500ms or 3s".into())
 }
 
+/// Rejects a blank value, such as an unset variable, which a node would take for an omitted one.
+pub fn non_blank(text: &str) -> Result<String, &'static str> {
+    if text.trim().is_empty() { Err("must not be blank") } else { Ok(text.to_owned()) }
+}
+
 pub fn parse_host_port(text: &str) -> Option<(String, u16)> {
     let (address, port) = text.rsplit_once(':')?;
     let address = address.trim_start_matches('[').trim_end_matches(']');

@@ -91,11 +91,13 @@ fn report(listen: &ListenArgs, state: &QueriedConfig) -> Result<(), Failure> {
 pub(super) async fn run(listen: ListenArgs) -> Result<(), Failure> {
     let mut current = state(&listen.config).await?;
     report(&listen, &current)?;
+    let mut last_failure = None;
     loop {
         let latest = match wait_for_change(&listen.config, &current.md5).await {
             Ok(()) => state(&listen.config).await,
             Err(reason) => Err(reason),
         };
+        let previous = std::mem::replace(&mut last_failure, latest.as_ref().err().map(ToString::to_string));
         match latest {
             Ok(new) if new.md5 != current.md5 => {
                 report(&listen, &new)?;
@@ -106,7 +108,9 @@ pub(super) async fn run(listen: ListenArgs) -> Result<(), Failure> {
             }
             Ok(_) => {}
             Err(reason) => {
-                warn(format!("{reason}; retrying"));
+                if previous != last_failure {
+                    warn(format!("{reason}; retrying"));
+                }
                 tokio::time::sleep(RETRY_DELAY).await;
             }
         }

@@ -95,7 +95,9 @@ pub(super) async fn run(command: ProposalCommand) -> Result<(), Failure> {
                 Ok(state) => {
                     for beta in state.versions.iter().filter(|version| !version.name.is_empty()) {
                         let name = escape::line(&beta.name);
-                        print_line(&format!("The clients of the beta release {name} keep its content."));
+                        print_line(&format!(
+                            "The beta release {name} is in effect; its clients get its content."
+                        ));
                     }
                 }
                 Err(reason) => warn(format!("cannot check for beta releases: {reason}")),

@@ -2,9 +2,8 @@
 
 use super::super::node_api::NodeClient;
 use super::super::{Failure, exit, runtime};
-use crate::arguments::deadline;
+use crate::arguments::{deadline, non_blank};
 use crate::output::OutputArgs;
-use clap::builder::NonEmptyStringValueParser;
 use muster_api::Route;
 use muster_api::plugins::{
     BindFilter, FilterBindingParams, FilterSource, ListFilterBindings, PushFilterBinding, UnbindFilter,
@@ -20,13 +19,13 @@ struct FilterScopeArgs {
     #[arg(value_name = "NAME")]
     name: String,
     /// Apply only to services in the namespace with this ID or name
-    #[arg(long, short, value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, short, value_parser = non_blank)]
     namespace: Option<String>,
     /// Apply only to services in this group
-    #[arg(long, short, value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, short, value_parser = non_blank)]
     group: Option<String>,
     /// Apply only to this service. In all three, `*` is a wildcard
-    #[arg(long, value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_parser = non_blank)]
     service: Option<String>,
 }
 

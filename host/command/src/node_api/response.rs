@@ -47,6 +47,8 @@ pub(super) fn read_text(response: &Response<Bytes>) -> Result<&[u8], NodeError> 
     let (status, body) = (response.status(), response.body());
     if status.is_success() {
         Ok(body)
+    } else if status == StatusCode::FORBIDDEN && body.starts_with(b"{") {
+        Err(rejection(response))
     } else {
         Err(NodeError::Rejected { status, code: None, message: excerpt(body) })
     }
