@@ -118,5 +118,5 @@ fn an_approval_names_the_beta_release_that_stays() {
         .send("POST", "/nacos/v3/admin/muster/config?groupName=G&dataId=a&content=beta&betaIps=127.0.0.9")
         .data();
     let id = muster_tests::approval::propose(&ann, "a", "new");
-    muster(&bob, 0, &format!("config release approve a {id} -g G"), "The clients of the beta release");
+    muster(&bob, 0, &format!("config release approve a {id} -g G"), "The beta release beta is in effect");
 }
