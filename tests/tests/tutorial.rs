@@ -137,7 +137,7 @@ fn a_hook_builds_conforms_and_is_rebuilt_without_its_manifest() {
         test ! -e dist/own.sig
     "#;
     let output = bash(dir.path(), script, &[]);
-    for line in ["own: conforms", "run exits with 3", r#"fetch = ["url"]"#, "removed ./dist/own.sig"] {
+    for line in ["own: conforms", "run exits with 3", r#"fetch = ["url"]"#, "Removed ./dist/own.sig"] {
         assert!(output.contains(line), "no {line:?} in {output}");
     }
 }
