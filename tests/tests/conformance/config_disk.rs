@@ -76,10 +76,16 @@ fn oversized_write_is_rejected_atomically_and_deletion_frees_space() {
     let content = "x".repeat(MIB as usize);
     publish(&node, "deleted", &content.repeat(2)).is(200, "true");
     publish(&node, "kept", &content).is(200, "true");
+    // The node measures ample space only periodically, and scarce space for every write.
+    node.limit_file_growth(Some(reserved_bytes(&node) + MIB / 16));
+    eventually(TIMEOUT, || {
+        let reply = publish(&node, "small", "x");
+        ensure(reply.body.contains("no room for more durable data"), || reply.body.clone())
+    });
     // Compaction may add the unwritten half of the file to this, which is still too little for 10 MiB of
     // content.
     node.limit_file_growth(Some(reserved_bytes(&node) + 8 * MIB));
-    publish(&node, "small", "x").is(200, "true");
+    publish(&node, "small", "y").is(200, "true");
     let last_log_index = || node.get("/nacos/v3/admin/core/ops/raft").data()["lastLog"].clone();
     let before = last_log_index();
     publish(&node, "large", &content.repeat(10)).has(500, "no room for more durable data");
