@@ -317,3 +317,80 @@ async fn sweep(host: Weak<HostInner>) {
         host.plugins.all().for_each(|plugin| plugin.sweep(now));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{CheckCall, Target};
+    use futures_util::FutureExt as _;
+
+    const DEADLINE: Duration = Duration::from_secs(30);
+
+    async fn load(host: &PluginHost, guest: &str) -> Result<PluginInfo, LoadError> {
+        let manifest = PluginManifest::bundled("guest", PluginKind::HealthCheck);
+        host.load(muster_test_guests::component(guest).into(), manifest).await
+    }
+
+    /// Returns a host with one guest thread, and a check that counts the calls of its instance.
+    async fn counting_host() -> PluginHost {
+        let options =
+            PluginHostOptions { pool: 16, guest_threads: 1, max_in_flight: 8, ..Default::default() };
+        let host = PluginHost::new(options).unwrap();
+        load(&host, "counts_calls").await.unwrap();
+        host
+    }
+
+    async fn check(host: &PluginHost) -> String {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let target = Target {
+            address: address.ip().to_string(),
+            port: address.port(),
+            namespace: "public".into(),
+            group: "DEFAULT_GROUP".into(),
+            service: "web".into(),
+            cluster: "DEFAULT".into(),
+            metadata: Vec::new(),
+        };
+        let target = target.into();
+        let call = CheckCall { target, address, settings: Arc::default(), deadline: DEADLINE, trace: false };
+        host.health_check("guest").unwrap().check(call).await.result.unwrap().message
+    }
+
+    /// A reused store's epoch deadline is in the past, so each call must set its own.
+    #[tokio::test]
+    async fn pitfall_6_idle_time_is_not_charged_to_the_next_call() {
+        let host = counting_host().await;
+        host.0.shared.ticker.halt();
+        assert_eq!(check(&host).await, "1 from public");
+        let before = host.list()[0].counters.cpu_ms;
+        host.0.shared.engine.increment_epoch();
+        assert_eq!(check(&host).await, "2 from public");
+        assert_eq!(host.list()[0].counters.cpu_ms, before);
+    }
+
+    /// Components are compiled one at a time, never on the caller's or the guests' threads.
+    #[tokio::test]
+    async fn pitfall_10_compilation_does_not_block_calls() {
+        let host = counting_host().await;
+        let shared = Arc::clone(&host.0.shared);
+        let ((started, has_started), (finish, finished)) =
+            (std::sync::mpsc::channel(), std::sync::mpsc::channel());
+        let slow_compilation = std::thread::spawn(move || {
+            let _turn_guard = shared.compiling.lock();
+            started.send(()).unwrap();
+            finished.recv_timeout(DEADLINE)
+        });
+        has_started.recv().unwrap();
+        let mut loading = Box::pin(load(&host, "does_nothing"));
+        for number in 1..=100 {
+            assert!(loading.as_mut().now_or_never().is_none(), "the load did not wait for its turn");
+            assert_eq!(check(&host).await, format!("{number} from public"));
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        finish.send(()).unwrap();
+        slow_compilation.join().unwrap().unwrap();
+        loading.await.unwrap();
+        assert_eq!(check(&host).await, "");
+    }
+}

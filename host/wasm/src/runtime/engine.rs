@@ -122,6 +122,16 @@ impl EpochTicker {
         TickerGuard(&self.shared)
     }
 
+    /// Stops the epoch, so that a test decides when it advances.
+    #[cfg(test)]
+    pub(crate) fn halt(&self) {
+        self.shared.stop.store(true, Ordering::SeqCst);
+        self.wake();
+        while self.thread.as_ref().is_some_and(|thread| !thread.is_finished()) {
+            thread::yield_now();
+        }
+    }
+
     fn wake(&self) {
         if let Some(thread) = &self.thread {
             thread.thread().unpark();
