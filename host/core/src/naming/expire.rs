@@ -188,7 +188,9 @@ impl Naming {
             return;
         };
         if matches!(id, ClientId::Connection(_)) {
-            return self.disconnect(now, id);
+            let end = self.grace_end(client.last_contact.at() + self.options.reconnect_grace);
+            let is_awaited = now < self.returning_until.min(end);
+            return if is_awaited { self.schedule_idle_check(end, id) } else { self.disconnect(now, id) };
         }
         let silent = now.since(client.last_contact.at());
         let (last_seen, publishes) = (client.last_contact.at(), !client.services.is_empty());

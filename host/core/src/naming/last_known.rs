@@ -1,6 +1,6 @@
 //! Last-known instances from before a restart, served until their providers register again.
 //!
-//! They are listed for at most [`restart_hold`](super::NamingOptions::restart_hold). No client owns them,
+//! They are listed for the [restart hold](super::NamingOptions::restart_hold). No client owns them,
 //! they are neither checked nor replicated, and they do not count as registered. A registration replaces the
 //! matching instance and a deregistration removes it. The rest are removed when the hold ends, and
 //! subscribers are notified.
@@ -86,6 +86,17 @@ impl LastKnownInstances {
     pub(super) fn contains_service(&self, service: &ServiceKey) -> bool {
         self.saved().iter().any(|lists| lists.services.contains_key(service))
             || self.seeds.contains_service(service)
+    }
+
+    /// Returns whether `instance` was saved by this or another member, and has not registered again.
+    pub(super) fn is_saved(&self, service: &ServiceKey, instance: &Instance) -> bool {
+        let mut lists = self.saved().into_iter().filter_map(|lists| lists.services.get(service));
+        lists.any(|all| all.contains_key(&instance_key(instance)))
+    }
+
+    /// Keeps the borrowed instances at least `until` then, as their members do when they see the same client return.
+    pub(super) fn keep_borrowed(&mut self, until: Millis) {
+        self.borrowed_until = self.borrowed_until.max(until);
     }
 
     pub(super) fn count(&self) -> usize {

@@ -31,6 +31,7 @@ mod quota;
 mod registration;
 mod registrations;
 mod registry;
+mod returns;
 mod ring;
 mod seeds;
 mod service_set;
@@ -120,6 +121,8 @@ pub struct Naming {
     client_writes: u64,
     /// The end of the restart hold.
     hold_end: Millis,
+    /// No reconnect grace ends before this time; see [`returns`].
+    returning_until: Millis,
     /// Subscribers whose empty list is held back until the restart hold ends.
     held: BTreeMap<ServiceKey, BTreeSet<ClientId>>,
     held_empty_pushes: u64,
@@ -156,6 +159,7 @@ impl Naming {
             sweep_at: None,
             revision: 0,
             client_writes: 0,
+            returning_until: Millis(0),
             held: BTreeMap::new(),
             held_empty_pushes: 0,
             ring: Ring::default(),

@@ -99,6 +99,9 @@ impl Naming {
                 unchanged.heartbeat_state()
             })
         } else {
+            if previous.is_none() {
+                self.record_return(now, service, &with_ids);
+            }
             self.inherit_overrides(service, &with_ids, true);
             let (beat_due, target) =
                 previous.as_ref().map(|previous| (previous.beat_due, previous.target)).unwrap_or_default();

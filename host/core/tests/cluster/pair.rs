@@ -639,26 +639,43 @@ fn anti_entropy_of_a_large_registry_takes_several_steps() {
 }
 
 #[test]
-fn restarted_member_keeps_its_former_connections_while_their_clients_return() {
-    let mut pair = Pair::new();
-    let register = |pair: &mut Pair, node, connection: &str, port| {
-        let (client, instance) = (connection.parse().unwrap(), Instance::new("10.0.0.5", port));
-        pair.step(node, |naming, now| naming.register(now, &client, &orders(), instance)).unwrap();
+fn the_reconnect_grace_lasts_while_clients_return() {
+    let connection = |number: u16| format!("{number}_10.0.0.5_{number}").parse::<ClientId>().unwrap();
+    let register = |pair: &mut Pair, node, number, port| {
+        let instance = Instance::new("10.0.0.5", port);
+        pair.step(node, |naming, now| naming.register(now, &connection(number), &orders(), instance))
+            .unwrap();
         pair.settle();
     };
-    register(&mut pair, 0, "1_10.0.0.5_1", 80);
-    register(&mut pair, 0, "1_10.0.0.5_2", 81);
-    pair.nodes[0] = Naming::default();
-    pair.nodes[0].join(IDS[0]);
-    pair.set_peer_serving(0, true);
-    pair.step(0, |naming, now| naming.load(now));
-    pair.settle();
-    pair.advance(24, |_, _| false);
-    register(&mut pair, 1, "2_10.0.0.5_3", 80);
-    pair.advance(11, |_, _| false);
-    pair.assert_both(&[(80, true), (81, true)]);
-    pair.advance(10, |_, _| false);
-    pair.assert_both(&[(80, true)]);
+    let ports = |pair: &Pair| -> Vec<u16> {
+        pair.lists[1][&orders()].instances.iter().map(|instance| instance.port).collect()
+    };
+    for cause in ["restart", "shutdown", "drain"] {
+        let mut pair = Pair::new();
+        (80..84).for_each(|port| register(&mut pair, 0, port, port));
+        match cause {
+            "restart" => pair.restart(0),
+            "shutdown" => {
+                pair.step(0, |naming, _| naming.begin_shutdown());
+                pair.step(1, |naming, now| naming.handle_member_shutdown(now, IDS[0]));
+                pair.set_peer_serving(1, false);
+            }
+            _ => (80..84).for_each(|port| pair.step(0, |naming, now| naming.detach(now, &connection(port)))),
+        }
+        pair.settle();
+        pair.advance(20, |_, _| false);
+        for port in 80..83 {
+            pair.advance(8, |_, _| false);
+            assert_eq!(ports(&pair), [80, 81, 82, 83], "{cause}");
+            register(&mut pair, 1, port + 100, port);
+        }
+        // New providers extend nothing.
+        for port in 90..93 {
+            pair.advance(5, |_, _| false);
+            register(&mut pair, 1, port, port);
+        }
+        assert_eq!(ports(&pair), [80, 81, 82, 90, 91, 92], "{cause}");
+    }
 }
 
 #[test]

@@ -134,7 +134,11 @@ impl Naming {
         let is_unchanged = known.as_ref().is_some_and(|known| *known.instances == instances[..]);
         let (target, beat_due) =
             known.as_ref().map(|known| (known.target, known.beat_due)).unwrap_or_default();
-        let beat = known.map(|known| known.beat).filter(|_| !alive || self.is_alive_locally(now, key));
+        let beat = known.map(|known| known.beat);
+        if beat.is_none() {
+            self.record_return(now, service, &instances);
+        }
+        let beat = beat.filter(|_| !alive || self.is_alive_locally(now, key));
         let beat = beat.unwrap_or(LastContact::new(now, ContactSource::Relayed));
         let publication = Publication {
             instances: instances.into(),

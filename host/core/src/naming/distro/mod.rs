@@ -36,9 +36,6 @@ pub use verify::VERIFY_INTERVAL;
 
 /// How long heartbeats are batched before they are forwarded to their owner.
 const RENEWAL_BATCH_DELAY: Millis = Millis::from_secs(1);
-/// Minimum remainder of the reconnect grace after a restart, whenever one of this node's former clients has returned.
-/// Thousands of them take longer than the grace to register again.
-const RETURN_PATIENCE: Millis = Millis::from_secs(10);
 
 /// Replication state of a cluster member.
 #[derive(Debug)]
@@ -67,7 +64,6 @@ pub(super) struct Distro {
     sweep_at: Option<Millis>,
     /// Until when connections from before this node's restart may stay listed.
     restart_grace_until: Option<Millis>,
-    reconnect_grace: Millis,
     stale: StaleCopies,
     scans: Scans,
     shutting_down: bool,
@@ -117,7 +113,7 @@ impl WriteOrigin {
 }
 
 impl Distro {
-    fn new(id: NodeId, isolation_grace: Millis, reconnect_grace: Millis) -> Self {
+    fn new(id: NodeId, isolation_grace: Millis) -> Self {
         Self {
             id,
             view: MemberView::default(),
@@ -136,7 +132,6 @@ impl Distro {
             absent: BTreeMap::new(),
             sweep_at: None,
             restart_grace_until: None,
-            reconnect_grace,
             stale: StaleCopies::default(),
             scans: Scans::default(),
             shutting_down: false,
@@ -167,17 +162,6 @@ impl Distro {
         version: Version,
         removed: Option<RemovalReason>,
     ) {
-        // Before the grace ends, a former connection of this node expires only if another one has replaced it.
-        if removed == Some(RemovalReason::Expired)
-            && matches!(key.client, ClientId::Connection(_))
-            && let Some(until) = self.restart_grace_until.filter(|until| *until > now)
-            && self
-                .ledger
-                .get(key)
-                .is_some_and(|known| known.removed.is_none() && known.version.node == self.id)
-        {
-            self.restart_grace_until = Some(until.max(now + RETURN_PATIENCE.min(self.reconnect_grace)));
-        }
         if self.ledger.put(now, key, version, removed) && removed.is_some() {
             self.stale.closed.remove(key);
         }
@@ -207,8 +191,7 @@ impl Distro {
 impl Naming {
     /// Enables replication under `id`. Call this before anything is registered.
     pub fn join(&mut self, id: NodeId) {
-        self.distro =
-            Some(Box::new(Distro::new(id, self.options.isolation_grace, self.options.reconnect_grace)));
+        self.distro = Some(Box::new(Distro::new(id, self.options.isolation_grace)));
         self.set_ring(Ring { this: Some(id), members: [id].into() });
     }
 

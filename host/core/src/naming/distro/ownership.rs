@@ -191,7 +191,7 @@ impl Naming {
     /// Removes the connections from before this node's restart whose clients have not returned.
     fn expire_restarted_connections(&mut self, now: Millis) {
         let Some(distro) = &self.distro else { return };
-        if distro.restart_grace_until.is_some_and(|until| until <= now) {
+        if distro.restart_grace_until.is_some_and(|until| self.grace_end(until) <= now) {
             let job = ScanJob::RemoveRestarted { writer: distro.id, budget: self.cleanup_budget() };
             self.start_scan(now, job);
         }

@@ -103,7 +103,7 @@ impl Naming {
     }
 
     /// Returns whether the connection `id` waits for the end of its reconnect grace.
-    pub(super) fn is_detached(&self, id: &ClientId) -> bool {
+    pub(in crate::naming) fn is_detached(&self, id: &ClientId) -> bool {
         self.registry.clients.get(id).is_some_and(|client| client.idle_due.time().is_some())
     }
 
@@ -126,7 +126,7 @@ impl Naming {
         let mut closed = std::mem::take(&mut distro.stale.closed);
         let mut budget = self.cleanup_budget();
         closed.retain(|key, until| {
-            if budget == 0 || *until > now {
+            if budget == 0 || self.grace_end(*until) > now {
                 return true;
             }
             budget -= 1;
@@ -203,10 +203,7 @@ impl Naming {
                 is_taken(instance) && host(other) == host(client)
             }) && self.is_copy(other)
         });
-        let is_orphan = |key: &PublicationKey| {
-            self.is_holder_down(key)
-                || self.distro.as_ref().is_none_or(|distro| distro.stale.closed.contains_key(key))
-        };
+        let is_orphan = |key: &PublicationKey| self.distro.is_none() || self.is_orphan(key);
         let (orphans, others): (BTreeSet<_>, BTreeSet<_>) =
             copies.map(|(other, _)| PublicationKey::new(other, service)).partition(is_orphan);
         orphans.iter().for_each(|key| self.remove_deregistered_copy(now, key));
@@ -303,6 +300,12 @@ impl Naming {
     /// Returns whether `client` is a connection to another member, or a former one to this node.
     pub(super) fn is_copy(&self, client: &ClientId) -> bool {
         matches!(client, ClientId::Connection(_)) && !self.is_local(client)
+    }
+
+    /// Returns whether a publication is a copy whose member is down, is shutting down, or has restarted.
+    pub(in crate::naming) fn is_orphan(&self, key: &PublicationKey) -> bool {
+        let is_closed = || self.distro.as_ref().is_some_and(|distro| distro.stale.closed.contains_key(key));
+        self.is_copy(&key.client) && (self.is_holder_down(key) || is_closed())
     }
 
     /// Returns whether the writer of a copy is not serving. That includes this node before its restart.

@@ -75,7 +75,7 @@ fn connection_matches_by_cluster_and_http_client_by_address() {
 }
 
 #[test]
-fn remaining_instances_are_removed_after_the_hold_with_one_push() {
+fn remaining_instances_are_removed_with_one_push_once_no_more_providers_return() {
     let mut node = node_with_last_known(vec![at(80), at(81)]);
     let connection: ClientId = "1_10.0.0.9_999".parse().unwrap();
     let subscription = Subscription {
@@ -91,10 +91,15 @@ fn remaining_instances_are_removed_after_the_hold_with_one_push() {
     node.step(|naming, now| naming.subscribe(now, subscription));
     node.run_to(50_000);
     node.register(at(81));
-    node.run_to(59_999);
+    node.run_to(62_000);
+    // A new provider extends nothing.
+    node.register(at(82));
+    node.step(|naming, now| naming.deregister(now, &ClientId::address(IP, 82, true), &web()));
+    assert!(node.beat(81, None).known);
+    node.run_to(69_999);
     assert_eq!(node.listed(), [(80, true), (81, true)]);
     node.pushes.clear();
-    node.run_to(62_000);
+    node.run_to(72_000);
     assert_eq!(node.listed(), [(81, true)]);
     assert_eq!(pushed(&node), [vec![81]]);
     assert_eq!(last_known_count(&node), 0);

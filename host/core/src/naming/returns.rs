@@ -1,0 +1,47 @@
+//! Extends the wait for clients while they are still returning.
+//!
+//! Thousands of clients take longer than the [reconnect grace](super::NamingOptions::reconnect_grace) or the
+//! [restart hold](super::NamingOptions::restart_hold) to register again. So neither ends until no client has returned
+//! for a third of its length.
+
+use super::Naming;
+use crate::cluster::PublicationKey;
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::Instance;
+use crate::time::Millis;
+use std::sync::Arc;
+
+/// Maximum extension of a reconnect grace, which a client that keeps reconnecting would otherwise extend forever. The
+/// restart hold needs none, because a last-known instance is replaced only once.
+const MAX_GRACE_EXTENSION: Millis = Millis::from_secs(600);
+
+/// Returns the time without a return after which a wait of this `length` may end.
+fn patience(length: Millis) -> Millis {
+    Millis(length.0 / 3)
+}
+
+impl Naming {
+    /// Records whether a new publication, which is about to be added, is that of a client that was awaited.
+    pub(super) fn record_return(&mut self, now: Millis, service: &ServiceKey, instances: &[Arc<Instance>]) {
+        let Some(instance) = instances.first() else { return };
+        if self.is_in_restart_hold(now) && self.registry.last_known.is_saved(service, instance) {
+            let until = now + patience(self.options.restart_hold);
+            self.hold_end = self.hold_end.max(until);
+            self.registry.last_known.keep_borrowed(until);
+        }
+        let until = now + patience(self.options.reconnect_grace);
+        let is_left_behind = |client: &ClientId| {
+            self.is_detached(client) || self.is_orphan(&PublicationKey::new(client, service))
+        };
+        if self.returning_until < until
+            && self.connections_at(service, &instance.ip, instance.port).iter().any(is_left_behind)
+        {
+            self.returning_until = until;
+        }
+    }
+
+    /// Returns when a reconnect grace that is due to end at `due` does end, unless more clients return.
+    pub(super) fn grace_end(&self, due: Millis) -> Millis {
+        self.returning_until.clamp(due, due + MAX_GRACE_EXTENSION)
+    }
+}
