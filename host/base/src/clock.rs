@@ -15,6 +15,9 @@ pub const TICK_INTERVAL: Duration = Duration::from_millis(200);
 const PAUSE_THRESHOLD_MS: u64 = 1_000;
 /// A longer pause is a stall: it exceeds the request timeout of the SDKs, which then reconnect.
 const STALL_THRESHOLD_MS: u64 = 3_000;
+/// A longer gap between two ticks is a stall too: the process runs, but every task waits that long for its turn, and an
+/// exchange with a client takes several turns.
+const OVERLOAD_THRESHOLD_MS: u64 = 1_500;
 
 /// The node's clock. Clones are cheap and share their state.
 ///
@@ -38,6 +41,8 @@ struct Inner {
     paused: AtomicU64,
     /// Holds the time of the latest stall.
     resume_lock: Mutex<Option<Millis>>,
+    /// The value of `now` at the latest tick.
+    last_tick: AtomicU64,
     /// Latest results of `now` and `list_time`.
     last_now: AtomicU64,
     last_list_time: AtomicU64,
@@ -69,6 +74,7 @@ impl Clock {
             last_read: AtomicU64::new(0),
             paused: AtomicU64::new(0),
             resume_lock: Mutex::new(None),
+            last_tick: AtomicU64::new(u64::MAX),
             last_now: AtomicU64::new(0),
             last_list_time: AtomicU64::new(0),
             test_offset,
@@ -107,7 +113,7 @@ impl Clock {
         Millis(self.0.paused.load(Ordering::Acquire))
     }
 
-    /// Returns the value of `now` during the latest pause that was long enough for clients to give up.
+    /// Returns the value of `now` during the latest pause or overload that was long enough for clients to give up.
     pub fn last_stall(&self) -> Option<Millis> {
         *self.0.resume_lock.lock()
     }
@@ -186,7 +192,7 @@ impl Clock {
     /// Reads the clock, so that idleness is not mistaken for a pause, and updates the date. Returns how many
     /// milliseconds the system clock is ahead of it.
     pub fn tick(&self) -> i64 {
-        self.now();
+        self.record_tick(self.now());
         let (inner, mut vote) = (&*self.0, self.0.vote());
         let (before, date, after) = (inner.uptime(), self.system_date(), inner.uptime());
         // Neither rounding nor a delay between these reads may move the date.
@@ -197,6 +203,12 @@ impl Clock {
         inner.date_offset.store(vote.offset(), Ordering::Relaxed);
         inner.gradual_offset.store(vote.gradual_offset(), Ordering::Relaxed);
         system.saturating_sub(vote.offset())
+    }
+
+    fn record_tick(&self, now: Millis) {
+        if now.0.saturating_sub(self.0.last_tick.swap(now.0, Ordering::Relaxed)) > OVERLOAD_THRESHOLD_MS {
+            *self.0.resume_lock.lock() = Some(now);
+        }
     }
 }
 
@@ -278,6 +290,16 @@ mod tests {
         clock.at(3_600);
         clock.at(6_601);
         assert_eq!(clock.last_stall(), Some(Millis(600)));
+    }
+
+    #[test]
+    fn a_late_tick_is_a_stall() {
+        let clock = Clock::starting_at(Millis(0));
+        clock.record_tick(Millis(10_000));
+        clock.record_tick(Millis(11_500));
+        assert_eq!(clock.last_stall(), None);
+        clock.record_tick(Millis(13_001));
+        assert_eq!(clock.last_stall(), Some(Millis(13_001)));
     }
 
     #[test]
