@@ -13,7 +13,7 @@
 //! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
 use super::seeds::{OwnedInstanceKey, SeedError, SeedLifetime, Seeded, Seeds, instance_key};
-use super::{Effect, MAX_STEP_ITEMS, Naming};
+use super::{Effect, JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
 use crate::cluster::message::{LastKnownKey, LastKnownPage, LastKnownRequest, MAX_INSTANCES, SeededRecords};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
@@ -65,7 +65,7 @@ impl LastKnownInstances {
     /// Returns when the own and the borrowed instances are discarded.
     fn ends(&self, hold_end: Millis) -> [Millis; 2] {
         [(&self.own, hold_end), (&self.borrowed, self.borrowed_until)]
-            .map(|(lists, end)| if self.is_superseded(lists) { Millis(0) } else { end })
+            .map(|(lists, end)| if self.is_superseded(lists) { JOB_IN_PROGRESS } else { end })
     }
 
     pub(super) fn next_discard(&self, hold_end: Millis) -> Option<Millis> {

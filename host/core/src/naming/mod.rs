@@ -87,6 +87,8 @@ use std::sync::Arc;
 /// Maximum number of services or instances that one step handles of a job that grows with the registry. The rest
 /// is due at once, so that requests run in between.
 const MAX_STEP_ITEMS: usize = 1_024;
+/// The [deadline](Naming::next_deadline) while such a job has more steps to run.
+pub const JOB_IN_PROGRESS: Millis = Millis(0);
 
 #[derive(Debug)]
 enum Timer {
@@ -195,7 +197,7 @@ impl Naming {
     pub fn next_deadline(&self) -> Option<Millis> {
         let (timer, push) = (self.wheel.next_deadline(), self.pushes.next_deadline());
         let seeds = self.registry.last_known.seeds.next_expiry();
-        let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(Millis(0)) };
+        let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(JOB_IN_PROGRESS) };
         let (checks, distro) = (self.checks.next_deadline(), self.distro_deadline());
         let all = [timer, push, seeds, clean_at, checks, distro, self.sweep_at, self.release_at()];
         all.iter().flatten().copied().min()

@@ -7,7 +7,7 @@ use super::EffectExecutors;
 use muster_base::clock::Clock;
 use muster_base::tasks::TaskError;
 use muster_core::Millis;
-use muster_core::naming::Naming;
+use muster_core::naming::{JOB_IN_PROGRESS, Naming};
 use muster_raft::CommittedChanges;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -43,6 +43,15 @@ pub(super) struct NamingExecutor {
     longest_hold: AtomicU64,
 }
 
+/// Who runs an iteration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Runner {
+    /// The loop, which yields after each batch of a long job.
+    Loop,
+    /// The task of a request. If each ran a batch, the node would serve nothing else until the job has ended.
+    Caller,
+}
+
 pub(super) struct ExecutorState {
     pub(super) naming: Naming,
     pub(super) clock: Clock,
@@ -64,7 +73,7 @@ impl ExecutorState {
     }
 
     /// Runs `work` and the due timers, and executes their effects.
-    pub(super) fn run_iteration(&mut self, work: impl FnOnce(&mut Naming, Millis)) {
+    pub(super) fn run_iteration(&mut self, runner: Runner, work: impl FnOnce(&mut Naming, Millis)) {
         // A request must see every write that was acknowledged before it.
         while let Ok(committed) = self.committed.try_recv() {
             self.apply(committed);
@@ -75,7 +84,8 @@ impl ExecutorState {
         }
         work(&mut self.naming, now);
         // Run timers even if the node is never idle.
-        if self.naming.next_deadline().is_some_and(|due| due <= now) {
+        let due = self.naming.next_deadline().filter(|due| *due <= now);
+        if due.is_some_and(|due| runner == Runner::Loop || due != JOB_IN_PROGRESS) {
             self.naming.tick(now);
         }
         self.executors.execute(self.naming.take_effects(now));
@@ -108,7 +118,7 @@ impl NamingExecutor {
         let Ok(mut state) = self.state.try_lock() else { return false };
         let Some(state) = &mut *state else { return false };
         let started = Instant::now();
-        state.run_iteration(|naming, now| work.run(naming, now));
+        state.run_iteration(Runner::Caller, |naming, now| work.run(naming, now));
         self.record_hold(started);
         let due = state.naming.next_deadline();
         if due.is_some_and(|due| state.sleep_until.is_none_or(|until| due < until)) {
@@ -136,7 +146,9 @@ impl NamingExecutor {
         } else if ready!(state.requests.poll_recv_many(cx, &mut batch, MAX_BATCH_STEPS)) == 0 {
             return Poll::Ready(Ok(false));
         }
-        state.run_iteration(|naming, now| batch.iter_mut().for_each(|step| step.run(naming, now)));
+        state.run_iteration(Runner::Loop, |naming, now| {
+            batch.iter_mut().for_each(|step| step.run(naming, now))
+        });
         batch.into_iter().for_each(QueuedStep::respond);
         self.record_hold(started);
         Poll::Ready(Ok(true))
@@ -146,7 +158,7 @@ impl NamingExecutor {
     pub(super) fn tick(&self) -> Result<(), TaskError> {
         if let Some(state) = &mut *self.lock()? {
             let started = Instant::now();
-            state.run_iteration(|_, _| ());
+            state.run_iteration(Runner::Loop, |_, _| ());
             self.record_hold(started);
         }
         Ok(())
@@ -197,6 +209,8 @@ mod tests {
     use super::*;
     use crate::naming::{PublishedServices, queues, start};
     use muster_base::tasks::Tasks;
+    use muster_core::cluster::NodeId;
+    use muster_core::naming::NamingOptions;
     use muster_core::persist::{Row, RowChange, RowKey};
     use muster_core::service::ServiceMetadata;
     use muster_core::{ClientId, Instance, ServiceKey};
@@ -267,6 +281,39 @@ mod tests {
 
         tasks.drain(Instant::now() + Duration::from_secs(60)).await.unwrap();
         assert!(!requests.try_run(&mut TestStep(|_: &mut _, _| ())), "the executor has stopped");
+    }
+
+    #[tokio::test]
+    async fn only_the_loop_continues_a_long_job() {
+        let (requests, _commit, inbox) = queues();
+        let (tasks, published, clock) =
+            (Tasks::new(), Arc::new(PublishedServices::default()), Clock::system());
+        let mut naming = Naming::new(NamingOptions { started: clock.now(), ..NamingOptions::default() });
+        naming.join(NodeId(1));
+        start(&tasks, clock, naming, Vec::new().into(), inbox, executors(&published)).await.unwrap();
+        let start_job = |naming: &mut Naming, now| {
+            let client = "1_127.0.0.1_1".parse().unwrap();
+            for index in 0..3_000 {
+                let service = ServiceKey::new("public", "G", &index.to_string());
+                naming.register(now, &client, &service, Instance::new("127.0.0.1", 80)).unwrap();
+            }
+            naming.handle_member_shutdown(now, NodeId(1));
+        };
+        while !requests.try_run(&mut TestStep(start_job)) {
+            tokio::task::yield_now().await;
+        }
+        let is_in_progress = || {
+            let mut deadline = None;
+            assert!(
+                requests.try_run(&mut TestStep(|naming: &mut Naming, _| deadline = naming.next_deadline()))
+            );
+            deadline == Some(JOB_IN_PROGRESS)
+        };
+        assert!((0..10).all(|_| is_in_progress()));
+        for _ in 0..100 {
+            tokio::task::yield_now().await;
+        }
+        assert!(!is_in_progress());
     }
 
     #[tokio::test]

@@ -23,7 +23,7 @@ pub use refusals::RefusalLog;
 pub(crate) use sorted_keys::SortedKeys;
 pub use updates::{ServiceUpdates, UpdateBatch};
 
-use executor::{ExecutorState, NamingExecutor, QUEUE_CAPACITY, QueuedStep};
+use executor::{ExecutorState, NamingExecutor, QUEUE_CAPACITY, QueuedStep, Runner};
 use muster_base::clock::Clock;
 use muster_base::tasks::{TaskError, Tasks};
 use muster_core::naming::Naming;
@@ -89,7 +89,7 @@ pub async fn start(
         sleep_until: None,
         wall_time_set_at: None,
     };
-    state.run_iteration(|_, _| ());
+    state.run_iteration(Runner::Loop, |_, _| ());
     tasks.spawn("naming", |stop| async move {
         executor.open(state)?;
         let result = run(&executor, &clock, &stop).await;

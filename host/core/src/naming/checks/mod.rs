@@ -108,7 +108,7 @@ impl HealthChecks {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
-        if self.outdated.is_empty() { self.timers.next_deadline() } else { Some(Millis(0)) }
+        if self.outdated.is_empty() { self.timers.next_deadline() } else { Some(super::JOB_IN_PROGRESS) }
     }
 
     /// Runs all timers that are due.

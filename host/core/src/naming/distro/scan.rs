@@ -6,7 +6,7 @@ use crate::cluster::ledger::LedgerEntry;
 use crate::cluster::{MemberView, NodeId, PublicationKey, Version};
 use crate::ids::ClientId;
 use crate::naming::ring::Ring;
-use crate::naming::{MAX_STEP_ITEMS, Naming};
+use crate::naming::{JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::ops::ControlFlow;
@@ -62,7 +62,7 @@ pub(super) struct Scans(VecDeque<(ScanJob, Option<PublicationKey>)>);
 
 impl Scans {
     pub(super) fn deadline(&self) -> Option<Millis> {
-        (!self.0.is_empty()).then_some(Millis(0))
+        (!self.0.is_empty()).then_some(JOB_IN_PROGRESS)
     }
 
     pub(super) fn has_repair(&self) -> bool {
