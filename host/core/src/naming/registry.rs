@@ -27,6 +27,8 @@ pub(super) enum ContactSource {
     Relayed = 1,
     /// Assumed when this node became the client's owner, or overrode the expiry of its connection.
     Assumed = 2,
+    /// The client of an ended connection has registered the instance over another one.
+    Returned = 3,
 }
 
 /// Number of consecutive heartbeats after which a client is taken to use no other member. SDKs and load balancers
@@ -74,7 +76,8 @@ impl LastContact {
         match self.0 % (1 << Self::SOURCE_BITS) {
             0 => ContactSource::Direct,
             1 => ContactSource::Relayed,
-            _ => ContactSource::Assumed,
+            2 => ContactSource::Assumed,
+            _ => ContactSource::Returned,
         }
     }
 }
@@ -573,7 +576,9 @@ mod tests {
 
     #[test]
     fn last_contact_round_trips() {
-        for source in [ContactSource::Direct, ContactSource::Relayed, ContactSource::Assumed] {
+        for source in
+            [ContactSource::Direct, ContactSource::Relayed, ContactSource::Assumed, ContactSource::Returned]
+        {
             for at in [Millis(0), Millis(7), Millis(1 << 52)] {
                 let contact = LastContact::new(at, source);
                 assert_eq!((contact.at(), contact.source()), (at, source));

@@ -5,13 +5,14 @@
 //! for a third of its length.
 
 use super::Naming;
+use super::registry::{ContactSource, LastContact};
 use crate::cluster::PublicationKey;
-use crate::ids::{ClientId, ServiceKey};
+use crate::ids::ServiceKey;
 use crate::instance::Instance;
 use crate::time::Millis;
 use std::sync::Arc;
 
-/// Maximum extension of a reconnect grace, which a client that keeps reconnecting would otherwise extend forever. The
+/// Maximum extension of a reconnect grace, which a client that keeps leaving copies behind would otherwise extend forever. The
 /// restart hold needs none, because a last-known instance is replaced only once.
 const MAX_GRACE_EXTENSION: Millis = Millis::from_secs(600);
 
@@ -30,13 +31,18 @@ impl Naming {
             self.registry.last_known.keep_borrowed(until);
         }
         let until = now + patience(self.options.reconnect_grace);
-        let is_left_behind = |client: &ClientId| {
-            self.is_detached(client) || self.is_orphan(&PublicationKey::new(client, service))
-        };
-        if self.returning_until < until
-            && self.connections_at(service, &instance.ip, instance.port).iter().any(is_left_behind)
-        {
-            self.returning_until = until;
+        if self.returning_until >= until {
+            return;
+        }
+        for client in self.connections_at(service, &instance.ip, instance.port) {
+            // A copy counts once, however often a provider that keeps crashing registers its address.
+            if (self.is_detached(&client) || self.is_orphan(&PublicationKey::new(&client, service)))
+                && let Some(copy) = self.registry.publication(&client, service)
+                && copy.beat.source() != ContactSource::Returned
+            {
+                copy.beat = LastContact::new(now, ContactSource::Returned);
+                self.returning_until = until;
+            }
         }
     }
 

@@ -652,7 +652,7 @@ fn the_reconnect_grace_lasts_while_clients_return() {
     };
     for cause in ["restart", "shutdown", "drain"] {
         let mut pair = Pair::new();
-        (80..84).for_each(|port| register(&mut pair, 0, port, port));
+        (80..85).for_each(|port| register(&mut pair, 0, port, port));
         match cause {
             "restart" => pair.restart(0),
             "shutdown" => {
@@ -660,19 +660,25 @@ fn the_reconnect_grace_lasts_while_clients_return() {
                 pair.step(1, |naming, now| naming.handle_member_shutdown(now, IDS[0]));
                 pair.set_peer_serving(1, false);
             }
-            _ => (80..84).for_each(|port| pair.step(0, |naming, now| naming.detach(now, &connection(port)))),
+            _ => (80..85).for_each(|port| pair.step(0, |naming, now| naming.detach(now, &connection(port)))),
         }
         pair.settle();
+        let crash = |pair: &mut Pair, number| {
+            register(pair, 1, number, 84);
+            pair.step(1, |naming, now| naming.disconnect(now, &connection(number)));
+        };
+        crash(&mut pair, 200);
         pair.advance(20, |_, _| false);
         for port in 80..83 {
             pair.advance(8, |_, _| false);
-            assert_eq!(ports(&pair), [80, 81, 82, 83], "{cause}");
+            assert_eq!(ports(&pair), [80, 81, 82, 83, 84], "{cause}");
             register(&mut pair, 1, port + 100, port);
         }
-        // New providers extend nothing.
+        // Neither new providers nor one that keeps crashing extend it.
         for port in 90..93 {
             pair.advance(5, |_, _| false);
             register(&mut pair, 1, port, port);
+            crash(&mut pair, port + 200);
         }
         assert_eq!(ports(&pair), [80, 81, 82, 90, 91, 92], "{cause}");
     }

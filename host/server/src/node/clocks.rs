@@ -21,7 +21,7 @@ pub(super) fn start_ticking(tasks: &Tasks, clock: Clock) {
     tasks.spawn("clock", |stop| async move {
         clock.tick(); // Startup time is not a stall.
         let (mut offset, mut was_outvoted) = (clock.date_and_offset().1, false);
-        let mut reported_pause = clock.paused_time();
+        let (mut reported_pause, mut reported_stall) = (clock.paused_time(), clock.last_stall());
         while stop.run_until_cancelled(tokio::time::sleep(TICK_INTERVAL)).await.is_some() {
             let error = clock.tick();
             let is_outvoted = !date::agree(error, 0);
@@ -37,12 +37,15 @@ pub(super) fn start_ticking(tasks: &Tasks, clock: Clock) {
                 tracing::warn!(offset_ms = offset.saturating_sub(previous), "the date jumped");
             }
             let paused = clock.paused_time().since(reported_pause);
+            let previous_stall = std::mem::replace(&mut reported_stall, clock.last_stall());
             if paused > Millis(0) {
                 reported_pause = clock.paused_time();
                 tracing::warn!(
                     paused_ms = paused.0,
                     "this node was stalled; the time does not count towards client timeouts"
                 );
+            } else if reported_stall != previous_stall {
+                tracing::warn!("this node is overloaded; the instances of connections that end now stay listed for the reconnect grace");
             }
         }
         Ok(())
