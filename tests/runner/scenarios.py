@@ -8,7 +8,7 @@ from .commands import MUSTER, ROOT, TARGET, run
 from .programs import Program, Totals
 
 # The rolling-upgrade drill starts from this commit.
-LAST_RELEASE = "d8879294"
+LAST_RELEASE = "d1fc8dab"
 LAST_RELEASE_BINARY = TARGET / "releases" / LAST_RELEASE / "muster"
 
 

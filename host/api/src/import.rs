@@ -187,7 +187,7 @@ types! {
 }
 
 codes! {
-    /// Only `done` has changed anything. `unsupported` means that a member may run release 0.4.0 or older.
+    /// Only `done` has changed anything. Only release 0.5.0 returns `unsupported`, beside an older member.
     pub enum ImportedInstanceResult { Done, RegisteredHere, Unsupported }
 }
 

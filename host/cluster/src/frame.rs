@@ -85,7 +85,7 @@ pub(super) struct StatusReport {
     pub(super) address: String,
     /// Whether it is not serving: not yet, or because it has withdrawn.
     pub(super) starting: bool,
-    /// Whether it has started, and is unfit. 0.4.0 takes it for starting, and so gives it no checks either.
+    /// Whether it has started, and is unfit.
     #[serde(default)]
     pub(super) withdrawn: bool,
     /// Its Raft group, once it has joined one.
@@ -97,22 +97,6 @@ pub(super) struct StatusReport {
     pub(super) applied: Option<u64>,
     /// Displayed metadata, such as `version` and `raftPort`.
     pub(super) info: BTreeMap<String, serde_json::Value>,
-    #[serde(flatten, skip_deserializing)]
-    pub(super) capabilities: Capabilities,
-}
-
-/// What 0.4.0 must be told before it uses it. Every member that is accepted has all of it.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct Capabilities {
-    answers_any: bool,
-    takes_attachments: bool,
-    accepts_address_checks: bool,
-}
-
-impl Default for Capabilities {
-    fn default() -> Self {
-        Self { answers_any: true, takes_attachments: true, accepts_address_checks: true }
-    }
 }
 
 #[cfg(test)]
@@ -151,15 +135,5 @@ mod tests {
             matches!(MemberFrame::decode(&message), Ok(MemberFrame::Call { body, .. }) if body.attachment == bytes)
         );
         assert!(MemberFrame::decode(b"\"alive\"\0more").is_err());
-    }
-
-    #[test]
-    fn report_announces_the_capabilities_that_the_previous_release_asks_for() {
-        let report = serde_json::json!({
-            "address": "127.0.0.1:1", "starting": false, "withdrawn": false, "group": null, "sees": [], "applied": 1,
-            "info": {}, "answers_any": true, "takes_attachments": true, "accepts_address_checks": true,
-        });
-        let read: StatusReport = serde_json::from_str(&report.to_string()).unwrap();
-        assert_eq!(serde_json::json!(read), report);
     }
 }

@@ -302,7 +302,6 @@ mod tests {
             reached_members: reached.iter().copied().map(NodeId).collect(),
             applied: None,
             info: BTreeMap::new(),
-            capabilities: Default::default(),
         };
         Some(PeerObservation { id: NodeId(id), linked: true, up: true, report })
     }

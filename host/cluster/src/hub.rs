@@ -258,7 +258,6 @@ impl ClusterHub {
             reached_members: self.reached_members(),
             applied: self.options.store.status().last_applied,
             info,
-            capabilities: Default::default(),
         }
     }
 

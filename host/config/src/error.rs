@@ -104,9 +104,6 @@ pub enum PublishError {
         MAX_PROPOSAL_BYTES >> 20
     )]
     TooManyProposals,
-    /// A voter may be unable to apply the change, for this reason.
-    #[error("this kind of change needs every member to be upgraded, so nothing was changed: {0}")]
-    UpgradeRequired(String),
     /// The content is a secret, and cannot be encrypted.
     #[error(transparent)]
     Secret(#[from] SecretError),

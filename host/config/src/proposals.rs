@@ -7,7 +7,7 @@ use crate::write::check_outcome;
 use crate::{ConfigService, PublishError, ReadError, md5_of, offload_if};
 use muster_core::approval::ApprovalKind;
 use muster_core::config::{
-    ConfigEdit, ConfigOp, EditTerms, NewProposal, ProposalDecision, ProposalOutcome, ProposedChange,
+    ConfigEdit, ConfigOp, EditTerms, ProposalDecision, ProposalOutcome, ProposedChange,
 };
 use muster_core::persist::outcome::EditOutcome;
 use muster_core::persist::{ChangeCommand, Row, RowKey};
@@ -21,31 +21,18 @@ impl ConfigService {
     ) -> Result<Box<str>, PublishError> {
         let bytes = admitted.change().bytes();
         let (Change { edits, comment, replaces }, verdicts) = admitted.into_parts();
-        let fits_slot = matches!(edits[..], [Edit { op: ConfigOp::Publish { gray: None, .. }, .. }]);
         let (terms, mut staged) = (EditTerms { comment, ..EditTerms::default() }, Vec::new());
         for (edit, verdict) in edits.into_iter().zip(verdicts) {
             staged.push(self.stage(edit, verdict.is_secret, author, terms.clone()).await?);
         }
         let id: Box<str> = hex::encode(rand::random::<[u8; 6]>()).into();
         let forget = self.index.proposals().expired(self.retention().since);
-        let evict = forget.iter().find_map(|row| match row {
-            RowKey::Proposal(key) => Some(key.clone()),
-            _ => None,
-        });
-        let slot = staged.first().filter(|_| fits_slot).cloned();
         let replaced: Vec<_> = replaces.iter().filter_map(|id| self.index.proposals().get(id)).collect();
         let replaces = replaced.iter().map(|old| old.id.clone()).collect();
         let author_names = author.principal.other_names();
         let command =
             ChangeCommand::Propose { id: id.clone(), author_names, edits: staged, bytes, replaces, forget };
-        let outcome = match (self.execute_change(command).await, slot) {
-            (Err(PublishError::UpgradeRequired(_)), Some(mut edit)) => {
-                edit.terms.proposal = Some(Box::new(NewProposal { id: id.clone(), evict }));
-                self.execute_edit(edit).await?
-            }
-            (outcome, _) => outcome?,
-        };
-        check_outcome(outcome, false)?;
+        check_outcome(self.execute_change(command).await?, false)?;
         for old in replaced.iter().filter_map(|old| self.index.proposals().get(&old.id)) {
             if old.is_slot
                 && old.decision.is_none()

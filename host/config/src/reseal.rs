@@ -7,7 +7,6 @@ use muster_api::configs::EncryptionProgress;
 use muster_core::audit::{AuditEntry, AuditLogKind};
 use muster_core::config::{ConfigKey, MAX_SECRET_BYTES, Md5, ProposedChange, Seal};
 use muster_core::persist::{Command, MAX_INLINE, Reseal, SealedText};
-use muster_raft::ProposeError;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -128,25 +127,12 @@ impl ConfigService {
         history.proposed.retain(|text| text.seal.as_deref().is_none_or(is_outdated));
         let (digests, entries) = self.plain_digests(&history).await?;
         progress.remaining += (history.records.len() + history.proposed.len()) as u64 + digests;
-        let rewrite = async {
-            self.reseal_history(cipher, &history.records, progress).await?;
-            self.reseal_proposals(cipher, &history.proposed, progress).await?;
-            for batch in entries.chunks(MAX_BATCH_RECORDS) {
-                self.commit_reseal(Reseal::Audit(batch.to_vec()), batch.len(), progress).await?;
-            }
-            Ok(())
-        };
-        match rewrite.await {
-            Err(PublishError::Propose(ProposeError::Unstorable { reason })) => {
-                // The details list every command that an older leader knows.
-                let reason = reason.split(": ").next().unwrap_or_default();
-                progress.failures.push(format!(
-                    "the history, the proposals and the audit log need every member to be upgraded: {reason}"
-                ));
-                Ok(())
-            }
-            result => result,
+        self.reseal_history(cipher, &history.records, progress).await?;
+        self.reseal_proposals(cipher, &history.proposed, progress).await?;
+        for batch in entries.chunks(MAX_BATCH_RECORDS) {
+            self.commit_reseal(Reseal::Audit(batch.to_vec()), batch.len(), progress).await?;
         }
+        Ok(())
     }
 
     async fn reseal_history(

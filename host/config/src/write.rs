@@ -67,7 +67,7 @@ impl ConfigService {
         Ok(warnings)
     }
 
-    /// Commits a change atomically. A single edit uses a command that 0.4.0 can apply.
+    /// Commits a change atomically. A single edit uses a command of its own, which can also delete on a full disk.
     pub(crate) async fn commit(&self, admitted: Admitted, author: &Author) -> Result<(), PublishError> {
         let _reservations = self.reserve_quota(&admitted)?;
         let (Change { edits, comment, .. }, verdicts) = admitted.into_parts();
@@ -191,12 +191,8 @@ impl ConfigService {
         Ok(self.store.execute(edit.command()).await?)
     }
 
-    /// Commits a command that every voter must have this release for.
     pub(crate) async fn execute_change(&self, command: ChangeCommand) -> Result<EditOutcome, PublishError> {
-        match self.store.execute(Command::ConfigChange(Box::new(command))).await {
-            Err(ProposeError::Unstorable { reason }) => Err(PublishError::UpgradeRequired(reason)),
-            outcome => Ok(outcome?),
-        }
+        Ok(self.store.execute(Command::ConfigChange(Box::new(command))).await?)
     }
 
     /// Returns the current limits of the history. While the date is in doubt, no record is too old.

@@ -70,7 +70,7 @@ pub struct Migration {
     pub reported: Millis,
     /// The last report.
     pub report: LinkReport,
-    /// Absent until the link that has the lease has compared both sides, and while a member runs release 0.4.0.
+    /// Absent until the link that has the lease has compared both sides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub findings: Option<LinkFindings>,
 }

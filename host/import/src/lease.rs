@@ -1,11 +1,9 @@
 //! The lease that lets one process at a time link a cluster with Nacos, and the writes that need it.
 
 use crate::migration;
-use http::StatusCode;
 use muster_api::migration::{ChangeMigration, ListItemBases, MigrationResult, RecordItems};
 use muster_base::escape;
 use muster_command::node_api::NodeClient;
-use muster_command::node_error::NodeError;
 use muster_command::{Failure, eprint_line};
 use muster_core::config::canonical_namespace;
 use muster_core::migration::{
@@ -24,8 +22,6 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_PAUSE: Duration = Duration::from_millis(250);
 /// Keeps a request below its limit of 1 MiB, even if every character is escaped.
 const MAX_RECORD_BYTES: usize = 256 << 10;
-/// The start of the node's refusal of a command that a member cannot apply.
-const UPGRADE_FIRST: &str = "upgrade all members";
 const TAKEN_OVER: &str = "another `muster import --two-way` has taken over the link";
 
 /// Returns the migration that is in progress, once its lease is free. Fails if its holder renews it.
@@ -69,18 +65,13 @@ pub(super) struct Lease<'a> {
     /// What the cluster has stored.
     pub bases: RefCell<BTreeMap<String, String>>,
     findings: Mutex<Option<LinkFindings>>,
-    /// Whether the cluster could not store them last time, because a member may run release 0.4.0.
-    pub is_forgetful: Cell<bool>,
 }
 
 /// Returns the stored bases of the items other than configurations.
 async fn read_bases(server: &NodeClient) -> Result<BTreeMap<String, String>, Failure> {
     let mut bases = BTreeMap::<String, String>::new();
     loop {
-        let page = match server.call(&ListItemBases { after: bases.keys().next_back().cloned() }).await {
-            Err(failure) if failure.error.is_unknown_route() => BTreeMap::new(),
-            page => page?.data.bases,
-        };
+        let page = server.call(&ListItemBases { after: bases.keys().next_back().cloned() }).await?.data.bases;
         if page.is_empty() {
             return Ok(bases);
         }
@@ -126,7 +117,6 @@ impl<'a> Lease<'a> {
             bases: read_bases(server).await?.into(),
             renewing: Mutex::new(()),
             findings: Mutex::new(None),
-            is_forgetful: false.into(),
         })
     }
 
@@ -180,28 +170,12 @@ impl<'a> Lease<'a> {
         check(self.server.call(&ChangeMigration { change }).await?.data)
     }
 
-    /// Returns false if the cluster cannot store it.
     async fn record(
         &self,
         bases: BTreeMap<String, Option<String>>,
         findings: Option<LinkFindings>,
-    ) -> Result<bool, Failure> {
-        let is_stored = match self
-            .server
-            .call(&RecordItems { holder: self.holder.clone(), bases, findings })
-            .await
-        {
-            Err(failure)
-                if failure.error.is_unknown_route()
-                    || matches!(&*failure.error, NodeError::Rejected { status: StatusCode::BAD_REQUEST, message, .. }
-                        if message.contains(UPGRADE_FIRST)) =>
-            {
-                false
-            }
-            result => check(result?.data).map(|()| true)?,
-        };
-        self.is_forgetful.set(!is_stored);
-        Ok(is_stored)
+    ) -> Result<(), Failure> {
+        check(self.server.call(&RecordItems { holder: self.holder.clone(), bases, findings }).await?.data)
     }
 
     /// Stores or removes bases, in the order of their names.
@@ -218,9 +192,7 @@ impl<'a> Lease<'a> {
                 bytes += name.len() + base.as_ref().map_or(0, String::len);
                 batch.insert(name, base);
             }
-            if !self.record(batch.clone(), None).await? {
-                break;
-            }
+            self.record(batch.clone(), None).await?;
             for (name, base) in batch {
                 match base {
                     Some(base) => self.bases.borrow_mut().insert(name, base),
@@ -243,7 +215,8 @@ impl<'a> Lease<'a> {
         if stored.as_ref() != Some(&findings) {
             // A request that fails may have stored them.
             *stored = None;
-            *stored = self.record(BTreeMap::new(), Some(findings.clone())).await?.then_some(findings);
+            self.record(BTreeMap::new(), Some(findings.clone())).await?;
+            *stored = Some(findings);
         }
         self.report(|report| report.lag_millis = 0);
         self.report.borrow_mut().1 = started;

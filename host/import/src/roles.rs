@@ -5,11 +5,9 @@
 
 use super::entry::{Entry, EntryId, Item};
 use super::target::{Batcher, Mode, Sent};
-use http::StatusCode;
 use muster_api::import_items::{AccessItem, OTHER_HOLDERS};
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
-use muster_command::node_error::NodeError;
 use muster_core::access::ADMINISTRATOR;
 use muster_core::import::ImportStatus;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,14 +75,5 @@ async fn compare(server: &NodeClient, ids: impl Iterator<Item = &EntryId>) -> Re
         id: EntryId::Role(String::new(), role.clone()),
         item: Item::Access(AccessItem::CompareRole(role, users, permissions)),
     });
-    Batcher::new(server, Mode::Compare).send_all(entries).await.map_err(|failure| match &failure {
-        Failure::Request(request)
-            if matches!(&*request.error, NodeError::Rejected { status: StatusCode::BAD_REQUEST, .. }) =>
-        {
-            Failure::Failed(format!(
-                "{failure}\nrelease 0.4.0 cannot compare roles: upgrade all members, or pass --skip-users"
-            ))
-        }
-        _ => failure,
-    })
+    Batcher::new(server, Mode::Compare).send_all(entries).await
 }

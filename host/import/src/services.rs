@@ -238,17 +238,13 @@ impl TargetService<'_> {
         } else {
             client.server.call(&RemoveImportedInstance { instance: client.instance(instance) }).await
         };
-        let result = match sent {
-            Err(failure) if failure.error.is_unknown_route() => ImportedInstanceResult::Unsupported,
-            sent => sent?.data,
-        };
-        // An older release cannot tell who has registered an instance.
-        let is_free = overwrite || self.instance(&instance.address()).is_none();
-        if result == ImportedInstanceResult::Unsupported && wanted && is_free {
-            client.send(&Request::register(instance, false)).await?;
-            return Ok(true);
+        match sent?.data {
+            ImportedInstanceResult::Done => Ok(true),
+            ImportedInstanceResult::RegisteredHere => Ok(false),
+            ImportedInstanceResult::Unsupported => {
+                Err(Failure::failed("a member runs a release older than 0.5.0; upgrade it first"))
+            }
         }
-        Ok(result == ImportedInstanceResult::Done)
     }
 
     /// Returns false if the part is an instance that a client has registered.

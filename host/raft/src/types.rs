@@ -117,6 +117,9 @@ pub(crate) enum EncodeError {
     NotRoundTrip,
 }
 
+/// The serialized names of the commands that the previous release cannot apply.
+const NEWEST_COMMANDS: &[&str] = &[];
+
 impl EncodedCommand {
     /// Encodes `command` and checks that it round-trips. JSON has no NaN, and an undecodable entry cannot be
     /// rejected once committed.
@@ -148,11 +151,8 @@ impl EncodedCommand {
             Some("Recorded") => self.text().split_once(r#","command":{"#).map_or("", |(_, command)| command),
             _ => self.text(),
         };
-        match command.split('"').nth(1) {
-            Some("ConfigChange" | "Reseal" | "RecordItems" | "ImportInstance") => MAX_COMMAND_LEVEL,
-            Some("Plugin") if command.contains(r#""hasPatterns":true"#) => MAX_COMMAND_LEVEL,
-            _ => MIN_COMMAND_LEVEL,
-        }
+        let is_new = command.split('"').nth(1).is_some_and(|name| NEWEST_COMMANDS.contains(&name));
+        if is_new { MAX_COMMAND_LEVEL } else { MIN_COMMAND_LEVEL }
     }
 
     /// Returns whether it is sized to fill one page of the log.
@@ -178,7 +178,7 @@ mod tests {
     use muster_core::audit::{AuditActor, AuditEntry};
     use muster_core::ids::ServiceKey;
     use muster_core::instance::Instance;
-    use muster_core::persist::{AuditedCommand, ChangeCommand, Reseal};
+    use muster_core::persist::{AuditedCommand, ChangeCommand};
 
     fn entry() -> AuditEntry {
         AuditEntry {
@@ -213,37 +213,11 @@ mod tests {
     }
 
     #[test]
-    fn only_commands_that_the_previous_release_lacks_need_an_upgraded_cluster() {
-        let namespace =
-            Command::Namespace { id: "Reseal".into(), op: muster_core::config::NamespaceOp::Delete };
-        let bind = |has_patterns| Command::Plugin {
-            kind: muster_core::plugin::PluginKind::PushFilter,
-            name: "subset".into(),
-            op: muster_core::rollout::PluginOp::Bind(muster_core::rollout::FilterBinding {
-                scope: Default::default(),
-                has_patterns,
-                settings: [("hasPatterns".into(), "true".into())].into(),
-                on_fault: None,
-                timeout: Millis(1),
-            }),
-        };
-        let (service, address) = (ServiceKey::new("", "", "s"), String::new());
-        for (command, level) in [
-            (register(1.0), MIN_COMMAND_LEVEL),
-            (namespace, MIN_COMMAND_LEVEL),
-            (Command::EnableHistoryAppend, MIN_COMMAND_LEVEL),
-            (bind(false), MIN_COMMAND_LEVEL),
-            (bind(true), MAX_COMMAND_LEVEL),
-            (Command::ConfigChange(Box::new(ChangeCommand::Apply(Vec::new()))), MAX_COMMAND_LEVEL),
-            (Command::Reseal(Reseal::Audit(Vec::new())), MAX_COMMAND_LEVEL),
-            (
-                Command::ImportInstance { service, address, instance: None, overwrite: false },
-                MAX_COMMAND_LEVEL,
-            ),
-        ] {
+    fn commands_of_the_previous_release_need_no_upgraded_cluster() {
+        for command in [register(1.0), Command::ConfigChange(Box::new(ChangeCommand::Apply(Vec::new())))] {
             let audited = AuditedCommand { entry: entry(), command: Some(command.clone()) };
             for command in [command, Command::Audited(Box::new(audited))] {
-                assert_eq!(EncodedCommand::new(&command).unwrap().level(), level, "{command:?}");
+                assert_eq!(EncodedCommand::new(&command).unwrap().level(), MIN_COMMAND_LEVEL, "{command:?}");
             }
         }
     }

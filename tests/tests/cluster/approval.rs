@@ -61,7 +61,7 @@ fn a_proposal_survives_the_loss_of_the_leader_and_a_restore() {
 
 #[test]
 #[ignore = "needs the last release, which `tests/run upgrade` builds"]
-fn single_proposals_work_throughout_a_rolling_upgrade() {
+fn proposals_work_throughout_a_rolling_upgrade() {
     #[allow(clippy::disallowed_methods, reason = "a test has no settings")]
     let release = std::env::var("MUSTER_RELEASE_BIN").expect("run by tests/run upgrade");
     let mut cluster =
@@ -70,8 +70,6 @@ fn single_proposals_work_throughout_a_rolling_upgrade() {
     let (ann, bob) = author_and_approver(&UserSession::admin(cluster.node(0)));
     let mut waiting = propose(&ann, "a", "0");
     let tokens = [ann.token, bob.token];
-    let edits =
-        ["b", "c"].map(|name| json!({"action": "publish", "groupName": "G", "dataId": name, "content": "x"}));
     for upgraded in 0..3 {
         cluster.upgrade(upgraded);
         cluster.wait_all_ready();
@@ -82,13 +80,11 @@ fn single_proposals_work_throughout_a_rolling_upgrade() {
         waiting = propose(&ann, "a", &(upgraded + 1).to_string());
         let other = UserSession { node: cluster.node((upgraded + 1) % 3), token: bob.token.clone() };
         assert_eq!(other.data(&format!("{RELEASE}?groupName=G&dataId=a"))["release"]["id"], waiting);
+        let content = upgraded.to_string();
+        let edits = ["b", "c"]
+            .map(|name| json!({"action": "publish", "groupName": "G", "dataId": name, "content": content}));
         let several = post_json(&ann, CHANGE, &json!({"edits": edits, "propose": true}));
-        if upgraded < 2 {
-            several.failure(409, 60007, "upgrade required");
-        } else {
-            bob.send("PUT", &format!("{RELEASE}?id={}", several.data()["proposal"].as_str().expect("an id")))
-                .data();
-            approve_and_read(&bob, &waiting, "3");
-        }
+        bob.send("PUT", &format!("{RELEASE}?id={}", several.data()["proposal"].as_str().expect("an id")))
+            .data();
     }
 }

@@ -24,7 +24,7 @@ impl ListArgs {
             return Ok(());
         }
         if logins.data.is_empty() {
-            print_line("No login is known. Those that a member of release 0.4.0 has handled are not listed.");
+            print_line("No login is known.");
         } else {
             let row = |login: ProviderLogin| {
                 vec![login.account, login.id, login.aliases.join(", "), date(login.at)]

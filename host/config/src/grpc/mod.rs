@@ -344,7 +344,6 @@ impl From<PublishError> for HandlerError {
             | PublishError::ProposalOutdated
             | PublishError::ProposalExists
             | PublishError::TooManyProposals
-            | PublishError::UpgradeRequired(_)
             | PublishError::Secret(_)
             | PublishError::TooManyGrayVersions
             | PublishError::TaskFailed

@@ -176,7 +176,6 @@ impl From<PublishError> for ApiError {
                 conflict(codes::PROPOSAL_OUTDATED, &error)
             }
             PublishError::ProposalExists => conflict(codes::PROPOSAL_EXISTS, &error),
-            PublishError::UpgradeRequired(_) => conflict(codes::UPGRADE_REQUIRED, &error),
             // Not 403, after which SDKs log in again.
             PublishError::ApprovalRequired(_) => {
                 Self::bad_request(codes::APPROVAL_REQUIRED, error.to_string())

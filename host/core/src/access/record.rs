@@ -28,7 +28,7 @@ impl fmt::Debug for RedactedString {
 pub enum AccessKey {
     /// The authentication policy (singleton).
     Policy,
-    /// The token signing key (singleton). Excluded from backups.
+    /// The token signing key (singleton). A backup has it only in encrypted form.
     #[serde(rename = "Tokens")]
     TokenSecret,
     /// A user, by name.

@@ -255,8 +255,7 @@ impl RowChange {
 
 /// A deterministic durable write: applying it reads only the rows.
 ///
-/// The aliases are names in the logs of earlier releases. A command is written under the name that 0.4.0 refuses
-/// to replicate to an older member, which would ignore some of its fields.
+/// The aliases are names in the logs of earlier releases.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Command {
     /// Stores a persistent instance, replacing any at the same address.
@@ -462,11 +461,11 @@ pub enum Command {
 }
 
 /// The command level of this release. A command that the previous release cannot apply waits until every voter has it.
-pub const MAX_COMMAND_LEVEL: u32 = 10;
+pub const MAX_COMMAND_LEVEL: u32 = 11;
 /// The command level of the previous release. Members with a lower one are refused.
-pub const MIN_COMMAND_LEVEL: u32 = 9;
+pub const MIN_COMMAND_LEVEL: u32 = 10;
 /// The release that has [`MIN_COMMAND_LEVEL`].
-pub const PREVIOUS_RELEASE: &str = "0.4.0";
+pub const PREVIOUS_RELEASE: &str = "0.5.0";
 
 /// One health transition.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

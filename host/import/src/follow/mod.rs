@@ -29,9 +29,6 @@ use status::{Gap, Lane};
 use std::cell::RefCell;
 use std::time::Duration;
 
-const FORGETFUL: &str = "the link cannot store what it has copied until all members of Muster are upgraded; after a restart, \
-                         it only lists the accounts and services that were changed meanwhile";
-
 /// Why a round ended early.
 enum Stop {
     /// The source's address leads to the target.
@@ -112,9 +109,6 @@ impl Follower<'_> {
                 && let Err(failure) = lease.report_round(started, findings, announcement.is_some()).await
             {
                 self.warn(format!("cannot report what differs: {failure}"));
-            }
-            if lease.is_forgetful.get() {
-                self.warn(FORGETFUL.into());
             }
         }
         if let Some(line) = announcement {

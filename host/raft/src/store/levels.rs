@@ -30,7 +30,8 @@ impl Store {
 fn find_obstacle(level: u32, claimed: &[(u64, Option<u32>)]) -> Option<String> {
     let is_relayed = claimed.iter().any(|(_, claimed)| *claimed == Some(MIN_COMMAND_LEVEL));
     let (member, claimed) = claimed.iter().find(|(_, claimed)| *claimed < Some(level))?;
-    match claimed {
+    // The last claim of a member that is too old to connect says nothing about its next start.
+    match claimed.filter(|claimed| *claimed >= MIN_COMMAND_LEVEL) {
         Some(_) => Some(format!("member {member} runs an older release that cannot read it: upgrade it")),
         None if level > MIN_COMMAND_LEVEL || is_relayed => Some(format!(
             "member {member} is unreachable and may run an older release that cannot read it: start it with \
@@ -51,6 +52,7 @@ mod tests {
             ([current, current], [false, false]),
             ([current, previous], [false, true]),
             ([current, unknown], [false, true]),
+            ([current, Some(MIN_COMMAND_LEVEL - 1)], [false, true]),
             ([previous, unknown], [true, true]),
         ] {
             let voters = [(2, claimed[0]), (3, claimed[1])];

@@ -26,8 +26,6 @@ const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time for a replaced leader to respond. One that handed over still knows the outcome; a frozen one never tells.
 const REPLACED_LEADER_GRACE: Duration = Duration::from_millis(250);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// Response delay when the disk is full; shorter than the leader's timeout.
-const DISK_FULL_DELAY: Duration = Duration::from_millis(100);
 
 impl Store {
     /// Handles a request from another member; see [`Transport`](crate::Transport).
@@ -174,8 +172,6 @@ impl Store {
         let fits = request.entries.is_empty() || node_state.accept_data_if(node_state.has_space_for(size));
         if !fits {
             request.entries.clear();
-            // A leader of release 0.4.0 sends them again at once.
-            tokio::time::sleep(DISK_FULL_DELAY).await;
         }
         RaftResponse::Append(match engine.raft.append_entries(request).await {
             Ok(Ok(_)) if fits => Ok(AppendResponse::Success),

@@ -14,7 +14,7 @@ use muster_protocols::http::error::ApiError;
 use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::{HttpCall, Unchanged, V3, respond};
 use muster_protocols::{async_handler, route};
-use muster_raft::{ProposeError, Store};
+use muster_raft::Store;
 use serde::de::DeserializeOwned;
 
 const MAX_CHANGE_BYTES: usize = 1 << 20;
@@ -136,12 +136,7 @@ impl MigrationApi {
     }
 
     async fn execute(&self, command: Command) -> Result<MigrationOutcome, ApiError> {
-        self.store.execute(command).await.map_err(|error| match error {
-            ProposeError::Unstorable { reason } => {
-                ApiError::illegal(format!("upgrade all members for a migration with --two-way: {reason}"))
-            }
-            error => PublishError::from(error).into(),
-        })
+        self.store.execute(command).await.map_err(|error| PublishError::from(error).into())
     }
 
     /// Removes all bases, unless a migration is in progress.

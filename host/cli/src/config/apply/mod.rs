@@ -9,7 +9,6 @@ use super::findings::print_finding;
 use super::write::{self, CommentArgs};
 use crate::output::{OutputArgs, count, print_raw};
 use crate::{Failure, exit, print_line, warn};
-use muster_api::codes::UPGRADE_REQUIRED;
 use muster_api::configs::{
     ChangeRequest, ConfigRelease, ConfigTerms, ProposeConfig, SubmitChange, WriteConfig,
 };
@@ -110,12 +109,11 @@ async fn prepare(arguments: &ConfigApplyArgs, files: DirectoryContents) -> Resul
     Ok(CheckedPlan { changes, is_atomic, waiting })
 }
 
-/// Makes or proposes all changes in one request, and returns the id of the proposal. Returns `None` if a member's
-/// release cannot.
+/// Makes or proposes all changes in one request, and returns the id of the proposal.
 async fn send_all(
     arguments: &ConfigApplyArgs,
     CheckedPlan { changes, waiting, .. }: &CheckedPlan,
-) -> Option<Result<Option<String>, Failure>> {
+) -> Result<Option<String>, Failure> {
     let name = |change: &Change| (change.config.group_name.clone(), change.config.data_id.clone());
     let planned: BTreeMap<_, _> = changes.iter().map(|change| (name(change), change.md5())).collect();
     let mut replaces = Vec::new();
@@ -123,17 +121,14 @@ async fn send_all(
         let proposed = BTreeMap::from_iter(check::proposed(proposal));
         if proposed == planned {
             // Proposing it again would notify the approvers again, and void a review in progress.
-            return Some(Ok(Some(proposal.id.clone())));
+            return Ok(Some(proposal.id.clone()));
         }
         if proposal.own && proposed.keys().any(|name| planned.contains_key(name)) {
             replaces.push(proposal.id.clone());
         }
     }
     let request = SubmitChange(ChangeRequest { replaces, ..check::request(arguments, changes) });
-    match arguments.scope.server.call(&request).await {
-        Err(failure) if failure.error.has_code(UPGRADE_REQUIRED) => None,
-        result => Some(result.map(|done| done.data.proposal).map_err(Into::into)),
-    }
+    Ok(arguments.scope.server.call(&request).await?.data.proposal)
 }
 
 /// Makes the changes together, or else up to the first that fails, and prints the status of each.
@@ -142,9 +137,9 @@ async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), 
     let ConfigApplyArgs { dry_run, propose, output, .. } = arguments;
     let is_text = output.is_table();
     let is_sent = plan.is_atomic && !dry_run && !changes.is_empty();
-    let together = if is_sent { send_all(arguments, plan).await } else { None };
-    if together.is_none() && (is_sent || !plan.is_atomic) && changes.len() > 1 {
-        warn("these changes are made one by one: they are too large, or a member is too old");
+    let together = if is_sent { Some(send_all(arguments, plan).await) } else { None };
+    if !plan.is_atomic && changes.len() > 1 {
+        warn("these changes are made one by one: they are too large for one request");
     }
     let proposal = together.as_ref().and_then(|result| result.as_ref().ok()?.as_deref());
     let mut failure = together.as_ref().and_then(|result| Some(result.as_ref().err()?.to_string()));

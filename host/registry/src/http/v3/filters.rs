@@ -8,12 +8,11 @@ use muster_api::plugins::{
 };
 use muster_core::Millis;
 use muster_core::access::{ResourceKind, ResourceRef};
-use muster_core::persist::{Command, Reseal};
+use muster_core::persist::Command;
 use muster_core::plugin::{PluginKind, Settings};
 use muster_core::rollout::{BoundNames, FilterBinding, PluginOp};
 use muster_protocols::http::{HttpCall, V3};
 use muster_protocols::route;
-use muster_raft::ProposeError;
 use muster_rollout::RolloutError;
 use muster_settings::{self as settings, FILTER_TIMEOUT};
 use serde_json::{Map, Value};
@@ -63,21 +62,7 @@ async fn bind(
         timeout: Millis(u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX)),
     };
     call.app.validate_binding(name, &bound).await?;
-    if bound.has_patterns {
-        ensure_patterns_are_supported(call).await?;
-    }
     commit(call, name, PluginOp::Bind(bound)).await
-}
-
-/// A leader of release 0.4.0 would accept the binding and ignore its wildcards, so the members would filter differently.
-/// It does refuse this empty command of the same level.
-async fn ensure_patterns_are_supported(call: &HttpCall<'_, FilterBinder>) -> Result<(), ApiError> {
-    match call.app.naming.propose_raw::<()>(Command::Reseal(Reseal::Audit(Vec::new()))).await {
-        Err(ProposeError::Unstorable { .. }) => Err(ApiError::illegal(
-            "a binding with * needs every member to be upgraded and running, so nothing was changed",
-        )),
-        result => Ok(result.map_err(RolloutError::from)?),
-    }
 }
 
 async fn unbind(

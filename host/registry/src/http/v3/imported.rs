@@ -10,7 +10,6 @@ use muster_core::persist::outcome::CreateOutcome;
 use muster_core::{Instance, validate};
 use muster_protocols::async_handler;
 use muster_protocols::http::{V3, respond};
-use muster_raft::ProposeError;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.route::<ImportInstance>(V3, async_handler!(register));
@@ -34,7 +33,6 @@ fn respond_with(outcome: Result<CreateOutcome, WriteError>) -> HttpResult {
     respond::<ImportInstance>(&match outcome {
         Ok(CreateOutcome::Done) => ImportedInstanceResult::Done,
         Ok(CreateOutcome::Exists) => ImportedInstanceResult::RegisteredHere,
-        Err(WriteError::Propose(ProposeError::Unstorable { .. })) => ImportedInstanceResult::Unsupported,
         Err(error) => return Err(error.into()),
     })
 }
