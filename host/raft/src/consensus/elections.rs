@@ -14,6 +14,7 @@ use crate::consensus::member_state::{MemberReport, NodeState, has_lost_quorum};
 use crate::consensus::network::{Network, RaftRequest, RaftResponse};
 use crate::consensus::proposer::WriteLock;
 use crate::consensus::state_machine::Raft;
+use crate::consensus::tie_break::Candidacy;
 use crate::membership::identity::IdentityRegistry;
 use crate::schema::records::LogIdRecord;
 use crate::storage::log_store::LogStore;
@@ -63,8 +64,8 @@ pub(crate) struct ElectionDriver {
 impl ElectionDriver {
     /// Runs until aborted.
     pub(crate) async fn run(self) {
-        // The previous task may have been aborted during a pre-vote.
-        self.node_state.candidacy().end_pre_vote();
+        // The previous task may have been aborted during a pre-vote or an election.
+        *self.node_state.candidacy() = Candidacy::default();
         let mut heartbeats = JoinSet::new();
         let (mut last_heartbeat, mut last_tick) = (None::<Instant>, Instant::now());
         let mut timeout = self.random_timeout();
@@ -77,6 +78,8 @@ impl ElectionDriver {
             if gap > PAUSE_THRESHOLD && self.node_state.since_leader_contact().saturating_sub(gap) < timeout {
                 self.node_state.record_leader_contact();
             }
+            let leader_term = self.metrics.borrow().last_applied.map_or(0, |id| id.leader_id.term);
+            self.node_state.candidacy().observe(self.log.write_latency(), leader_term);
             let (state, voters, term) = self.raft_state();
             if state == ServerState::Leader {
                 if last_heartbeat.is_none_or(|at| now - at >= HEARTBEAT_INTERVAL) && self.may_lead() {
@@ -99,7 +102,7 @@ impl ElectionDriver {
             {
                 continue;
             }
-            let should_campaign = is_sole_voter || self.should_campaign(&voters).await;
+            let should_campaign = self.should_campaign(&voters).await;
             if should_campaign {
                 tracing::info!(term, "no leader; starting an election");
                 // Fails only if Raft has stopped, which ends this task too.
@@ -178,13 +181,11 @@ impl ElectionDriver {
             });
         }
         let mut granted_by = BTreeSet::from([self.identity.node()]);
-        while let Some(response) = requests.join_next().await {
+        while !is_quorum(voters, &granted_by) {
+            let Some(response) = requests.join_next().await else { return false };
             granted_by.extend(response.ok().flatten());
-            if is_quorum(voters, &granted_by) {
-                return true;
-            }
         }
-        false
+        true
     }
 
     pub(crate) fn handle_pre_vote(&self, last: Option<LogIdRecord>, candidate: NodeId) -> bool {
@@ -259,6 +260,7 @@ impl ElectionDriver {
 
     /// Campaigns as the successor of the current leader, whose lease then keeps no member from voting.
     pub(crate) async fn handle_timeout_now(&self) {
+        self.node_state.candidacy().record_campaign(Instant::now());
         let request = TransferLeaderRequest::new(self.metrics.borrow().vote, self.identity.node(), None);
         // This fails only if Raft has stopped, or there has been an election since.
         let _ = self.raft.handle_transfer_leader(request).await;

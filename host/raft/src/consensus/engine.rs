@@ -129,6 +129,10 @@ impl RaftEngine {
                 }
                 Err(_) => {}
             }
+            // Raft does not see a failed sync of the commit index until its next write.
+            if let Some(reason) = self.elections.log.failure() {
+                return reason;
+            }
         }
     }
 

@@ -57,8 +57,8 @@ impl RaftOptions {
         openraft::Config {
             cluster_name: "muster".into(),
             heartbeat_interval: 250,
-            // `elections` decides when to campaign, and when a follower's lease ends. These two only set the
-            // timeout of a vote, and how long after a quorum's acknowledgement the leader accepts writes.
+            // `elections` decides when to campaign, and when a follower's lease ends. These two only set when
+            // a vote is logged as late, and how long after a quorum's acknowledgement the leader accepts writes.
             enable_elect: false,
             election_timeout_min: 450,
             election_timeout_max: lease,

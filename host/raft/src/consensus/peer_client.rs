@@ -4,6 +4,7 @@ use crate::consensus::network::{
     AppendResponse, CallError, ChunkMeta, Network, PeerCallError, RaftRequest, RaftResponse, SnapshotChunk,
 };
 use crate::consensus::snapshot_progress::{Chunk, TransferLog};
+use crate::consensus::tie_break::MAX_ELECTION_DURATION;
 use crate::failures::FailureKind;
 use crate::storage::log_store::LogStore;
 use crate::types::{Node, NodeId, Snapshot, SnapshotFile, TypeConfig, Vote};
@@ -199,9 +200,10 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> RpcResult<VoteResponse<TypeConfig>> {
-        let response = self.network.request(self.target, RaftRequest::Vote(request), option.hard_ttl()).await;
+        let response =
+            self.network.request(self.target, RaftRequest::Vote(request), MAX_ELECTION_DURATION).await;
         match response.map_err(rpc_error)? {
             RaftResponse::Vote(Ok(response)) => Ok(response),
             _ => Err(rpc_error(PeerCallError::unexpected_response(self.target))),

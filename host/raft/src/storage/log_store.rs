@@ -16,6 +16,7 @@ use crate::schema::records::{EntryRecord, LogIdRecord, VoteRecord};
 use crate::schema::tables::{LOG, meta};
 use crate::storage::checksum;
 use crate::storage::db::{Db, DbError, TxnError, blocking, decode, encode, get_applied, get_meta, put_meta};
+use crate::storage::entry_sizes::EntrySizes;
 use crate::storage::log_cache::LogCache;
 use crate::types::{Entry, LogId, TypeConfig, Vote};
 use openraft::storage::{IOFlushed, RaftLogStorage};
@@ -27,7 +28,7 @@ use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -58,9 +59,11 @@ enum WriteState {
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     db: Arc<Db>,
-    /// Commit index to be written with the next append. It only saves a restarted member from waiting for the
-    /// leader, which is not worth a transaction.
+    /// Commit index to be written with the next append, which costs no fsync of its own.
     committed: Arc<Mutex<Option<LogIdRecord>>>,
+    /// The highest commit index in a durable write that has begun.
+    written_commit: Arc<AtomicU64>,
+    last_write_duration: Arc<Mutex<Duration>>,
     /// The last entry that Raft has purged, which the file may still have.
     purged: Arc<Mutex<Option<LogId>>>,
     write_state: watch::Sender<WriteState>,
@@ -75,6 +78,8 @@ impl LogStore {
         Self {
             db,
             committed: Arc::default(),
+            written_commit: Arc::default(),
+            last_write_duration: Arc::default(),
             purged: Arc::default(),
             write_state: watch::Sender::default(),
             sizes: Arc::default(),
@@ -113,6 +118,44 @@ impl LogStore {
         matches!(*self.write_state.borrow(), WriteState::Running { since, .. } if since.elapsed() > MAX_DISK_STALL)
     }
 
+    /// Returns how long a durable write takes, judging by the last one and by the one in progress.
+    pub(crate) fn write_latency(&self) -> Duration {
+        let running = match *self.write_state.borrow() {
+            WriteState::Running { since, .. } => since.elapsed(),
+            WriteState::Done | WriteState::Failed(_) => Duration::ZERO,
+        };
+        running.max(*self.last_write_duration.lock())
+    }
+
+    /// Returns the error of a write that has failed.
+    pub(crate) fn failure(&self) -> Option<String> {
+        match &*self.write_state.borrow() {
+            WriteState::Failed(reason) => Some(reason.clone()),
+            WriteState::Done | WriteState::Running { .. } => None,
+        }
+    }
+
+    /// Returns whether the file says that entry `index` is committed, or will after the write in progress.
+    pub(crate) fn records_commit(&self, index: u64) -> bool {
+        self.written_commit.load(Ordering::Acquire) >= index
+    }
+
+    /// Durably records that the `applied` entry is committed. An error is reported by [`LogStore::failure`].
+    ///
+    /// This does not reserve the file, because Raft would stand still if it appended meanwhile.
+    pub(crate) async fn sync_commit(&self, applied: LogId) {
+        self.written_commit.fetch_max(applied.index, Ordering::AcqRel);
+        let record = move |txn: &WriteTransaction| advance_commit(txn, applied.into());
+        if let Err(error) = blocking(&self.db, move |db| db.write_file(Durability::Immediate, record)).await {
+            // A write that is in progress gets an error too, and reports it when it ends.
+            self.write_state.send_modify(|state| {
+                if matches!(state, WriteState::Done) {
+                    *state = WriteState::Failed(error.to_string());
+                }
+            });
+        }
+    }
+
     /// Waits until no write is in progress. Fails if one has failed.
     pub(crate) async fn wait_until_idle(&self) -> io::Result<()> {
         self.wait_for_write(|_| true).await
@@ -142,7 +185,9 @@ impl LogStore {
         &self,
         work: impl FnOnce(&WriteTransaction) -> Result<(), TxnError> + Send + 'static,
     ) -> io::Result<()> {
+        let started = Instant::now();
         let written = blocking(&self.db, move |db| db.write_file(Durability::Immediate, work)).await;
+        *self.last_write_duration.lock() = started.elapsed();
         self.write_state.send_replace(match &written {
             Ok(()) => WriteState::Done,
             Err(error) => WriteState::Failed(error.to_string()),
@@ -249,7 +294,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.begin_write(encoded.first().map(|(index, _)| *index)).await?;
         self.sizes.append(encoded.iter().map(|(index, bytes)| (*index, bytes.len())).collect());
         self.cache.append(entries.into_iter().zip(encoded.iter().map(|(_, bytes)| bytes.len())).collect());
-        let (log, committed) = (self.clone(), self.unwritten_commit());
+        let log = self.clone();
+        let committed = self.unwritten_commit();
+        self.written_commit.fetch_max(committed.map_or(0, |id| id.index), Ordering::AcqRel);
         #[allow(clippy::disallowed_methods, reason = "Raft gets its error, and stopping Raft waits for it")]
         tokio::spawn(async move {
             callback.io_completed(log.write(move |txn| insert(txn, &encoded, committed)).await);
@@ -279,65 +326,6 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.sizes.purge(upto.index);
         self.cache.purge(upto.index);
         Ok(())
-    }
-}
-
-/// Index and bytes of each entry in the log, in order.
-#[derive(Debug, Default)]
-pub(crate) struct EntrySizes(Mutex<VecDeque<(u64, usize)>>);
-
-impl EntrySizes {
-    fn lock(&self) -> MutexGuard<'_, VecDeque<(u64, usize)>> {
-        self.0.lock()
-    }
-
-    /// Adds the entries of `found` that precede all appended ones.
-    fn prepend(&self, mut found: VecDeque<(u64, usize)>) {
-        let mut sizes = self.lock();
-        found.retain(|(index, _)| sizes.front().is_none_or(|(first, _)| index < first));
-        found.append(&mut sizes);
-        *sizes = found;
-    }
-
-    fn append(&self, new: Vec<(u64, usize)>) {
-        let mut sizes = self.lock();
-        if let Some((first, _)) = new.first() {
-            // A rewritten entry replaces the old one.
-            let retained = sizes.partition_point(|(index, _)| index < first);
-            sizes.truncate(retained);
-        }
-        sizes.extend(new);
-    }
-
-    fn truncate(&self, since: u64) {
-        let mut sizes = self.lock();
-        let retained = sizes.partition_point(|(index, _)| *index < since);
-        sizes.truncate(retained);
-    }
-
-    fn purge(&self, upto: u64) {
-        let mut sizes = self.lock();
-        let purged = sizes.partition_point(|(index, _)| *index <= upto);
-        sizes.drain(..purged);
-    }
-
-    /// Returns the total size of the entries after `index`.
-    pub(crate) fn bytes_after(&self, index: Option<u64>) -> u64 {
-        let sizes = self.lock();
-        let newer = sizes.iter().rev().take_while(|(entry, _)| Some(*entry) > index);
-        newer.map(|(_, bytes)| *bytes as u64).sum()
-    }
-
-    /// Returns the index to purge up to, so that at most `limit` bytes up to `end` remain.
-    pub(crate) fn purge_point(&self, end: u64, limit: u64) -> Option<u64> {
-        let sizes = self.lock();
-        let mut retained = 0;
-        let covered = sizes.iter().rev().filter(|(index, _)| *index <= end);
-        let mut excess = covered.skip_while(|(_, bytes)| {
-            retained += *bytes as u64;
-            retained <= limit
-        });
-        excess.next().map(|(index, _)| *index)
     }
 }
 
@@ -407,7 +395,15 @@ fn insert(
     for (index, bytes) in entries.iter().filter(|(index, _)| Some(*index) > purged) {
         log.insert(index, bytes.as_slice())?;
     }
-    committed.map_or(Ok(()), |committed| put_meta(txn, meta::COMMITTED, &committed))
+    committed.map_or(Ok(()), |committed| advance_commit(txn, committed))
+}
+
+/// Stores the commit index, unless a concurrent write has stored a higher one.
+fn advance_commit(txn: &WriteTransaction, committed: LogIdRecord) -> Result<(), TxnError> {
+    if get_meta::<LogIdRecord>(txn, meta::COMMITTED)?.is_none_or(|stored| stored.index < committed.index) {
+        put_meta(txn, meta::COMMITTED, &committed)?;
+    }
+    Ok(())
 }
 
 /// redb rejects reversed ranges.
@@ -421,36 +417,5 @@ fn is_empty((start, end): (Bound<u64>, Bound<u64>)) -> bool {
         Bound::Included(last) => last < first,
         Bound::Excluded(after) => after <= first,
         Bound::Unbounded => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sizes_track_append_truncate_and_purge() {
-        let sizes = EntrySizes::default();
-        sizes.append((1..=10).map(|index| (index, 100)).collect());
-        assert_eq!(
-            (sizes.bytes_after(None), sizes.bytes_after(Some(7)), sizes.bytes_after(Some(10))),
-            (1_000, 300, 0)
-        );
-        assert_eq!(
-            (sizes.purge_point(8, 250), sizes.purge_point(8, 800), sizes.purge_point(0, 0)),
-            (Some(6), None, None)
-        );
-        sizes.truncate(9);
-        sizes.append(vec![(8, 50), (9, 50)]);
-        sizes.purge(3);
-        assert_eq!(sizes.bytes_after(None), 4 * 100 + 2 * 50);
-    }
-
-    #[test]
-    fn measured_and_appended_entries_count_once() {
-        let sizes = EntrySizes::default();
-        sizes.append(vec![(3, 1), (4, 1)]);
-        sizes.prepend((1..=3).map(|index| (index, 100)).collect());
-        assert_eq!((sizes.bytes_after(None), sizes.bytes_after(Some(2))), (202, 2));
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod chunked_content;
 pub(crate) mod corruption_marker;
 pub(crate) mod db;
 pub(crate) mod db_error;
+mod entry_sizes;
 pub(crate) mod file;
 pub(crate) mod json_values;
 pub(crate) mod log_cache;

@@ -5,6 +5,7 @@ mod admission;
 pub(crate) mod audit;
 mod audit_budget;
 mod cleanup;
+mod commit_sync;
 mod corruption;
 pub(crate) mod deletions;
 mod execute;
@@ -171,6 +172,7 @@ impl Store {
                 tokio::spawn(progress::exchange_periodically(Arc::downgrade(&store.0))),
                 tokio::spawn(abandoned_uploads::collect(Arc::downgrade(&store.0))),
                 tokio::spawn(membership_lock::complete_interrupted_changes(Arc::downgrade(&store.0))),
+                tokio::spawn(commit_sync::run(Arc::downgrade(&store.0))),
                 tokio::spawn(cleanup::run(Arc::downgrade(&store.0))),
                 tokio::spawn(audit_budget::run(Arc::downgrade(&store.0))),
             ];

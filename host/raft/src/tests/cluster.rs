@@ -285,7 +285,7 @@ async fn wait_for_leadership(member: &Member) {
     tokio::time::timeout(Duration::from_secs(20), is_leader).await.expect("the member becomes leader");
 }
 
-async fn start_three(network: &MemoryNetwork, directory: &Path) -> [Member; 3] {
+pub(super) async fn start_three(network: &MemoryNetwork, directory: &Path) -> [Member; 3] {
     let first = Member::start(network, directory, 1).await;
     let second = Member::start(network, directory, 2).await;
     let third = Member::start(network, directory, 3).await;

@@ -3,6 +3,7 @@
 mod cluster;
 mod corruption;
 mod damage;
+mod disks;
 mod incarnations;
 mod install;
 mod membership;

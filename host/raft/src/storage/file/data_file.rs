@@ -29,13 +29,21 @@ pub(crate) struct DataFile {
     file: FileBackend,
     checksums: PageChecksums,
     on_corruption: OnCorruption,
+    #[cfg(test)]
+    path: std::path::PathBuf,
 }
 
 impl DataFile {
     /// Opens the file at `path`, or creates it.
     pub(crate) fn open(path: &Path, on_corruption: OnCorruption) -> Result<Self, DatabaseError> {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(path)?;
-        Ok(Self { file: FileBackend::new(file)?, checksums: PageChecksums::default(), on_corruption })
+        Ok(Self {
+            file: FileBackend::new(file)?,
+            checksums: PageChecksums::default(),
+            on_corruption,
+            #[cfg(test)]
+            path: path.to_owned(),
+        })
     }
 }
 
@@ -68,6 +76,8 @@ impl StorageBackend for DataFile {
 
     fn sync_data(&self) -> io::Result<()> {
         FSYNCS.fetch_add(1, Ordering::Relaxed);
+        #[cfg(test)]
+        super::simulated_disk::SimulatedDisk::sync(&self.path);
         self.file.sync_data().inspect_err(count_failure)
     }
 

@@ -5,6 +5,8 @@ mod data_file;
 mod incomplete;
 mod overlay;
 mod page_checksums;
+#[cfg(test)]
+pub(crate) mod simulated_disk;
 
 pub(crate) use commit_counter::CommitCounter;
 pub(crate) use data_file::DataFile;
