@@ -7,6 +7,7 @@
 mod admission;
 pub mod archive;
 mod cache;
+mod catch_up;
 mod change;
 pub mod encoding;
 mod error;
@@ -58,6 +59,7 @@ pub use secrets::KEY_QUERY;
 pub use validation::ValidatorPlugins;
 
 use cache::ContentCache;
+use catch_up::CatchUpBarrier;
 use history_limit::HistoryLimit;
 use listener_limit::ListenerLimit;
 use md5::{Digest, Md5 as Hasher};
@@ -85,6 +87,7 @@ fn version_of<'c>(config: &'c Config, gray: &str) -> Option<&'c ConfigVersion> {
 pub struct ConfigService {
     index: Arc<ConfigIndex>,
     cache: Arc<ContentCache>,
+    catch_up: Arc<CatchUpBarrier>,
     store: Store,
     uploads: Arc<Semaphore>,
     history_limit: Arc<HistoryLimit>,
@@ -112,6 +115,7 @@ impl ConfigService {
         Self {
             index,
             cache: Arc::new(ContentCache::new(options.cache_bytes)),
+            catch_up: Arc::new(CatchUpBarrier::new(store.clone())),
             history_limit: Arc::new(HistoryLimit::new(store.clone(), options.history_bytes)),
             listener_limit: Arc::new(ListenerLimit::new(options.max_listeners_per_client)),
             syntax_checks: Arc::new(Semaphore::new(MAX_SYNTAX_CHECKS)),

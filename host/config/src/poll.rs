@@ -1,11 +1,16 @@
 //! Long polling: a client sends its MD5s and gets a response when one is outdated.
 
 use super::index::{ConfigIndex, ConfigListener, ListenerInfo};
+use crate::ConfigService;
+use crate::catch_up::Arrival;
 use muster_core::Millis;
 use muster_core::config::{ClientVersion, Config, ConfigKey, ConfigReader};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
+
+/// Interval at which a poll with withheld changes checks whether the member has caught up.
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The client of a long poll.
 #[derive(Clone, Debug, Default)]
@@ -103,36 +108,64 @@ impl ConfigIndex {
             .map(|(index, _)| index)
             .collect()
     }
+}
 
-    /// Waits until any entry of `watched` is outdated, and returns their indices. The result is empty after
+impl ConfigService {
+    /// Returns the indices of the entries of `watched` that the client should read again. A member that may be
+    /// behind the client reports only those of which the client has no content.
+    pub(crate) async fn changes(
+        &self,
+        arrival: Arrival,
+        client: &PollClient,
+        watched: &[WatchedConfig],
+    ) -> Vec<usize> {
+        let mut outdated = self.index.outdated(client, watched);
+        let has_no_content = |at: &usize| watched[*at].md5.is_empty();
+        if !outdated.iter().all(has_no_content) && self.catch_up.confirm_for_request(arrival).await {
+            return self.index.outdated(client, watched);
+        }
+        outdated.retain(has_no_content);
+        outdated
+    }
+
+    /// Waits until any entry of `watched` has changed, and returns their indices. The result is empty after
     /// `timeout` or on shutdown.
-    pub async fn wait(
+    pub async fn wait_for_changes(
         &self,
         client: PollClient,
         watched: Vec<WatchedConfig>,
         timeout: Duration,
     ) -> Vec<usize> {
-        let _counted = self.gauges.long_polls.guard();
+        let index = &*self.index;
+        let _counted = index.gauges.long_polls.guard();
         let poll = Arc::new(LongPoll { client, watched, sorted: OnceLock::new(), notify: Notify::new() });
-        let registration = PollRegistration { index: self, id: self.new_listener_id(), poll };
+        let registration = PollRegistration { index, id: index.new_listener_id(), poll };
         let poll = &registration.poll;
         for watched in &poll.watched {
-            self.listen(&watched.key, registration.id, poll.clone());
+            index.listen(&watched.key, registration.id, poll.clone());
         }
+        let arrival = self.catch_up.arrival();
         let changed = async {
             loop {
                 // Compare again after registering: a change in between sent no notification (C-070).
-                let outdated = self.outdated(&poll.client, &poll.watched);
-                if !outdated.is_empty() {
-                    return outdated;
+                if index.outdated(&poll.client, &poll.watched).is_empty() {
+                    poll.notify.notified().await;
+                    continue;
                 }
-                poll.notify.notified().await;
+                let changes = self.changes(arrival, &poll.client, &poll.watched).await;
+                if !changes.is_empty() {
+                    return changes;
+                }
+                // This waits longer than `changes` does, which a member with a slow disk needs.
+                if !self.catch_up.confirm(arrival).await {
+                    tokio::time::sleep(CATCH_UP_INTERVAL).await;
+                }
             }
         };
         tokio::select! {
             outdated = changed => outdated,
             () = tokio::time::sleep(timeout) => Vec::new(),
-            () = self.closed() => Vec::new(),
+            () = index.closed() => Vec::new(),
         }
     }
 }

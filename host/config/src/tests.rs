@@ -174,9 +174,11 @@ async fn c063_c064_c066_long_poll_wakes_only_on_changes() {
     let (_dir, configs) = test_service().await;
     let index = configs.index().clone();
     let wait = |md5: String, timeout| {
-        let index = index.clone();
+        let configs = configs.clone();
         #[allow(clippy::disallowed_methods, reason = "awaited by the test")]
-        tokio::spawn(async move { index.wait(PollClient::default(), watched(&md5), timeout).await })
+        tokio::spawn(
+            async move { configs.wait_for_changes(PollClient::default(), watched(&md5), timeout).await },
+        )
     };
     let short = Duration::from_millis(50);
     assert!(
@@ -205,7 +207,7 @@ async fn shutdown_releases_long_polls() {
     let (_dir, configs) = test_service().await;
     configs.index().close();
     let hour = Duration::from_secs(3600);
-    assert!(configs.index().wait(PollClient::default(), watched(""), hour).await.is_empty());
+    assert!(configs.wait_for_changes(PollClient::default(), watched(""), hour).await.is_empty());
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //! Source: Nacos `com.alibaba.nacos.config.server.remote`.
 
 mod listen;
+mod listener;
 mod unconfirmed;
 mod watch;
 
@@ -12,7 +13,7 @@ use crate::{Author, ConfigService, Publication, PublishError, ReadError};
 use arcstr::ArcStr;
 use dashmap::DashMap;
 use futures_util::future::BoxFuture;
-use listen::ConnectionListener;
+use listener::ConnectionListener;
 use muster_base::clock::Clock;
 use muster_core::access::ResourceKind;
 use muster_core::config::{ConfigKey, ConfigReader, GrayRule, PublishMetadata, parse_tags};
@@ -40,6 +41,7 @@ const MAX_ADDITION_BYTES: usize = 1 << 20;
 /// polling.
 const MAX_NOTIFY_ATTEMPTS: u8 = 5;
 const REMINDER_INTERVAL: Duration = Duration::from_secs(1);
+const RELEASE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// State of the gRPC configuration handlers, including each connection's listeners.
 pub struct ConfigGrpcService {
@@ -62,6 +64,35 @@ impl ConfigGrpcService {
             tokio::time::sleep(REMINDER_INTERVAL).await;
             self.listeners.iter().for_each(|listener| listener.remind());
         }
+    }
+
+    /// Sends the notifications that were withheld whenever this member has caught up, until it is dropped.
+    pub async fn release_listeners(self: Arc<Self>) {
+        let catch_up = &self.configs.catch_up;
+        loop {
+            tokio::time::sleep(RELEASE_INTERVAL).await;
+            let waiting = self.listeners.iter().filter(|listener| listener.may_be_ahead());
+            let waiting: Vec<_> = waiting.map(|listener| listener.clone()).collect();
+            if !waiting.is_empty() && catch_up.confirm(catch_up.arrival()).await {
+                waiting.iter().for_each(|listener| listener.release(self.configs.index()));
+            }
+        }
+    }
+
+    /// Fails if this member may be behind a client whose listeners have been running.
+    async fn ensure_caught_up_with(&self, connection: &Connection) -> Result<(), HandlerError> {
+        let catch_up = &self.configs.catch_up;
+        let listener = self.listeners.get(&connection.id).map(|listener| listener.clone());
+        let arrival = listener.as_ref().map_or_else(|| catch_up.arrival(), |listener| listener.arrival);
+        if catch_up.confirm_for_request(arrival).await {
+            return Ok(());
+        }
+        if let Some(listener) = listener {
+            listener.set_listened_before();
+        }
+        let reason =
+            "this member may have older configurations than the client; changes follow once it has caught up";
+        Err(HandlerError::Typed(GrpcFailure::with_error_code(codes::FAIL, reason)))
     }
 
     /// Registers all configuration handlers.
@@ -245,6 +276,10 @@ async fn query(ctx: &GrpcContext<'_, ConfigGrpcService>, name: ConfigName) -> Gr
     let reader = ConfigReader { tag, required_tag, ..reader(ctx.connection) };
     let key = validated_key(&name.tenant, &name.group, &name.data_id)?;
     ctx.authorize(&key)?;
+    // SDKs mark the read that updates a running listener. The notification may have come from another member.
+    if ctx.request.header("notify").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        ctx.app.ensure_caught_up_with(ctx.connection).await?;
+    }
     let found = ctx.app.configs.read(&key, reader).await?;
     let found = found.as_ref().and_then(|found| Some((found, found.version()?)));
     // A version requested by explicit tag is not the one that the client runs with.

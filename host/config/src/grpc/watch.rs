@@ -302,6 +302,10 @@ pub(super) async fn watch(ctx: &GrpcContext<'_, ConfigGrpcService>, request: Wat
     };
     let pattern = FuzzyPattern::parse(text).ok_or_else(invalid_pattern)?;
     ctx.authorize(pattern.resource(ResourceKind::Configs))?;
+    // A member that is behind would report the newest configurations as deleted. SDKs repeat a failed watch.
+    if request.received_group_keys.as_ref().is_some_and(|keys| !keys.is_empty()) {
+        ctx.app.ensure_caught_up_with(connection).await?;
+    }
     if !watches.add(&pattern, ctx.principal.name().unwrap_or(&connection.ip), connection) {
         return Err(over_limit(50310, "fuzzy watch pattern over limit"));
     }

@@ -6,7 +6,7 @@ use super::content::disable_caching;
 use super::lists::{is_large, send_json};
 use crate::listener_limit::TooManyListeners;
 use crate::listening::ListenerQuery;
-use crate::{ListenerInfo, PollClient, WatchedConfig};
+use crate::{ConfigService, ListenerInfo, PollClient, WatchedConfig};
 use ::http::StatusCode;
 use ::http::header::{HeaderName, HeaderValue};
 use muster_api::configs::ConfigListenerInfo;
@@ -22,7 +22,6 @@ use muster_protocols::http::reply::{self, HttpResponse, ResponseBody};
 use muster_protocols::http::router::{HttpResult, LongPollFuture};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::future::ready;
 use std::time::Duration;
 
 const FIELD_SEPARATOR: char = '\u{2}';
@@ -87,31 +86,52 @@ pub(super) fn poll(call: &Call<'_>) -> Result<LongPollFuture, ApiError> {
     let (lines, watched): (Vec<_>, Vec<_>) = allowed.into_iter().unzip();
     let header = |name: &str| call.header(name);
     let client = PollClient { ip: call.client(), tag: common::tag(call).map(str::to_owned) };
-    let index = call.app.configs.index();
-    let outdated = index.outdated(&client, &watched);
+    let configs = call.app.configs.clone();
+    let arrival = configs.catch_up.arrival();
     let Some(timeout) = header("long-pulling-timeout") else {
-        return Ok(Box::pin(ready(short_poll_response(&lines, &outdated))));
+        return Ok(Box::pin(async move {
+            short_poll_response(&lines, &configs.changes(arrival, &client, &watched).await)
+        }));
     };
     let timeout: u64 = timeout.trim().parse().map_err(|_| ApiError::not_a_number(timeout))?;
     let immediate =
         header("long-pulling-timeout-no-hangup").is_some_and(|value| value.eq_ignore_ascii_case("true"));
-    if immediate || !outdated.is_empty() {
-        return Ok(Box::pin(ready(poll_response(&changed(&lines, &outdated)))));
+    if immediate {
+        return Ok(respond_now(configs, client, watched, lines));
     }
     let hold = hold_time(Duration::from_millis(timeout));
     let too_many = |error: TooManyListeners| {
         ApiError::coded(StatusCode::TOO_MANY_REQUESTS, codes::SERVER_ERROR, error.to_string())
     };
-    let lease = call.app.configs.listener_limit.lease(&client.ip, watched.len()).map_err(too_many)?;
-    let index = index.clone();
+    let lease = match configs.listener_limit.lease(&client.ip, watched.len()) {
+        Ok(lease) => lease,
+        // The limit is on waiting, so a client beyond it still learns of changes.
+        Err(_) if !configs.index().outdated(&client, &watched).is_empty() => {
+            return Ok(respond_now(configs, client, watched, lines));
+        }
+        Err(error) => return Err(too_many(error)),
+    };
     let may_receive = call.notification_check();
     Ok(Box::pin(async move {
         let _lease = lease;
-        let mut outdated = index.wait(client, watched, hold).await;
+        let mut outdated = configs.wait_for_changes(client, watched, hold).await;
         // The login may have ended meanwhile. A client with a new one gets the change from its next poll.
         outdated.retain(|at| lines.get(*at).is_some_and(|line| may_receive(&(&line.key).into())));
         poll_response(&changed(&lines, &outdated))
     }))
+}
+
+/// Answers a long poll without waiting for a change.
+fn respond_now(
+    configs: ConfigService,
+    client: PollClient,
+    watched: Vec<WatchedConfig>,
+    lines: Vec<PollLine>,
+) -> LongPollFuture {
+    Box::pin(async move {
+        let changes = configs.changes(configs.catch_up.arrival(), &client, &watched).await;
+        poll_response(&changed(&lines, &changes))
+    })
 }
 
 /// Returns how long a poll with the client's `timeout` is held if nothing changes.

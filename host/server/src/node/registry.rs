@@ -339,6 +339,7 @@ fn serve_grpc(
 ) {
     let listeners = ConfigGrpcService::new(configs.clone(), context.clock.clone());
     context.stages.push.spawn_until_stopped("config-reminders", listeners.clone().remind_listeners());
+    context.stages.push.spawn_until_stopped("config-catch-up", listeners.clone().release_listeners());
     let mut table = GrpcRouteTable::new();
     services.register_routes(&mut table);
     listeners.register_handlers(&mut table);
