@@ -183,6 +183,10 @@ impl Authenticator for AccessControl {
         })
     }
 
+    fn authenticate_with_stale_data(&self, token: &str) -> Result<Principal, AccessDenied> {
+        self.authenticate_token(token).map(|owner| self.principal(owner.account, Some(owner.login)))
+    }
+
     fn verify_later(&self, credentials: &Credentials<'_>) {
         if let Some((name, password)) = credentials.login {
             self.0.monitor.verify_later(self.0.clock.now(), name, password, credentials.from);

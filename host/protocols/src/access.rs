@@ -94,6 +94,11 @@ impl AccessDenied {
         }
     }
 
+    /// Returns whether a new token may remove the reason.
+    pub(crate) const fn is_about_token(self) -> bool {
+        matches!(self, Self::InvalidToken | Self::InvalidSignature | Self::Expired)
+    }
+
     /// Returns the message as Nacos 3.x words it.
     pub fn v3_message(self) -> String {
         match self {
@@ -146,6 +151,14 @@ pub trait Authenticator: Send + Sync {
         credentials: Credentials<'a>,
     ) -> BoxFuture<'a, Result<Principal, AccessDenied>>;
 
+    /// Authenticates a token or API key by this node's data, even if those are out of date.
+    ///
+    /// # Errors
+    /// See [`AccessDenied`].
+    fn authenticate_with_stale_data(&self, _token: &str) -> Result<Principal, AccessDenied> {
+        Err(AccessDenied::Unverifiable)
+    }
+
     /// Verifies a password in the background, for a request that does not wait for the result.
     fn verify_later(&self, _credentials: &Credentials<'_>) {}
 
@@ -166,7 +179,7 @@ pub trait Authenticator: Send + Sync {
         None
     }
 
-    /// Records a client that would be refused if clients had to log in.
+    /// Records a client that is refused, or would be if clients had to log in.
     fn report_lockout(&self, _address: IpAddr, _agent: &str, _reason: &Lockout) {}
 
     /// Returns the reason for denying an anonymous caller.
@@ -177,7 +190,8 @@ pub trait Authenticator: Send + Sync {
 /// must be verified first.
 ///
 /// If the request is admitted only because clients need not log in, `preview` receives why it would be
-/// refused otherwise, or `None` if its credentials would suffice.
+/// refused otherwise, or `None` if its credentials would suffice. If clients must log in, it receives whether
+/// the token of a client was refused.
 pub(crate) fn try_authorize(
     authenticator: &dyn Authenticator,
     requirement: AccessRequirement,
@@ -210,7 +224,21 @@ pub(crate) fn try_authorize(
     if credentials.is_empty() {
         return Some(Err(authenticator.anonymous_denial(requirement)));
     }
-    authenticator.try_authenticate(credentials).map(|result| check_requirement(result, requirement))
+    let mut result = authenticator.try_authenticate(credentials)?;
+    if let Some(token) = credentials.token {
+        // The metrics of a stale member tell why it is stale, and reveal little to a revoked key.
+        let is_monitoring = requirement == AccessRequirement::Permission(Action::Read, ResourceKind::Node);
+        if is_monitoring && matches!(result, Err(AccessDenied::Unverifiable)) {
+            result = authenticator.authenticate_with_stale_data(token);
+        }
+        let is_client_request =
+            AnonymousAccess { clients: true, administration: false }.satisfies(requirement);
+        if is_client_request {
+            let is_refused = result.as_ref().is_err_and(|denied| denied.is_about_token());
+            preview(is_refused.then_some(Lockout::InvalidToken));
+        }
+    }
+    Some(check_requirement(result, requirement))
 }
 
 /// Returns why a request would be refused if clients had to log in. Failed logins are reported by the

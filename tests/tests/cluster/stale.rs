@@ -34,7 +34,7 @@ fn wait_for_readiness(node: &Node, status: u16) {
 }
 
 #[test]
-fn follower_with_a_full_disk_accepts_no_credentials_until_it_has_caught_up() {
+fn follower_with_a_full_disk_accepts_credentials_only_for_metrics_until_it_has_caught_up() {
     let cluster = Cluster::start_with(3, |config| config.text("access", "clients", "login"));
     let leader = wait_for_leader(&cluster, 3);
     let (leader, full) = (cluster.node(leader), cluster.node((leader + 1) % 3));
@@ -64,7 +64,9 @@ fn follower_with_a_full_disk_accepts_no_credentials_until_it_has_caught_up() {
     }
     let ephemeral = "/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.1&port=80";
     key.send("POST", ephemeral).has(503, OUT_OF_DATE);
-    key.send("GET", "/nacos/v1/ns/operator/metrics?onlyStatus=false").has(503, "cannot verify");
+    key.send("GET", "/nacos/v3/admin/muster/status").has(503, OUT_OF_DATE);
+    admin_at_full.send("GET", "/nacos/metrics").has(200, "muster_data_current 0");
+    assert_ne!(key.send("GET", "/nacos/metrics").status, 200, "the key lacks the permission");
     // The CLI signs with the node's key file, which is not durable data.
     let (code, output, errors) = muster(full, &["status"]);
     assert!(code == Some(1) && output.contains("is stale and has sent its clients"), "{output}{errors}");

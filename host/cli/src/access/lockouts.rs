@@ -1,13 +1,15 @@
 //! The part of `muster status` that lists the clients that are locked out, or would be if logins were required.
 
 use muster_api::access::{AccessStatus, ClientAccess, LockedOutClient, LockoutReason};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// Maximum number of clients printed.
 const MAX_PRINTED: usize = 20;
 /// Minimum uptime of a member before an empty list is meaningful: by then every running SDK has made a
 /// request.
 const MIN_OBSERVED_SECONDS: u64 = 60;
+const INVALID_TOKEN_ADVICE: &str = "  -> restart each application that keeps sending an invalid token: it cannot \
+                                    register or get changes, and some SDKs keep a token for hours";
 
 /// Returns whether this is the CLI on the node's machine, which falls back to the node's key file.
 fn is_local_cli(client: &LockedOutClient) -> bool {
@@ -34,11 +36,13 @@ fn line(client: &LockedOutClient) -> String {
 pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
     let reports = || members.iter().flatten();
     let is_open = reports().any(|report| report.clients == ClientAccess::Open);
-    let clients: BTreeSet<String> = reports()
-        .flat_map(|report| &report.locked_out)
-        .filter(|client| !is_local_cli(client))
-        .map(line)
-        .collect();
+    let all = || reports().flat_map(|report| &report.locked_out).filter(|client| !is_local_cli(client));
+    // The seconds since any member has last seen each client.
+    let mut clients = BTreeMap::<String, u64>::new();
+    for client in all() {
+        let seconds = clients.entry(line(client)).or_insert(u64::MAX);
+        *seconds = client.seconds_ago.min(*seconds);
+    }
     let unlisted: usize =
         reports().map(|report| report.locked_out_count.saturating_sub(report.locked_out.len())).sum();
     let more = unlisted + clients.len().saturating_sub(MAX_PRINTED);
@@ -56,9 +60,14 @@ pub(crate) fn lines(members: &[Option<&AccessStatus>]) -> Vec<String> {
         (true, false) => "\nClients that access.clients = \"login\" would lock out:",
     };
     let mut lines = vec![title.to_owned()];
-    lines.extend(clients.into_iter().take(MAX_PRINTED));
+    // A client that has recovered stays listed, so its age tells it from one that is still refused.
+    let with_age = |(line, seconds)| if is_open { line } else { format!("{line}, last {seconds} s ago") };
+    lines.extend(clients.into_iter().take(MAX_PRINTED).map(with_age));
     if more > 0 {
         lines.push(format!("- and up to {more} more (see -o json)"));
+    }
+    if !is_open && all().any(|client| client.reason == LockoutReason::InvalidToken) {
+        lines.push(INVALID_TOKEN_ADVICE.to_owned());
     }
     let gaps = [
         (members.iter().any(Option::is_none), "a member is down or runs an older release"),

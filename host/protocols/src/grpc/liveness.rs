@@ -51,10 +51,10 @@ impl GrpcServer {
                     sent.request.on_failure(&connection).await;
                 }
                 connection.report_lockout();
-                if connection.session.start_reconnect() {
+                if connection.session.start_reconnect(now) {
                     tracing::info!(
                         connection = &*connection.id,
-                        "client missed a push after its login ended; asking it to reconnect"
+                        "client missed a push or was refused after its login ended; asking it to reconnect"
                     );
                     self.reload_client(&connection.id, None);
                 }

@@ -4,13 +4,20 @@
 //! the authenticator knows of the renewal ([`Authenticator::resume`]). If it does not, pushes are withheld
 //! and the client is asked to reconnect, which makes it subscribe again with its current token. A client
 //! whose credential was revoked is not asked: it could not register its instances again.
+//!
+//! A client is also asked to reconnect after its token was refused. The Go SDK repeats its registrations and
+//! subscriptions only once per connection, and after an outage it may do so before it has renewed its token.
 
 use crate::access::Authenticator;
 use arc_swap::ArcSwapOption;
+use muster_core::Millis;
 use muster_core::access::{Account, Lockout, Login, LoginEnded, Principal, ResourceRef};
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
+
+/// Time for a client to renew a refused token before it is asked to reconnect. The Go SDK tries every 5 s.
+const RENEWAL_WAIT: Millis = Millis::from_secs(10);
 
 /// Authentication state of one connection.
 pub(in crate::grpc) struct ConnectionSession {
@@ -21,9 +28,11 @@ pub(in crate::grpc) struct ConnectionSession {
     login: ArcSwapOption<Login>,
     /// The account of `login` when it was presented, which keeps the name of a removed key.
     account: ArcSwapOption<Account>,
-    /// Why the client would be refused if logins were required.
+    /// Why the client is refused, or would be if logins were required.
     lockout: ArcSwapOption<Lockout>,
     missed_push: AtomicBool,
+    /// When a request was first refused for its token.
+    refused_at: OnceLock<Millis>,
     reconnecting: AtomicBool,
 }
 
@@ -43,6 +52,7 @@ impl ConnectionSession {
             account: ArcSwapOption::empty(),
             lockout: ArcSwapOption::empty(),
             missed_push: AtomicBool::new(false),
+            refused_at: OnceLock::new(),
             reconnecting: AtomicBool::new(false),
         }
     }
@@ -107,11 +117,24 @@ impl ConnectionSession {
         is_allowed
     }
 
-    /// Returns true, once, when the client missed a push and can catch up by reconnecting.
-    pub(in crate::grpc) fn start_reconnect(&self) -> bool {
-        self.missed_push.load(Ordering::Relaxed)
-            && self.login_ended() != Some(LoginEnded::Revoked)
-            && !self.reconnecting.swap(true, Ordering::Relaxed)
+    pub(in crate::grpc) fn record_refused_token(&self, now: Millis) {
+        self.refused_at.get_or_init(|| now);
+    }
+
+    /// Returns true, once, when reconnecting can make up for a missed push or a refused request.
+    pub(in crate::grpc) fn start_reconnect(&self, now: Millis) -> bool {
+        let missed_push = self.missed_push.load(Ordering::Relaxed);
+        let was_refused = self.refused_at.get().is_some_and(|at| now.since(*at) >= RENEWAL_WAIT);
+        if !missed_push && !was_refused {
+            return false;
+        }
+        let is_worthwhile = match self.login_ended() {
+            None => true,
+            // A refusal shows that the client has no valid token yet, so it would lose the instances that it has.
+            Some(LoginEnded::Expired) => missed_push,
+            Some(LoginEnded::Revoked) => false,
+        };
+        is_worthwhile && !self.reconnecting.swap(true, Ordering::Relaxed)
     }
 
     /// Replaces the lockout reason, and returns whether it changed.
@@ -129,7 +152,8 @@ impl ConnectionSession {
 
     pub(super) fn report_lockout(&self, agent: &str) {
         if let (Some(authenticator), Some(lockout)) = (self.authenticator.get(), &*self.lockout.load()) {
-            authenticator.report_lockout(self.address, agent, lockout);
+            let address = self.stated_address.get().copied().unwrap_or(self.address);
+            authenticator.report_lockout(address, agent, lockout);
         }
     }
 }
