@@ -126,7 +126,8 @@ class Release:
             pod = self.api.call("POST", f"{CORE}/{resource}?fieldValidation=Strict", manifest)
         (container,) = pod["spec"]["containers"]
         source = stdin if container.get("stdin") else Path(os.devnull)
-        command = Container(pod["metadata"]["name"], {}, self.mounts(pod), container["args"], source)
+        env = {variable["name"]: variable["value"] for variable in container.get("env", [])}
+        command = Container(pod["metadata"]["name"], env, self.mounts(pod), container["args"], source)
         assert command.process.wait(TIMEOUT) == 0, command.log()
         self.api.call("DELETE", f"{CORE}/pods/{pod['metadata']['name']}")
         return command.log()

@@ -212,7 +212,7 @@ class Installed(unittest.TestCase):
         for ordinal in range(3):
             release.delete(ordinal)
             release.delete_volume(ordinal)
-        release.run_offline(0, "restore,-", backup)
+        self.assertIn("stay logged in", release.run_offline(0, "restore,-,--keep-logins", backup))
         self.api.call("GET", f"{CORE}/persistentvolumeclaims/data-lost-muster-0")
         release.reconcile()
         self.assertEqual(pods[2].run("muster", "config", "get", "orders").strip(), "in the backup")

@@ -13,6 +13,7 @@ mod failures;
 pub mod files;
 pub mod http;
 mod identities;
+pub mod key_backup;
 mod known_logins;
 mod migration;
 mod monitor;

@@ -3,10 +3,15 @@
 use super::backup::{describe_backup, describe_keys};
 use super::raft::{DataDirArgs, lock_failure};
 use super::{Failure, eprint_line, exit, print_line};
+use muster_access::key_backup;
+use muster_base::secret::Secret;
+use muster_core::persist::RowChange;
 use muster_raft::backup::{BackupReader, FileChunk};
-use muster_raft::offline::{self, RestoreObserver, RestoreSummary};
+use muster_raft::offline::{self, RestoreError, RestoreObserver, RestoreSummary};
 use muster_rollout::PluginRestore;
 use muster_server::node::{DATA_FILE, DataDir, LOCK_FILE};
+use muster_settings::Settings;
+use muster_settings::plugin_secrets::SecretStore;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -24,10 +29,15 @@ pub(super) struct RestoreArgs {
     backup: PathBuf,
     #[command(flatten)]
     data_dir: DataDirArgs,
+    /// Keep running clients logged in; also revives the logins that ended after the backup. Needs the settings with
+    /// the backup's cluster.secret
+    #[arg(long)]
+    keep_logins: bool,
 }
 
 pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     let (data_dir, node) = restore.data_dir.settings()?;
+    let secrets = restore.keep_logins.then(|| cluster_secrets(&restore.data_dir)).transpose()?;
     let input: Box<dyn BufRead> = if restore.backup == Path::new("-") {
         Box::new(BufReader::with_capacity(READ_BUFFER_BYTES, io::stdin().lock()))
     } else {
@@ -37,7 +47,12 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     let lock = DataDir::open(&data_dir).map_err(lock_failure)?;
     let target = RestoreDirectory { data_dir: &data_dir };
     target.begin()?;
-    let mut progress = RestoreProgress { plugins: PluginRestore::new(&data_dir), reported_intervals: 0 };
+    let mut progress = RestoreProgress {
+        plugins: PluginRestore::new(&data_dir),
+        reported_intervals: 0,
+        secrets,
+        key_file: None,
+    };
     let restored =
         offline::restore(&mut BackupReader::new(input), &data_dir.join(DATA_FILE), node, &mut progress);
     let restored = restored.map_err(|error| {
@@ -47,8 +62,22 @@ pub(super) fn run(restore: &RestoreArgs) -> Result<u8, Failure> {
     })?;
     target.finish().map_err(unusable(&data_dir))?;
     drop(lock);
-    print_line(&as_text(&data_dir, &restored, progress.plugins.files));
+    print_line(&as_text(&data_dir, &restored, &progress));
     Ok(exit::OK)
+}
+
+/// Returns `cluster.secret` and `cluster.previous-secret`, one of which must decrypt the token signing key.
+fn cluster_secrets(arguments: &DataDirArgs) -> Result<Vec<Secret>, Failure> {
+    let settings = Settings::discover(arguments.config.as_deref()).map_err(Failure::usage)?;
+    let cluster = &settings.cluster;
+    if cluster.secret.is_none() {
+        return Err(Failure::usage(
+            "--keep-logins needs cluster.secret: name settings that have it with --config, instead of --data-dir",
+        ));
+    }
+    let store = SecretStore::load(&settings.secrets).map_err(Failure::usage)?;
+    let references = cluster.secret.iter().chain(&cluster.previous_secret);
+    references.map(|reference| store.resolve_reference(reference).map_err(Failure::usage)).collect()
 }
 
 /// Returns a function for `map_err` that reports an I/O error as a wrong argument.
@@ -56,31 +85,57 @@ fn unusable(path: &Path) -> impl Fn(io::Error) -> Failure + Copy {
     move |error| Failure::usage(format!("{}: {error}", path.display()))
 }
 
-fn as_text(data_dir: &Path, restored: &RestoreSummary, files: u64) -> String {
+fn as_text(data_dir: &Path, restored: &RestoreSummary, progress: &RestoreProgress) -> String {
     let RestoreSummary { node, group, rows, header: from, keys } = restored;
     let keys = describe_keys(keys);
     let from = match from {
         Some(header) => describe_backup(header),
         None => "from an export, which has no end marker: completeness cannot be verified".into(),
     };
-    let plugins = if files == 0 { "" } else { "\nInstalled plugins were restored too." };
+    let plugins = if progress.plugins.files == 0 { "" } else { "\nInstalled plugins were restored too." };
+    let logins = if progress.secrets.is_some() {
+        "Clients stay logged in. Logins that ended after the backup are valid again."
+    } else {
+        "All logins have ended; --keep-logins would keep them. `muster status` lists the refused clients."
+    };
     format!(
-        "Restored {rows} rows, {from}.{plugins}{keys}\n\
+        "Restored {rows} rows, {from}.{plugins}{keys}\n{logins}\n\
          Node {node} is the only member of the new group {group}.\n\
          Now start it on {}. Start the other members of the new cluster with empty data directories; they replicate all data from it.",
         data_dir.display()
     )
 }
 
-/// Writes plugin files and reports progress.
+/// Writes plugin files, decrypts the token signing key, and reports progress.
 struct RestoreProgress {
     plugins: PluginRestore,
     reported_intervals: u64,
+    /// Set if logins are kept.
+    secrets: Option<Vec<Secret>>,
+    key_file: Option<FileChunk>,
 }
 
 impl RestoreObserver for RestoreProgress {
     fn file(&mut self, chunk: &FileChunk) -> io::Result<()> {
+        if chunk.name == key_backup::FILE_NAME {
+            self.key_file = Some(chunk.clone());
+            return Ok(());
+        }
         self.plugins.write_chunk(chunk)
+    }
+
+    fn additional_rows(&mut self) -> Result<Vec<RowChange>, RestoreError> {
+        const NO_KEY: &str = "the backup has no signing key, because it is an export, is older than 0.6.0, or \
+                              comes from a node without cluster.secret. Omit --keep-logins";
+        const OTHER_SECRET: &str = "the backup was taken with another cluster.secret. Set that one as \
+                                    cluster.previous-secret, or omit --keep-logins";
+        let Some(secrets) = &self.secrets else { return Ok(Vec::new()) };
+        let refusal = |reason| {
+            RestoreError::AdditionalRows(format!("cannot keep the logins: {reason}. Nothing was restored."))
+        };
+        let file = self.key_file.as_ref().ok_or_else(|| refusal(NO_KEY))?;
+        let row = secrets.iter().find_map(|secret| key_backup::decrypt(file, secret));
+        Ok(vec![row.ok_or_else(|| refusal(OTHER_SECRET))?])
     }
 
     fn rows(&mut self, count: u64) {

@@ -115,7 +115,7 @@ async fn start(dir: &TempDir, tasks: &Tasks) -> Result<Arc<GrpcServer>, Box<dyn 
     let lists = ListBuilder::new(published.clone(), PushFilters::default(), Protection::default());
     let status = Arc::new(NodeStatus::default());
     status.set(ServerStatus::Up, None);
-    let abilities = &["fuzzyWatch"];
+    let abilities = &[("fuzzyWatch", true)];
     let options = GrpcOptions { max_connections: 16, abilities, ..GrpcOptions::default() };
     let server = GrpcServer::new(status, clock.clone(), options, ReloadableTls::new(None));
     let naming_options = muster_registry::grpc::GrpcNamingOptions::default();

@@ -152,7 +152,7 @@ fn n215_n217_a_setup_with_an_ability_table_is_acknowledged_with_ours() {
         let ack = client.wait_for(SHORT_TIMEOUT, |message| message.kind == "SetupAckRequest");
         assert_eq!(
             ack.text,
-            r#"{"headers":{},"abilityTable":{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":true},"module":"internal"}"#
+            r#"{"headers":{},"abilityTable":{"supportPersistentInstanceByGrpc":true,"fuzzyWatch":true,"lock":false,"mcp":false,"agent":false},"module":"internal"}"#
         );
     }
 }

@@ -73,7 +73,7 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
 pub(crate) struct DataDirArgs {
     /// Settings file of the node; its node.data-dir is used. Default: as for serve
     #[arg(long, value_name = "FILE")]
-    config: Option<PathBuf>,
+    pub(crate) config: Option<PathBuf>,
     /// Data directory of the node
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,

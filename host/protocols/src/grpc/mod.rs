@@ -63,8 +63,8 @@ pub struct GrpcOptions {
     pub max_buffered_bytes: usize,
     /// Time for open calls to finish on shutdown.
     pub shutdown_timeout: Duration,
-    /// Abilities advertised to clients. Source: Nacos `AbilityKey`.
-    pub abilities: &'static [&'static str],
+    /// Abilities advertised to clients, and whether the node has each. Source: Nacos `AbilityKey`.
+    pub abilities: &'static [(&'static str, bool)],
     /// Proxies whose clients may state their address.
     pub proxies: TargetAllowList,
 }

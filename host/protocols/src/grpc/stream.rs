@@ -207,7 +207,7 @@ impl GrpcServer {
     /// Returns the ability table as JSON, in declaration order.
     fn abilities(&self) -> String {
         let table: Vec<String> =
-            self.options.abilities.iter().map(|name| format!(r#""{name}":true"#)).collect();
+            self.options.abilities.iter().map(|(name, has)| format!(r#""{name}":{has}"#)).collect();
         format!(r#"{{"headers":{{}},"abilityTable":{{{}}},"module":"internal"}}"#, table.join(","))
     }
 }

@@ -36,7 +36,7 @@ pub(crate) struct RowLine<'a> {
 /// Returns the line for `change`, or `None` if it is not backed up.
 ///
 /// Omitted are deletions, chunks and pieces (content is written whole), and the token signing key: a backup
-/// must not grant access, and a restored cluster generates a new key.
+/// must not grant access. The node adds that key as an encrypted file instead.
 pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>> {
     let Some(row) = &change.row else { return Ok(None) };
     if change.key.as_piece().is_some() {

@@ -70,6 +70,9 @@ pub enum RestoreError {
         #[source]
         source: io::Error,
     },
+    /// The observer cannot provide its rows, for this reason.
+    #[error("{0}")]
+    AdditionalRows(String),
     /// The new file cannot be written.
     #[error(transparent)]
     Write(#[from] OpenError),
@@ -91,6 +94,14 @@ pub trait RestoreObserver {
 
     /// Reports the number of rows read.
     fn rows(&mut self, count: u64);
+
+    /// Returns the rows that the backup holds in its files. Called once the backup is verified.
+    ///
+    /// # Errors
+    /// An error aborts the restore.
+    fn additional_rows(&mut self) -> Result<Vec<RowChange>, RestoreError> {
+        Ok(Vec::new())
+    }
 
     /// Called when the whole backup was read and verified. The data file appears after this returns.
     ///
@@ -162,8 +173,11 @@ fn build(
             observer.rows(rows);
         }
     }
-    batch.write(&db)?;
     let line = backup.line();
+    for row in observer.additional_rows()? {
+        batch.push(line, &row)?;
+    }
+    batch.write(&db)?;
     observer.complete().map_err(|source| RestoreError::File { line, source })?;
     let group = RaftGroupId::generate();
     db.write(Durability::Immediate, |txn| write_bootstrap_state(txn, node, group))?;

@@ -1,7 +1,9 @@
 //! `/v3/admin/muster/backup`: streams a consistent backup in the format of `muster_raft::backup`.
 
+use muster_access::key_backup;
 use muster_api::members::GetBackup;
 use muster_base::clock::Clock;
+use muster_base::secret::Secret;
 use muster_protocols::async_handler;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
@@ -9,7 +11,7 @@ use muster_protocols::http::router::{HttpResult, HttpRoutes};
 use muster_protocols::http::stream::{BodyWriter, stream};
 use muster_protocols::http::{HttpCall, V3};
 use muster_raft::Store;
-use muster_raft::backup::{BackupError, BackupStats, BackupView, BackupWriter};
+use muster_raft::backup::{BackupError, BackupStats, BackupView, BackupWriter, FileChunk};
 use muster_rollout::PluginFiles;
 use tokio::sync::Semaphore;
 
@@ -22,6 +24,8 @@ pub(crate) struct BackupApi {
     /// Installed plugin files.
     pub(crate) files: PluginFiles,
     pub(crate) clock: Clock,
+    /// Encrypts the token signing key. Without it, backups omit that key.
+    pub(crate) secret: Option<Secret>,
 }
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, BackupApi>) {
@@ -34,12 +38,16 @@ async fn backup(call: &HttpCall<'_, BackupApi>) -> HttpResult {
     let permit = BACKUP_SLOTS.try_acquire().map_err(|_| ApiError::unavailable(&busy))?;
     let view =
         call.app.store.backup_view(call.app.clock.date().0).await.map_err(|error| start_error(&error))?;
+    let signing_key =
+        call.app.store.get(&key_backup::ROW_KEY).await.map_err(|error| ApiError::internal(&error))?;
+    let secret = call.app.secret.clone();
     let (body, stream) = stream();
     let files = call.app.files.clone();
     // Ends when the connection or the store is closed.
     tokio::task::spawn_blocking(move || {
         let _permit = permit;
-        match write(&view, &files, body) {
+        let key_file = signing_key.zip(secret).and_then(|(row, secret)| key_backup::encrypt(&row, &secret));
+        match write(&view, &files, key_file.as_ref(), body) {
             Ok(BackupStats { rows, bytes }) => tracing::info!(rows, bytes, "backup completed"),
             Err(error) => tracing::warn!(error, "backup failed"),
         }
@@ -47,8 +55,16 @@ async fn backup(call: &HttpCall<'_, BackupApi>) -> HttpResult {
     Ok(reply::json_lines(stream))
 }
 
-fn write(view: &BackupView, files: &PluginFiles, mut body: BodyWriter) -> Result<BackupStats, String> {
+fn write(
+    view: &BackupView,
+    files: &PluginFiles,
+    key_file: Option<&FileChunk>,
+    mut body: BodyWriter,
+) -> Result<BackupStats, String> {
     let mut writer = BackupWriter::new(&mut body, view.header()).map_err(|error| error.to_string())?;
+    if let Some(file) = key_file {
+        writer.file(file).map_err(|error| error.to_string())?;
+    }
     let rows = view.write(&mut writer).map_err(|error| error.to_string());
     let result =
         rows.and_then(|()| files.export(&mut |chunk| writer.file(chunk)).map_err(|error| error.to_string()));

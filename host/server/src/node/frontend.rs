@@ -108,6 +108,7 @@ fn route_states(
         backup: Arc::new(BackupApi {
             store: store.clone(),
             files: registry.files.clone(),
+            secret: setup::backup_secret(context.settings, &context.secrets),
             clock: clock.clone(),
         }),
         metrics: Arc::new(MetricsApi {

@@ -183,8 +183,28 @@ pub fn identity_providers(settings: &Settings, secrets: &SecretStore) -> Result<
     Ok(Providers::load(&settings.access, secrets)?)
 }
 
-/// Capabilities announced to clients. Source: Nacos `AbilityKey`.
-const ABILITIES: &[&str] = &["supportPersistentInstanceByGrpc", "fuzzyWatch"];
+/// Returns `cluster.secret` if it is strong enough to protect the token signing key in backups.
+pub(super) fn backup_secret(settings: &Settings, secrets: &SecretStore) -> Option<Secret> {
+    let secret = secrets.resolve_reference(settings.cluster.secret.as_ref()?).ok();
+    // Only a standalone node starts with an unusable secret.
+    let secret = secret.filter(|secret| Psk::new(secret, None).is_ok());
+    if secret.is_none() {
+        tracing::warn!(
+            "cluster.secret is weak or undefined, so `muster restore --keep-logins` will refuse backups"
+        );
+    }
+    secret
+}
+
+/// Capabilities announced to clients. An SDK names a missing feature in its error only if the feature is listed as
+/// `false`. Source: Nacos `AbilityKey`.
+const ABILITIES: &[(&str, bool)] = &[
+    ("supportPersistentInstanceByGrpc", true),
+    ("fuzzyWatch", true),
+    ("lock", false),
+    ("mcp", false),
+    ("agent", false),
+];
 
 pub(super) fn grpc_options(settings: &Settings) -> grpc::GrpcOptions {
     grpc::GrpcOptions {
