@@ -19,7 +19,7 @@ use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::time::Millis;
 use arcstr::ArcStr;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -54,6 +54,8 @@ pub(super) struct LastKnownInstances {
     removed: HashSet<(ServiceKey, ArcStr, u16)>,
     /// Another member has sent all data up to this time.
     superseded_until: Millis,
+    /// When each open connection last replaced a saved instance.
+    pub(super) replaced_at: HashMap<ClientId, Millis>,
     pub(super) seeds: Seeds,
 }
 

@@ -101,6 +101,7 @@ impl Naming {
         } else {
             if previous.is_none() {
                 self.record_return(now, service, &with_ids);
+                self.record_local_return(now, client, service, &with_ids);
             }
             self.inherit_overrides(service, &with_ids, true);
             let (beat_due, target) =
@@ -252,8 +253,11 @@ impl Naming {
         if known.as_ref().is_none_or(|known| known.cluster != instance.cluster) {
             self.checks.end_facts(subject.service, &instance.metadata_id());
         }
+        // Only its check revives an instance that has one. Clients register as healthy unless told otherwise.
+        let stays_unhealthy =
+            known.as_ref().is_some_and(|known| !known.healthy) && self.checks.is_probed(subject);
         // Registering a replica again does not make it the primary.
-        let healthy = instance.healthy && !self.checks.has_rejected_role(subject);
+        let healthy = instance.healthy && !stays_unhealthy && !self.checks.has_rejected_role(subject);
         self.with_id(now, service, Instance { ephemeral: false, healthy, ..instance }, known.as_ref())
     }
 

@@ -7,7 +7,7 @@
 use super::Naming;
 use super::registry::{ContactSource, LastContact};
 use crate::cluster::PublicationKey;
-use crate::ids::ServiceKey;
+use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::time::Millis;
 use std::sync::Arc;
@@ -16,12 +16,38 @@ use std::sync::Arc;
 /// restart hold needs none, because a last-known instance is replaced only once.
 const MAX_GRACE_EXTENSION: Millis = Millis::from_secs(600);
 
+/// After an outage, the Java SDK may connect, register, and at once abandon that connection for another. A connection
+/// that ends this soon after its return is therefore no sign that the provider has ended.
+const SETTLING_TIME: Millis = Millis::from_secs(3);
+
 /// Returns the time without a return after which a wait of this `length` may end.
 fn patience(length: Millis) -> Millis {
     Millis(length.0 / 3)
 }
 
 impl Naming {
+    /// Notes a connection to this node that is about to replace last-known instances.
+    pub(super) fn record_local_return(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        instances: &[Arc<Instance>],
+    ) {
+        let last_known = &mut self.registry.last_known;
+        let is_connection = matches!(client, ClientId::Connection(_));
+        if is_connection && instances.iter().any(|instance| last_known.is_saved(service, instance)) {
+            last_known.replaced_at.insert(client.clone(), now);
+        }
+    }
+
+    /// Ends a connection. Its instances stay for the reconnect grace if the client `is_moving`, or has only just returned.
+    pub fn end_connection(&mut self, now: Millis, client: &ClientId, is_moving: bool) {
+        let returned_at = self.registry.last_known.replaced_at.remove(client);
+        let has_just_returned = returned_at.is_some_and(|at| now.since(at) < SETTLING_TIME);
+        if is_moving || has_just_returned { self.detach(now, client) } else { self.disconnect(now, client) }
+    }
+
     /// Records whether a new publication, which is about to be added, is that of a client that was awaited.
     pub(super) fn record_return(&mut self, now: Millis, service: &ServiceKey, instances: &[Arc<Instance>]) {
         let Some(instance) = instances.first() else { return };

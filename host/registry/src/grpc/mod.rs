@@ -160,10 +160,14 @@ impl GrpcNaming {
     }
 
     async fn remove_client(&self, connection: &Connection) {
-        let remove = if connection.is_moving() { Naming::detach } else { Naming::disconnect };
+        let is_moving = connection.is_moving();
         loop {
             let client = client(connection);
-            match self.naming.step(move |naming, now| remove(naming, now, &client)).await {
+            match self
+                .naming
+                .step(move |naming, now| Naming::end_connection(naming, now, &client, is_moving))
+                .await
+            {
                 Ok(()) => return,
                 Err(NamingError::Stopped) => {
                     tracing::debug!(

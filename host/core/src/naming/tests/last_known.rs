@@ -43,6 +43,20 @@ fn last_known_instances_have_no_client_and_are_not_counted() {
 }
 
 #[test]
+fn connection_that_ends_right_after_its_return_gets_the_reconnect_grace() {
+    for (ends_at, listed) in [(1_000, 1), (3_000, 0)] {
+        let mut node = node_with_last_known(vec![at(80)]);
+        let client = ClientId::Connection("1_127.0.0.1_1".into());
+        node.step(|naming, now| naming.register(now, &client, &web(), at(80))).unwrap();
+        node.run_to(ends_at);
+        node.step(|naming, now| naming.end_connection(now, &client, false));
+        assert_eq!(node.listed().len(), listed);
+        node.run_to(50_000);
+        assert_eq!(node.listed(), []);
+    }
+}
+
+#[test]
 fn light_heartbeat_makes_the_client_register_again() {
     let mut node = node_with_last_known(vec![at(80)]);
     assert!(!node.beat(80, None).known);
