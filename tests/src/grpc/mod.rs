@@ -200,7 +200,16 @@ impl Grpc {
     /// If the response is not a payload.
     #[track_caller]
     pub fn call_with_token(&self, token: &str, kind: &str, body: &str) -> Message {
-        let message = Payload::new(kind, body).header("accessToken", token).encode_to_vec();
+        self.call_with_header(("accessToken", token), kind, body)
+    }
+
+    /// Like [`Grpc::call`], with a header.
+    ///
+    /// # Panics
+    /// If the response is not a payload.
+    #[track_caller]
+    pub fn call_with_header(&self, (name, value): (&str, &str), kind: &str, body: &str) -> Message {
+        let message = Payload::new(kind, body).header(name, value).encode_to_vec();
         Message::read(&self.call_raw("/Request/request", &message).expect("a payload"))
     }
 

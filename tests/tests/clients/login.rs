@@ -2,14 +2,17 @@
 
 use crate::changes::subscribe_and_wait;
 use crate::common::{healthy_host, secs};
-use muster_tests::client::{ALL, Client, JAVA_2_3, JAVA_HTTP};
+use muster_tests::client::{ALL, Client, GO_GRPC, JAVA_2_3, JAVA_HTTP, PYTHON_3};
 use muster_tests::grpc::SETUP;
-use muster_tests::login::{UserSession, bootstrap_admin, log_in, start_with_auth, token_of};
+use muster_tests::login::{UserSession, bootstrap_admin, log_in, run_cli, start_with_auth, token_of};
+use muster_tests::node::binary;
+use muster_tests::process::Process;
 use muster_tests::secrets::MARKER;
 use muster_tests::udp::hosts;
 use muster_tests::wait::{ensure, never, pause};
 use muster_tests::{Cluster, Config, Grpc, Node, Request, Stopwatch, addr, eventually, name};
 use serde_json::json;
+use std::process::Command;
 use std::time::Duration;
 
 const TOKEN_TTL: Duration = Duration::from_secs(60);
@@ -131,6 +134,75 @@ fn switching_logins_on_keeps_running_java_clients_working() {
     node.stop();
     node.start_again_with(Config::new().text("access", "clients", "login"));
     fixtures.iter().for_each(|fixtures| fixtures.assert_works(&node, "login"));
+}
+
+/// Starts providers with the SDKs that keep a token until it is due to expire.
+fn start_providers(node: &Node) -> Vec<ClientFixture> {
+    UserSession::admin(node).create_user("app", &[("team-a:*:*", "rw")]);
+    // Whether a Go client reconnects or logs in first is a race, so there are several.
+    let sdks = [&GO_GRPC, &GO_GRPC, &GO_GRPC, &GO_GRPC, &PYTHON_3];
+    let clients = Client::start_logged_in(&sdks, node.port(), NAMESPACE, "app", &format!("{MARKER}-app"));
+    clients.into_iter().map(ClientFixture::new).collect()
+}
+
+/// Waits until each provider has registered. A list would also show the instances from before the restart.
+fn wait_registered(node: &Node, providers: &[ClientFixture]) {
+    for ClientFixture { client, service, ip, .. } in providers {
+        let target = format!(
+            "/nacos/v2/ns/client/service/publisher/list?namespaceId={NAMESPACE}&serviceName={service}"
+        );
+        eventually(RELOGIN_TIMEOUT, || {
+            let publishers = UserSession::admin(node).send("GET", &target).body;
+            ensure(publishers.contains(ip), || format!("{}: {publishers}", client.sdk.name))
+        });
+    }
+}
+
+#[test]
+fn providers_return_after_an_outage_that_outlasts_their_tokens() {
+    let ttl = format!("{}s", TOKEN_TTL.as_secs());
+    let mut node = start_with_auth(Config::new().text("access", "token-ttl", &ttl));
+    let providers = start_providers(&node);
+    node.kill();
+    pause(TOKEN_TTL + secs(2.0));
+    node.start_again();
+    wait_registered(&node, &providers);
+}
+
+#[test]
+fn restore_keeps_logins_on_request_and_status_lists_the_refused_clients_otherwise() {
+    let mut node =
+        start_with_auth(Config::new().text("cluster", "secret", &format!("{MARKER}-of-the-cluster")));
+    let providers = start_providers(&node);
+    let backup = node.directory().join("backup");
+    run_cli(&node, &["backup", "--out", backup.to_str().unwrap()]);
+    let settings = node.directory().join("muster.toml");
+    let restore = |flags: &[&str], environment: &[(&str, &str)]| {
+        let mut command = Command::new(binary());
+        command.arg("restore").arg(&backup).arg("--config").arg(&settings).args(flags);
+        let (status, output) =
+            Process::start(command.envs(environment.iter().copied()), None).finish(RELOGIN_TIMEOUT);
+        ensure(status.success(), || output)
+    };
+
+    node.kill();
+    node.delete_data();
+    let refusal = restore(&["--keep-logins"], &[("MUSTER_CLUSTER__SECRET", "the secret of another cluster")]);
+    assert!(refusal.unwrap_err().contains("taken with another cluster.secret"));
+    restore(&["--keep-logins"], &[]).unwrap();
+    node.start_again();
+    wait_registered(&node, &providers);
+
+    node.kill();
+    node.delete_data();
+    restore(&[], &[]).unwrap();
+    node.start_again();
+    eventually(RELOGIN_TIMEOUT, || {
+        let status = run_cli(&node, &["status"]);
+        let is_listed =
+            |sdk| status.lines().any(|line| line.contains(sdk) && line.contains("an invalid token"));
+        ensure(is_listed("Nacos-Go") && is_listed("Nacos-Python"), || status.clone())
+    });
 }
 
 /// Connects to `node` and subscribes to the service `orders`.

@@ -21,6 +21,7 @@ mod hooks;
 mod identity;
 mod linearizability;
 mod list_rollouts;
+mod listeners;
 mod loading;
 mod lookup;
 mod members;

@@ -8,7 +8,7 @@ use muster_tests::target::TcpTarget;
 use muster_tests::wait::ensure;
 use muster_tests::{encode, eventually};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -51,6 +51,9 @@ pub(super) struct Applications<'a> {
     switching: Mutex<BTreeMap<u8, TcpTarget>>,
     /// The last acknowledged version of each configuration.
     versions: Mutex<BTreeMap<String, u16>>,
+    /// Every acknowledged version. Any other may have taken effect after a higher one.
+    acknowledged: Mutex<BTreeSet<u16>>,
+    revoked_key: Mutex<Option<String>>,
     serial: AtomicU16,
 }
 
@@ -69,6 +72,8 @@ impl<'a> Applications<'a> {
             _steady: STEADY_HOSTS.map(|host| open_server(site, host)).collect(),
             switching: Mutex::default(),
             versions: Mutex::default(),
+            acknowledged: Mutex::default(),
+            revoked_key: Mutex::default(),
             serial: AtomicU16::new(1),
         };
         applications.switch_servers();
@@ -172,7 +177,30 @@ impl<'a> Applications<'a> {
         let version = self.next_serial();
         self.site.publish(member, id, &format!("version={version}"))?;
         self.versions.lock().expect("not poisoned").insert(id.to_owned(), version);
+        self.acknowledged.lock().expect("not poisoned").insert(version);
         Ok(())
+    }
+
+    /// Returns the version in `content` if its publish was acknowledged.
+    pub(super) fn acknowledged_version(&self, content: &str) -> Option<u16> {
+        version_of(content)
+            .filter(|version| self.acknowledged.lock().expect("not poisoned").contains(version))
+    }
+
+    /// Creates an API key, and removes it.
+    pub(super) fn revoke_key(&self, member: usize) -> Result<(), String> {
+        let request =
+            |method, target: &str| call(&self.site.administrator, &self.site.members[member], method, target);
+        let target = format!("/v3/admin/muster/access/key?name=leaked-{}", self.next_serial());
+        let created = request("POST", &format!("{target}&permissions=prod:*:*%3Dr"))?;
+        request("DELETE", &target)?;
+        let created: serde_json::Value = serde_json::from_str(&created).expect("JSON");
+        *self.revoked_key.lock().expect("not poisoned") = created["data"]["key"].as_str().map(str::to_owned);
+        Ok(())
+    }
+
+    pub(super) fn revoked_key(&self) -> Option<String> {
+        self.revoked_key.lock().expect("not poisoned").clone()
     }
 
     pub(super) fn versions(&self) -> BTreeMap<String, u16> {

@@ -3,6 +3,7 @@
 use super::Random;
 use super::applications::{Applications, HEARTBEATING};
 use super::oracle::Standing;
+use super::power_cut::{LastWrite, cut_power};
 use super::site::{CONFIGS, Site, get, others, send};
 use base64::Engine;
 use muster_tests::clock::DAY;
@@ -15,7 +16,7 @@ use muster_tests::{Http, Request, eventually, name};
 use std::process::Command;
 use std::time::Duration;
 
-const MEMBER_KINDS: u64 = 17;
+const MEMBER_KINDS: u64 = 21;
 const OTHER_KINDS: u64 = 5;
 const CLOCK_OFFSETS: [i64; 6] = [60, 8 * 3600, 365 * DAY, -60, -8 * 3600, -365 * DAY];
 /// Longer than it takes to declare a member down and to expire the HTTP clients that it served.
@@ -55,6 +56,10 @@ pub(super) enum Fault {
     /// The two have exchanged their addresses, and all names are stale.
     SwappedAddresses(usize, usize),
     Frozen(usize),
+    /// All members are killed, and this one returns first.
+    PowerCut(usize, LastWrite),
+    /// All disks are slow, and this member, the leader, is killed.
+    SlowDisks(usize),
 
     ProxyRestarts,
     /// LDAP is down, while a script keeps using a password of it through the proxy.
@@ -66,7 +71,8 @@ pub(super) enum Fault {
 }
 
 impl Fault {
-    /// Returns a fault that may cost one member, in most seeds after one that costs none. So a quorum always remains.
+    /// Returns a fault that may cost one member, in most seeds after one that costs none. So a quorum remains, or
+    /// returns right after a power cut.
     /// Consecutive seeds cover every kind, and then every pair.
     pub(super) fn generate(seed: u64, leader: usize) -> Vec<Self> {
         let mut random = Random(seed);
@@ -97,7 +103,11 @@ impl Fault {
             13 => Self::BrokenLink(leader, follower),
             14 => Self::OneWayLink(member, other),
             15 => Self::SwappedAddresses(member, other),
-            _ => Self::Frozen(member),
+            16 => Self::Frozen(member),
+            17 => Self::PowerCut(member, LastWrite::Publish),
+            18 => Self::PowerCut(member, LastWrite::KeyRemoval),
+            19 => Self::PowerCut(member, LastWrite::MissedPublish),
+            _ => Self::SlowDisks(leader),
         };
         first.into_iter().chain([second]).collect()
     }
@@ -114,13 +124,14 @@ impl Fault {
             | Self::Killed(hit)
             | Self::EmptyDisk(hit)
             | Self::SlowDisk(hit)
+            | Self::SlowDisks(hit)
             | Self::FullDisk(hit)
             | Self::IsolatedRestart(hit)
             | Self::Frozen(hit) => hit == member,
             Self::BrokenLink(one, other)
             | Self::OneWayLink(one, other)
             | Self::SwappedAddresses(one, other) => [one, other].contains(&member),
-            Self::RollingRestart(_) => true,
+            Self::RollingRestart(_) | Self::PowerCut(..) => true,
             Self::Firewalled(_)
             | Self::ProxyRestarts
             | Self::DeadDirectory
@@ -216,6 +227,11 @@ impl Fault {
                 }
             }
             Self::Frozen(member) => deployment.signal(MEMBERS[member], "STOP"),
+            Self::PowerCut(first, last_write) => cut_power(site, applications, first, last_write),
+            Self::SlowDisks(leader) => {
+                site.machines.iter().for_each(|machine| machine.delay_syncs(Duration::from_secs(1)));
+                deployment.kill(MEMBERS[leader]);
+            }
             Self::ProxyRestarts => {}
             Self::DeadDirectory => deployment.kill("ldap"),
             Self::ForeignMember => start_spare(site),
@@ -287,7 +303,11 @@ impl Fault {
                 }
             }
             Self::Frozen(member) => deployment.signal(MEMBERS[member], "CONT"),
-            Self::RollingRestart(_) | Self::ProxyRestarts => {}
+            Self::SlowDisks(leader) => {
+                site.machines.iter().for_each(|machine| machine.delay_syncs(Duration::ZERO));
+                site.start_member(leader);
+            }
+            Self::RollingRestart(_) | Self::PowerCut(..) | Self::ProxyRestarts => {}
             Self::DeadDirectory => deployment.start("ldap", &[]),
             Self::ForeignMember => {
                 deployment.kill(SPARE);

@@ -6,13 +6,20 @@
 //! 3. An instance's health at the fit members is its server's true state, and a server that stayed up is never unhealthy.
 //! 4. A new client that lists all members reads every configuration, secrets included.
 //!
-//! Clients of an isolated member keep their lists, and agree after it heals. Besides, no fit member stays stale, the
-//! proxy serves while a member is fit, and `muster status` reports a member that is not.
+//! Even without a quorum:
+//!
+//! 5. A member never serves an older content than it has served, nor accepts a key that it has refused.
+//! 6. A listener is never moved to an older content.
+//! 7. While a member is fit, the proxy fails no read and no login. It applies no write twice.
+//!
+//! Clients of an isolated member keep their lists, and agree after it heals. Besides, no fit member stays stale,
+//! and `muster status` reports a member that is not.
 //!
 //! What must never happen is watched all the time. What must happen is tested in rounds: each changes something of every
 //! kind, and ends as soon as all have followed.
 
 use super::applications::{ARRIVALS, Application, Applications, LISTENED, STEADY, SWITCHING, version_of};
+use super::progress::ServedStates;
 use super::site::{CONFIGS, Site, get, send};
 use muster_tests::client::JAVA_2;
 use muster_tests::production::MEMBERS;
@@ -47,6 +54,8 @@ struct Observations {
     were_unfit: BTreeSet<usize>,
     violations: Vec<String>,
     samples: [usize; 3],
+    /// By member, and data id or API key.
+    served: BTreeMap<(usize, String), ServedStates>,
 }
 
 pub(super) struct Oracle<'a> {
@@ -64,6 +73,7 @@ impl<'a> Oracle<'a> {
             were_unfit: BTreeSet::new(),
             violations: Vec::new(),
             samples: [0; 3],
+            served: BTreeMap::new(),
         };
         Self {
             site,
@@ -95,7 +105,7 @@ impl<'a> Oracle<'a> {
         self.standings().contains(&Standing::Isolated)
     }
 
-    /// Samples a member: its standing, the steady servers, and one other list in turn.
+    /// Samples a member: its standing, its durable data, the steady servers, and one other list in turn.
     pub(super) fn watch_member(&self, member: usize) {
         let standing = self.standing_of(member);
         let turn = {
@@ -108,11 +118,33 @@ impl<'a> Oracle<'a> {
         if standing == Standing::Absent {
             return;
         }
+        self.watch_durable_data(member);
         for service in self.lasting.keys().skip(turn).take(1).map(String::as_str).chain([STEADY]) {
             // A member may refuse, but not answer wrongly.
             if let Ok(hosts) = self.site.list(member, service) {
                 self.record(self.judge_list(MEMBERS[member], service, &hosts));
             }
+        }
+    }
+
+    fn watch_durable_data(&self, member: usize) {
+        let observe = |name: &str, object: &str, state| {
+            let verdict =
+                self.observations().served.entry((member, object.to_owned())).or_default().observe(state);
+            self.record(verdict.map_err(|error| format!("rule 5: at {}, {name} {error}", MEMBERS[member])));
+        };
+        let id = LISTENED[0];
+        if let Ok(content) = self.site.read(member, id)
+            && let Some(version) = self.applications.acknowledged_version(&content)
+        {
+            observe(id, id, version);
+        }
+        if let Some(key) = self.applications.revoked_key()
+            && let Ok(reply) =
+                send(&key, &self.site.members[member], "GET", &format!("{CONFIGS}&dataId={id}"))
+            && [200, 403].contains(&reply.status)
+        {
+            observe("a removed key", &key, u16::from(reply.status == 403));
         }
     }
 
@@ -130,13 +162,19 @@ impl<'a> Oracle<'a> {
         if is_alone { Standing::Isolated } else { Standing::Fit }
     }
 
-    /// Samples the proxy. It may be down, but must not fail a read that a member could serve.
+    /// Samples the proxy. It may be down, but must not fail a read or a login that a member could serve.
     pub(super) fn watch_proxy(&self) {
-        let read = format!("{CONFIGS}&dataId={}", LISTENED[0]);
-        if let Ok(reply) = send(&self.site.pipeline, &self.site.proxy, "GET", &read) {
-            let is_served = reply.status == 200 && version_of(&reply.body).is_some();
-            self.record(ensure(is_served, || {
-                format!("the proxy answers a read with {} {}", reply.status, reply.body)
+        let fit_before = self.members_that_are(Standing::Fit);
+        let was_servable = || fit_before.iter().any(|member| self.standing_of(*member) == Standing::Fit);
+        let read =
+            send(&self.site.pipeline, &self.site.proxy, "GET", &format!("{CONFIGS}&dataId={}", LISTENED[0]));
+        for (request, reply, expected) in
+            [("read", read, "version="), ("login", self.site.log_in(), "accessToken")]
+        {
+            let Ok(reply) = reply else { continue };
+            let is_served = reply.status == 200 && reply.body.contains(expected);
+            self.record(ensure(is_served || !was_servable(), || {
+                format!("rule 7: the proxy answers a {request} with {} {}", reply.status, reply.body)
             }));
         }
     }
@@ -174,6 +212,16 @@ impl<'a> Oracle<'a> {
                 violations.extend(
                     changes.iter().filter_map(|change| self.judge_list(name, service, &change.hosts).err()),
                 );
+            }
+            for id in LISTENED {
+                let contents = client.config_contents(id);
+                let versions: Vec<_> = contents
+                    .iter()
+                    .filter_map(|content| self.applications.acknowledged_version(content))
+                    .collect();
+                if !versions.is_sorted() {
+                    violations.push(format!("rule 6: {name} got these versions of {id}: {versions:?}"));
+                }
             }
             let contents = LISTENED.iter().flat_map(|id| client.config_contents(id));
             let unknown = contents.filter(|content| version_of(content).is_none());

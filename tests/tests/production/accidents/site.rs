@@ -9,6 +9,7 @@ use muster_tests::production::{Deployment, MEMBERS};
 use muster_tests::wait::ensure;
 use muster_tests::{Proxy, Reply, Request, encode, eventually};
 use serde_json::Value;
+use std::sync::RwLock;
 use std::time::Duration;
 
 /// A frozen member never responds.
@@ -25,6 +26,8 @@ pub(super) struct Site {
     pub(super) administrator: String,
     /// The API key that may change everything in `prod`.
     pub(super) pipeline: String,
+    /// Background writes share it, so a fault can pause them.
+    pub(super) write_permit: RwLock<()>,
 }
 
 impl Site {
@@ -37,6 +40,7 @@ impl Site {
             proxy: deployment.https("nginx"),
             administrator: deployment.log_in(MEMBERS[0], "nacos").expect("the administrator logs in"),
             pipeline: deployment.secret("deploy.key"),
+            write_permit: RwLock::default(),
             machines,
             deployment,
         }
@@ -103,10 +107,21 @@ impl Site {
 
     /// Publishes a configuration through a member, as the pipeline.
     pub(super) fn publish(&self, member: usize, id: &str, content: &str) -> Result<(), String> {
+        self.publish_at(&self.members[member], id, content)
+    }
+
+    pub(super) fn publish_at(&self, server: &Https, id: &str, content: &str) -> Result<(), String> {
         let form = format!("accessToken={}&content={}", encode(&self.pipeline), encode(content));
         let request = Request::new("POST", format!("/nacos{CONFIGS}&dataId={id}")).form(form);
-        let reply = self.members[member].try_send(&request.timeout(REQUEST_TIMEOUT));
+        let reply = server.try_send(&request.timeout(REQUEST_TIMEOUT));
         successful(reply.map_err(|error| error.to_string())?).map(drop)
+    }
+
+    /// Logs in through the proxy, as an application. Fails only without a response.
+    pub(super) fn log_in(&self) -> Result<Reply, String> {
+        let form = format!("username=shop&password={}", encode(&self.deployment.secret("shop.password")));
+        let request = Request::new("POST", "/nacos/v1/auth/users/login").form(form);
+        self.proxy.try_send(&request.timeout(REQUEST_TIMEOUT)).map_err(|error| error.to_string())
     }
 
     /// Reads a configuration at a member, as the pipeline.

@@ -48,8 +48,9 @@ impl<'a> Writes<'a> {
         self.acknowledged.lock().expect("not poisoned")
     }
 
-    /// Creates one object through `member`, and perhaps changes or removes it.
+    /// Creates one object through `member` or the proxy, and perhaps changes or removes it.
     pub(super) fn write(&self, member: usize) {
+        let Ok(_permit) = self.site.write_permit.try_read() else { return };
         let (site, serial) = (self.site, self.serial.fetch_add(1, Ordering::Relaxed));
         let (id, mut random) =
             (format!("{}-{serial}", self.prefix), Random(self.seed ^ (serial as u64) << 32));
@@ -62,8 +63,10 @@ impl<'a> Writes<'a> {
         let (kind, is_removed) = (random.below(5), random.below(2) == 0);
         match kind {
             0 | 1 => {
+                // A publish that the proxy has repeated shows in the history.
+                let server = if kind == 0 { &site.proxy } else { &site.members[member] };
                 for version in 1..=1 + random.below(3) {
-                    if site.publish(member, &id, &version.to_string()).is_err() {
+                    if site.publish_at(server, &id, &version.to_string()).is_err() {
                         return;
                     }
                     self.acknowledged().configs.insert(id.clone(), version);

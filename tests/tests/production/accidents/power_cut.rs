@@ -1,0 +1,42 @@
+//! A power cut of all machines, which return one after another.
+
+use super::applications::{Applications, LISTENED};
+use super::oracle::BOUND;
+use super::progress::SETTLING_TIME;
+use super::site::{Site, others};
+use muster_tests::eventually;
+use muster_tests::production::MEMBERS;
+use muster_tests::wait::pause;
+use std::time::Duration;
+
+/// How long the first member runs alone. The SDKs find it in this time.
+const HEAD_START: Duration = Duration::from_secs(10);
+
+/// The last write before the power fails.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum LastWrite {
+    Publish,
+    KeyRemoval,
+    /// A publish while the member that returns first is down already.
+    MissedPublish,
+}
+
+pub(super) fn cut_power(site: &Site, applications: &Applications<'_>, first: usize, last_write: LastWrite) {
+    let _no_other_writes = site.write_permit.write().expect("not poisoned");
+    let mut running = others(first).to_vec();
+    match last_write {
+        LastWrite::MissedPublish => site.deployment.kill(MEMBERS[first]),
+        LastWrite::Publish | LastWrite::KeyRemoval => running.push(first),
+    }
+    // The verdicts of new instances are writes too.
+    pause(SETTLING_TIME);
+    eventually(BOUND, || match last_write {
+        LastWrite::KeyRemoval => applications.revoke_key(running[0]),
+        LastWrite::Publish | LastWrite::MissedPublish => applications.publish(running[0], LISTENED[0]),
+    });
+    pause(SETTLING_TIME * 2);
+    running.iter().for_each(|member| site.deployment.kill(MEMBERS[*member]));
+    site.start_member(first);
+    pause(HEAD_START);
+    others(first).into_iter().for_each(|member| site.start_member(member));
+}
