@@ -344,6 +344,8 @@ fn signed_file_in_one_members_directory_activates_on_all() {
         sha256.map(str::to_owned).ok_or_else(|| version.to_string())
     });
     wait_all_active(&cluster, &sha256);
+    let is_replicated = |index| versions(cluster.node(index)).to_string().contains("through another member");
+    assert_eq!([0, 1, 2].map(is_replicated), [true, false, true]);
 
     let path = format!("/nacos/v3/admin/muster/plugins/install?manifest={}", encode(MANIFEST));
     let unsigned = Request::new("POST", path).wasm(component("counts_calls"));

@@ -44,7 +44,8 @@ impl RolloutTask {
         let mut candidate = self.new_candidate(identity, digests, origin, scope);
         candidate.set_review(&review);
         tracing::info!(plugin = identity.1, sha256 = candidate.digests.component, "rollout started");
-        let (date, arrival) = (self.context.clock.date(), self.arrival_event(&candidate.digests, scope));
+        let date = self.context.clock.date();
+        let arrival = self.arrival_event(identity, &candidate.digests, scope);
         let plugin = self.plugins.entry(identity.clone()).or_default();
         // After a restart, or a pause in probation, the history goes on.
         let (history, digests) = (&plugin.history, &candidate.digests);

@@ -64,13 +64,22 @@ impl RolloutTask {
     }
 
     /// Returns the event that describes how a new candidate arrived.
-    pub(crate) fn arrival_event(&mut self, digests: &PluginDigests, scope: RolloutScope) -> HistoryEvent {
+    pub(crate) fn arrival_event(
+        &mut self,
+        identity: &PluginIdentity,
+        digests: &PluginDigests,
+        scope: RolloutScope,
+    ) -> HistoryEvent {
         let installer = self.installers.iter().find(|(version, _)| version == digests).cloned();
         self.installers.retain(|(version, _)| version != digests);
+        let has_file =
+            self.store.get(identity).is_some_and(|entry| entry.directory_file.as_ref() == Some(digests));
         match (installer, scope) {
             (Some((_, actor)), _) => HistoryEvent::Installed(actor),
             (None, RolloutScope::CatchUp(_)) => HistoryEvent::CaughtUp,
-            (None, RolloutScope::Cluster(_)) if self.context.links.is_some() => HistoryEvent::Replicated,
+            (None, RolloutScope::Cluster(_)) if self.context.links.is_some() && !has_file => {
+                HistoryEvent::Replicated
+            }
             (None, _) => HistoryEvent::Found,
         }
     }
