@@ -22,7 +22,7 @@ pub(super) enum Command {
     ///
     /// Edit the lookup section of the settings files first; this command also applies changed settings of the
     /// lookup in use. The lookup is tried on all those members, and none is switched if it fails on one or
-    /// omits a member that is up. Exits with 1 then, or if a member does not respond.
+    /// omits a member that is up. Exits with 1 unless every member has switched.
     Switch {
         /// The value of lookup.type in the settings files
         #[arg(value_name = "TYPE")]
@@ -39,9 +39,11 @@ pub(super) enum Command {
 
 pub(super) fn run(command: Command) -> Result<u8, Failure> {
     let (report, kind, output) = match command {
-        Command::Show { server, output } => {
-            (runtime()?.block_on(server.call(&PreviewLookup {}))?, None, output)
-        }
+        Command::Show { server, output } => (
+            runtime()?.block_on(server.send(&PreviewLookup {}, |request| request.read_only()))?,
+            None,
+            output,
+        ),
         Command::Switch { kind, force, server, output } => {
             let request = SwitchLookup { kind, force };
             (runtime()?.block_on(server.call(&request))?, Some(request.kind), output)
@@ -128,12 +130,13 @@ fn problem(report: &LookupReport, requested: Option<&str>) -> Option<String> {
     }
     let has_failed = |member: &&MemberLookup| {
         let has_failure = member.lookup.as_ref().is_some_and(|lookup| lookup.failure.is_some());
-        member.error.is_some() || (requested.is_none() && has_failure)
+        if requested.is_some() { !member.switched } else { member.error.is_some() || has_failure }
     };
     let failed: Vec<&str> = report.members.iter().filter(has_failed).map(|member| &*member.member).collect();
     (!failed.is_empty()).then(|| match requested {
         Some(_) => format!(
-            "the switch is not confirmed on {}; a member also switches when it restarts",
+            "the switch is not confirmed on {}; once lookup.type is {kind:?} there, repeat the \
+             command or restart the member",
             failed.join(", ")
         ),
         None => format!("no member list from {}", failed.join(", ")),

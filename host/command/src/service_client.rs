@@ -249,6 +249,7 @@ impl ServiceClient<'_> {
             check_port: Some(check.check_port),
             metadata: Some(json!(check.metadata).to_string()),
             compare: Some(true),
+            faults: None,
         };
         Ok(self.server.send(&request, |request| request.read_only()).await?.data)
     }
@@ -261,6 +262,6 @@ impl ServiceClient<'_> {
     ) -> Result<bool, RequestFailure> {
         let (service, cluster_name) = (self.service(), Some(cluster.to_owned()));
         let request = ValidateCheck { service, cluster_name, health_checker: checker_json(checker) };
-        Ok(self.server.call(&request).await?.data.stored)
+        Ok(self.server.send(&request, |request| request.read_only()).await?.data.stored)
     }
 }

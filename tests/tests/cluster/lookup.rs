@@ -361,14 +361,14 @@ fn one_command_switches_the_lookup_of_all_members_and_no_result_drops_a_voter_th
     assert_eq!(listed_members(&nodes[0]).len(), 3);
 
     server.set_body(&addresses.join("\n"));
-    expect(&["switch", "address-server"], 0, &["skipped", "Switched 2 of 3 members to address-server."]);
+    expect(&["switch", "address-server"], 1, &["skipped", "Switched 2 of 3 members to address-server."]);
     assert_eq!(running(), ["address-server", "address-server", "file"]);
 
     let [first, second, third] = &addresses;
     server.set_body(&format!("{first}\n{second}\n{new}"));
     wait_members(&nodes[1], &[first, second, third, &new], ELECTION_TIMEOUT);
     server.set_body(&format!("{first}\n{second}"));
-    expect(&["switch", "address-server", "--force"], 0, &["Switched 2 of 3"]);
+    expect(&["switch", "address-server", "--force"], 1, &["Switched 2 of 3", "not confirmed"]);
     eventually(Duration::from_secs(60), || {
         assert!(nodes.iter().all(|node| listed_members(node).contains(third)));
         let (_, text) = muster(&nodes[1], &["status"]);

@@ -181,6 +181,7 @@ fn cli_works_through_a_proxy_that_closes_every_connection() {
     let (silent, unknown) = (format!("http://127.0.0.1:{silent}"), "the change may have been made");
     assert!(run_at(&silent, 1, "config set app.yaml", "a: 3").contains(unknown));
     assert!(!run_at(&silent, 1, "config get app.yaml", "").contains(unknown));
+    assert!(!run_at(&silent, 1, "lookup show", "").contains(unknown));
     let closed = format!("http://127.0.0.1:{}", free_port());
     assert!(!run_at(&closed, 1, "config set app.yaml", "a: 3").contains(unknown));
 }

@@ -104,7 +104,8 @@ pub(super) async fn import(
     };
     // An older node would ignore the note, and publish.
     if request.propose.is_some()
-        && let Err(failure) = scope.server.call(&CheckChange(ChangeRequest::default())).await
+        && let Err(failure) =
+            scope.server.send(&CheckChange(ChangeRequest::default()), |request| request.read_only()).await
         && !matches!(*failure.error, NodeError::Rejected { status: http::StatusCode::BAD_REQUEST, .. })
     {
         return Err(Failure::failed(format!("this node cannot propose an archive: {failure}")));

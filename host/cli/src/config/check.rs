@@ -61,8 +61,12 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
             }
         };
         if let Some((content, kind)) = content {
-            let checked =
-                scope.server.call(&CheckConfig { config, content: Verbatim(content), kind }).await?;
+            let checked = scope
+                .server
+                .send(&CheckConfig { config, content: Verbatim(content), kind }, |request| {
+                    request.read_only()
+                })
+                .await?;
             failed += usize::from(has_error(&checked.data, file.is_none()));
             validated += 1;
             lines.extend(describe(&label, &checked.data, args.all));

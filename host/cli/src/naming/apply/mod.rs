@@ -90,7 +90,7 @@ async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<()
     output.print(&json!({ "dryRun": dry_run, "changes": reports, "error": failure }))?;
     if let Some(failure) = failure {
         return Err(Failure::failed(format!(
-            "{failure}\n{applied} of {total} changes were made; fix the cause and apply the file again"
+            "{failure}\n{applied} of {total} changes are confirmed; fix the cause and apply the file again"
         )));
     }
     if is_text {
