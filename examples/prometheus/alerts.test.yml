@@ -56,3 +56,32 @@ tests:
           - exp_labels: {severity: warning, instance: a, plugin: HTTP, role: active}
             exp_annotations:
               summary: More than 10% of calls to HTTP on a fail
+
+  - interval: 15s
+    input_series:
+      - series: muster_health_unchecked{instance="a", namespace="public", group="G", service="db"}
+        values: _x4 1x4 stale
+      - series: muster_health_unchecked{instance="b", namespace="public", group="G", service="db"}
+        values: _x4 2x4 stale
+      # 14 days and one minute; then it is renewed.
+      - series: muster_certificate_expiry_timestamp_seconds{instance="a", port="grpc"}
+        values: 1209660x10 7776000x10
+    alert_rule_test:
+      - {eval_time: 45s, alertname: MusterCheckWithoutVerdicts, exp_alerts: []}
+      - eval_time: 1m
+        alertname: MusterCheckWithoutVerdicts
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: public, group: G, service: db}
+            exp_annotations:
+              summary: The health check of db gives no verdicts for 3 of its instances
+              description: They keep their last health. Run `muster status` for the cause.
+      - {eval_time: 3m, alertname: MusterCheckWithoutVerdicts, exp_alerts: []}
+      - {eval_time: 45s, alertname: MusterCertificateExpires, exp_alerts: []}
+      - eval_time: 2m
+        alertname: MusterCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, port: grpc}
+            exp_annotations:
+              summary: The grpc certificate of a expires within 14 days, or has expired
+              description: Replace it, and send SIGHUP to the node.
+      - {eval_time: 3m, alertname: MusterCertificateExpires, exp_alerts: []}

@@ -39,6 +39,13 @@ groups:
           summary: "{{ $labels.instance }} rejected its settings or a certificate on SIGHUP"
           description: "It keeps the previous values, but may not start again. Its log has the cause."
 
+      - alert: MusterCertificateExpires
+        expr: muster_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires within 14 days, or has expired"
+          description: Replace it, and send SIGHUP to the node.
+
       - alert: MusterElections
         expr: increase(muster_raft_elections_total[10m]) > 5
         labels: {severity: warning}
@@ -117,6 +124,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "More than 10% of calls to {{ $labels.plugin }} on {{ $labels.instance }} fail"
+
+      # The node has already waited for 10 to 30 s.
+      - alert: MusterCheckWithoutVerdicts
+        expr: sum without (instance) (muster_health_unchecked) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The health check of {{ $labels.service }} gives no verdicts for {{ $value }} of its instances"
+          description: They keep their last health. Run `muster status` for the cause.
 
       - alert: MusterChecksLate
         expr: histogram_quantile(0.99, rate(muster_check_lateness_seconds_bucket[5m])) > 0.5

@@ -193,7 +193,8 @@ impl Overlay {
     /// Returns `instance` with the overlay applied. Facts that a client or an operator set are left out.
     pub fn apply(&self, instance: &Instance) -> Instance {
         let mut merged = instance.clone();
-        merged.healthy &= !self.is_failed();
+        // A persistent instance has its own health, and may have replaced an ephemeral one that failed.
+        merged.healthy &= !(instance.ephemeral && self.is_failed());
         merged.enabled = self.enabled.unwrap_or(merged.enabled);
         merged.weight = self.weight.unwrap_or(merged.weight);
         if !self.metadata.is_empty() || !self.facts.is_empty() || facts::has_reserved(&instance.metadata) {

@@ -35,6 +35,7 @@ pub mod service;
 pub mod switches;
 pub mod targets;
 pub mod time;
+pub mod unchecked;
 pub mod unmatched;
 pub mod validate;
 pub mod wheel;

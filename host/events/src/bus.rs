@@ -90,7 +90,8 @@ impl Events {
         self.0.clock.get().map(Clock::date)
     }
 
-    pub(crate) fn is_live(&self) -> bool {
+    /// Returns whether published events reach the hooks.
+    pub fn is_live(&self) -> bool {
         self.0.is_live.load(Ordering::Acquire)
     }
 

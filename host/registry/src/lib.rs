@@ -2,7 +2,6 @@
 //! layer of tasks around the domain logic in `muster-core`.
 
 mod catalog;
-pub mod check_failures;
 pub mod encoded;
 pub mod filters;
 pub mod grpc;

@@ -8,7 +8,7 @@ use futures_util::stream::FuturesUnordered;
 use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, RequestKind};
 use muster_core::Millis;
-use muster_core::naming::ProbeReport;
+use muster_core::naming::{MAX_SAVED_STATE_BYTES, ProbeReport};
 use muster_core::plugin::{Outcome, Target};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
@@ -37,6 +37,9 @@ pub struct SecondOpinionRequest {
     target: Arc<Target>,
     checker: CheckerSettings,
     timeout: Millis,
+    /// The state that the failing probe started from. Releases before 0.6.0 neither send nor read it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    state: Vec<u8>,
 }
 
 /// Starts the executor that requests second opinions.
@@ -63,7 +66,12 @@ async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: O
     let time_limit = Duration::from_millis(job.timeout.0) + NETWORK_ALLOWANCE;
     let responses = members.into_iter().map(|member| {
         let checker = CheckerSettings::clone(&job.checker);
-        let probe = SecondOpinionRequest { target: job.target.clone(), checker, timeout: job.timeout };
+        let probe = SecondOpinionRequest {
+            target: job.target.clone(),
+            checker,
+            timeout: job.timeout,
+            state: job.state.clone(),
+        };
         async move { links.request(member, SECOND_OPINION, &probe, time_limit).await }
     });
     let outcomes: Vec<Outcome> = join_all(responses).await.into_iter().flatten().collect();
@@ -88,24 +96,42 @@ impl SecondOpinionProber {
         Self { context, permits: Arc::new(Semaphore::new(MAX_INBOUND_PROBES)) }
     }
 
+    /// Returns what a probe needs and the permit for one, or `None` if the concurrency limit is reached.
+    pub(crate) fn reserve(&self) -> Option<(ProbeContext, tokio::sync::OwnedSemaphorePermit)> {
+        Some((self.context.clone(), self.permits.clone().try_acquire_owned().ok()?))
+    }
+
     /// Gives a second opinion, or `None` if this node is too busy or still compiling the check. An inconclusive one
     /// would leave the decision to the member that asks.
     pub async fn probe(&self, request: SecondOpinionRequest) -> Option<Outcome> {
-        let SecondOpinionRequest { target, checker, timeout } = request;
-        let ProbeReport { verdict, .. } = self.run(target, Arc::new(checker), timeout).await?;
+        let SecondOpinionRequest { target, checker, timeout, state } = request;
+        if state.len() > MAX_SAVED_STATE_BYTES {
+            return None;
+        }
+        let ProbeReport { verdict, .. } = self.run_from(target, Arc::new(checker), timeout, state).await?;
         (verdict.code != "plugin.overloaded").then_some(verdict.outcome)
     }
 
-    /// Runs one probe, or returns `None` if the concurrency limit is reached.
+    /// Runs one probe without a state, or returns `None` if the concurrency limit is reached.
     pub(crate) async fn run(
         &self,
         target: Arc<Target>,
         checker: Arc<CheckerSettings>,
         timeout: Millis,
     ) -> Option<ProbeReport> {
+        self.run_from(target, checker, timeout, Vec::new()).await
+    }
+
+    async fn run_from(
+        &self,
+        target: Arc<Target>,
+        checker: Arc<CheckerSettings>,
+        timeout: Millis,
+        state: Vec<u8>,
+    ) -> Option<ProbeReport> {
         // The probe outlives a caller that goes away, so it holds the permit itself.
         let permit = self.permits.clone().try_acquire_owned().ok()?;
-        let report = ProbeRunner::new(self.context.clone()).probe(target, checker, timeout);
+        let report = ProbeRunner::new(self.context.clone()).probe(target, checker, timeout, state);
         // Like every probe, it runs on the guest threads.
         let task = self.context.plugins.guest_runtime().spawn(async move {
             let _permit = permit;

@@ -15,6 +15,7 @@ use muster_cluster::member::Member;
 use muster_core::Millis;
 use muster_core::name_rules::NameRules;
 use muster_core::naming::{NamingCounters, ParamLimits};
+use muster_core::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::rollout::RolloutStage;
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
@@ -146,10 +147,29 @@ impl StatusCollector {
             admission: Some(self.admission()),
             certificates: Some(certificates.collect()),
             encryption: self.0.sources.configs.encryption_status(),
-            plugin_failures: self.0.sources.plugin_failures.lasting(clock.date()),
+            plugin_failures: self.plugin_failures(counters),
             quarantined_plugins: quarantined.map(|info| info.name).collect(),
             paused_rollouts: paused.map(|view| view.name.clone()).collect(),
         }
+    }
+
+    /// Returns the plugins that keep failing, and the checks that give no verdicts.
+    fn plugin_failures(&self, counters: Option<NamingCounters>) -> LastingFailures {
+        let StatusSources { plugin_failures, clock, .. } = &self.0.sources;
+        let now = clock.now();
+        let date = clock.date();
+        let date_of = |time| date.since(now.since(time));
+        let with_dates = |item: PluginFailure| PluginFailure {
+            since: date_of(item.since),
+            last: date_of(item.last),
+            ..item
+        };
+        let checks = counters.unwrap_or_default().unchecked_instances;
+        let mut all = plugin_failures.lasting(date);
+        all.total += checks.total;
+        all.items.extend(checks.items.into_iter().map(with_dates));
+        all.items.sort_by_key(|item| item.kind as u8);
+        all
     }
 
     fn admission(&self) -> AdmissionStatus {
@@ -159,6 +179,7 @@ impl StatusCollector {
             relaxed_names: limits.names == NameRules::Relaxed,
             metadata_limit: limits.names.metadata_limit(limits.metadata_length),
             refused: naming.refusals().recent(),
+            ignored_deregistrations: Some(naming.ignored_deregistrations().recent()),
         }
     }
 

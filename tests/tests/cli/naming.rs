@@ -1,11 +1,12 @@
 //! `muster service`, `muster instance` and `muster apply` against a running node.
 
 use super::{DEADLINE, check_config};
+use muster_tests::grpc::SETUP;
 use muster_tests::node::binary;
 use muster_tests::process::Process;
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, encode, eventually};
+use muster_tests::{Config, Grpc, Node, encode, eventually};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -315,4 +316,53 @@ fn invalid_named_checks_are_refused() {
     {
         assert!(!succeeded && output.contains(problem), "{problem}: {output}");
     }
+}
+
+#[test]
+fn persistent_instance_keeps_its_health_until_a_command_sets_it() {
+    let node = unchecked(Config::new());
+    let register = "/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.5&port=80&ephemeral=false";
+    node.post(format!("{register}&healthy=false")).ok();
+    node.post(register).ok();
+    prints(
+        &node,
+        1,
+        "instance set-health db 127.0.0.5:80 healthy",
+        "muster service check --cluster DEFAULT db NONE",
+    );
+    exits(&node, 0, "service check --cluster DEFAULT db NONE");
+    let text = exits(&node, 0, "explain instance db 127.0.0.5:80");
+    assert!(
+        text.contains("health unhealthy") && text.contains("set-health") && !text.contains("passes"),
+        "{text}"
+    );
+    for (health, is_healthy) in [("healthy", true), ("unhealthy", false)] {
+        exits(&node, 0, &format!("instance set-health db 127.0.0.5:80 {health}"));
+        assert_eq!(json(&node, "instance show db 127.0.0.5:80")["healthy"], is_healthy);
+    }
+    prints(&node, 1, "instance set-health db 127.0.0.6:80 healthy", "has no instance");
+    exits(&node, 0, "instance register web 127.0.0.5:80 --ephemeral");
+    prints(&node, 1, "instance set-health web 127.0.0.5:80 unhealthy", "is ephemeral");
+}
+
+#[test]
+fn deregistration_of_the_wrong_kind_is_acknowledged_and_reported() {
+    let node = unchecked(Config::new());
+    exits(&node, 0, "instance register db 127.0.0.5:80");
+    exits(&node, 0, "instance register web 127.0.0.6:80 --ephemeral");
+    node.delete("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.9&port=80").ok();
+    assert!(!exits(&node, 0, "status").contains("removed nothing"), "no such instance is left");
+
+    node.delete("/nacos/v1/ns/instance?serviceName=web&ip=127.0.0.6&port=80&ephemeral=false").ok();
+    let body = json!({
+        "namespace": "public", "groupName": "DEFAULT_GROUP", "serviceName": "db", "type": "deregisterInstance",
+        "instance": {"ip": "127.0.0.5", "port": 80, "ephemeral": true},
+    });
+    Grpc::connect(node.grpc())
+        .set_up(SETUP)
+        .call("InstanceRequest", &body.to_string())
+        .ok("InstanceResponse");
+    assert_eq!(hosts(&node, "db")[0]["ip"], "127.0.0.5");
+    prints(&node, 0, "status", "db: 127.0.0.5:80 is persistent, but was deregistered as ephemeral");
+    prints(&node, 0, "status", "web: 127.0.0.6:80 is ephemeral, but was deregistered as persistent");
 }

@@ -4,8 +4,10 @@
 use muster_tests::observe::{ELECTION_TIMEOUT, SHORT_TIMEOUT, wait_all_up, wait_for_leader};
 use muster_tests::target::HttpTarget;
 use muster_tests::wait::ensure;
+use muster_tests::webhook::Receiver;
 use muster_tests::{Cluster, Config, Node, encode, eventually, name};
-use serde_json::Value;
+use serde_json::{Value, json};
+use std::cell::RefCell;
 use std::net::TcpListener;
 
 /// Returns the node's local view of the instance, including its own probes.
@@ -105,4 +107,109 @@ fn target_reachable_from_another_member_stays_healthy() {
     assert!(event.contains(r#""code":"http.unavailable""#), "the event has the check's verdict: {event}");
     target.set_status(200);
     wait_all_report_health(&cluster, &service, port, true);
+}
+
+fn fast_checks(config: Config) -> Config {
+    let timers = ["first-delay", "first-spread", "min-interval", "max-interval"];
+    timers
+        .into_iter()
+        .fold(config.text("health", "timeout", "10s"), |config, key| config.text("health", key, "300ms"))
+}
+
+/// Binds a script to the service `db`.
+fn script_rule(script: &str) -> String {
+    format!(
+        "[health.checks.db]\ntype = 'SCRIPT'\nsettings = {{ script = {script:?} }}\n\
+         [[health.rule]]\nservice = 'db'\ncheck = 'db'\n"
+    )
+}
+
+fn register_db(node: &Node, port: u16) {
+    node.post(format!("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port={port}&ephemeral=false")).ok();
+}
+
+#[test]
+fn check_without_verdicts_is_reported_by_every_member_and_announced_once_through_a_takeover() {
+    let receiver = Receiver::start();
+    let hook = format!("[[hook]]\nplugin = 'webhook'\nsettings = {{ url = '{}' }}\n", receiver.url());
+    let rule =
+        script_rule(r#"if http_get("/").status == 401 { inconclusive("login refused") } else { passed() }"#);
+    let mut cluster = Cluster::start_with(3, |config| fast_checks(config).append(&rule).append(&hook));
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let [working, refusing] = [200, 401].map(HttpTarget::open);
+    register_db(cluster.node(0), working.port);
+    register_db(cluster.node(0), refusing.port);
+
+    let event = receiver.wait_for("service.unchecked");
+    assert_eq!(event["fields"]["message"], format!("SCRIPT on 127.0.0.1:{}: login refused", refusing.port));
+    let detail =
+        format!("no verdicts for 127.0.0.1:{} of public/DEFAULT_GROUP/db: login refused", refusing.port);
+    for node in cluster.all() {
+        let overview = node.get("/nacos/v3/admin/muster/overview").data().to_string();
+        assert!(overview.contains(&detail), "{overview}");
+    }
+    let wait_for_reporter = |cluster: &Cluster| {
+        let reports = |index: &usize| {
+            cluster.node(*index).get("/nacos/v3/admin/muster/status").data()["pluginFailures"]["total"] == 1
+        };
+        eventually(ELECTION_TIMEOUT * 2, || {
+            cluster.running().find(reports).ok_or_else(|| "no report".to_owned())
+        })
+    };
+    let prober = wait_for_reporter(&cluster);
+    let series = r#"muster_health_unchecked{namespace="public",group="DEFAULT_GROUP",service="db"}"#;
+    assert_eq!(cluster.node(prober).metric(series), 1.0);
+
+    cluster.stop(prober);
+    wait_for_reporter(&cluster);
+    let kinds = || {
+        let events = receiver.events().into_iter().filter(|event| event["fields"]["serviceName"] == "db");
+        // Delivery is at least once, with the same id.
+        let mut events: Vec<_> = events.collect();
+        events.dedup_by_key(|event| event["id"].clone());
+        events.iter().map(|event| event["kind"].clone()).collect::<Value>()
+    };
+    assert_eq!(kinds(), json!(["service.unchecked"]));
+    refusing.set_status(200);
+    receiver.wait_for("service.checked");
+    assert_eq!(kinds(), json!(["service.unchecked", "service.checked"]));
+}
+
+#[test]
+fn failed_ephemeral_instance_recovers_when_the_members_restart_without_its_rule() {
+    let without_rule = RefCell::new(Vec::new());
+    let mut cluster = Cluster::start_with(3, |config| {
+        without_rule.borrow_mut().push(config.clone());
+        fast_checks(config)
+            .append("[health.checks.db]\ntype = 'HTTP'\n[[health.rule]]\nservice = 'db'\ncheck = 'db'\n")
+    });
+    wait_for_leader(&cluster, 3);
+    let target = HttpTarget::open(500);
+    let metadata = encode("preserved.heart.beat.timeout=600000,preserved.ip.delete.timeout=600000");
+    let register =
+        format!("/nacos/v1/ns/instance?serviceName=db&ip=127.0.0.1&port={}&metadata={metadata}", target.port);
+    cluster.node(0).post(&register).ok();
+    wait_all_report_health(&cluster, "db", target.port, false);
+    for (index, config) in without_rule.into_inner().into_iter().enumerate() {
+        cluster.stop(index);
+        cluster.revive_with(index, |_| config);
+        cluster.wait_all_ready();
+        cluster.node(index).post(&register).ok();
+    }
+    wait_all_report_health(&cluster, "db", target.port, true);
+}
+
+/// Without the state, the other members would pass the target and outvote the failure.
+#[test]
+fn second_opinions_confirm_a_stalled_counter() {
+    let rule = script_rule(r#"let count = http_get("/").body; count != previous("count", count)"#);
+    let cluster = Cluster::start_with(3, |config| fast_checks(config).append(&rule));
+    wait_all_up(&cluster);
+    wait_for_leader(&cluster, 3);
+    let target = HttpTarget::open(200);
+    target.set_body("7");
+    register_db(cluster.node(0), target.port);
+    wait_all_report_health(&cluster, "db", target.port, false);
+    assert!(cluster.all().any(|node| node.log().contains("confirmed by other members")));
 }

@@ -112,13 +112,15 @@ fn lasting_failures_of_every_kind_show_in_status_and_log_until_they_end() {
     for part in [
         "the lookup address-server has failed",
         "status 401",
-        "the check guest of instance 127.0.0.1:7 of public/DEFAULT_GROUP/checked has failed",
+        "the check guest of instance 127.0.0.1:7 of public/DEFAULT_GROUP/checked has given no verdict",
         "the filter guest for subscriber 127.0.0.1 of public/DEFAULT_GROUP/zoned has failed",
     ] {
         assert!(text.contains(part), "no {part:?} in {text}");
     }
-    let is_logged = |line: &str| line.contains("plugin keeps failing") && line.contains("127.0.0.1:7");
+    let is_logged =
+        |line: &str| line.contains("health check gives no verdicts") && line.contains("127.0.0.1:7");
     eventually(TIMEOUT, || ensure(node.log().lines().any(is_logged), || node.log()));
+    assert!(node.log().contains("plugin keeps failing"), "{}", node.log());
 
     source.set_status(200);
     assert_eq!(wait_for_total(2)["items"][0]["kind"], "check");

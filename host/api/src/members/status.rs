@@ -193,6 +193,9 @@ types! {
         pub metadata_limit: usize,
         /// The latest 100 of the last 15 minutes, one per service and client address.
         pub refused: Vec<RefusedRegistration>,
+        /// Likewise, the deregistrations that named the wrong kind of instance. Absent before 0.6.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub ignored_deregistrations: Option<Vec<RefusedRegistration>>,
     }
 
     pub struct RefusedRegistration {

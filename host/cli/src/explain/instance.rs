@@ -34,6 +34,9 @@ pub(super) fn as_text(data: &InstanceExplanation) -> String {
         };
         rows.push(row("published", pairs(&data.published_facts) + stale));
     }
+    if is_manual(data) {
+        return table(&rows);
+    }
     if let Some(probe) = &data.probe {
         rows.extend(verdicts(probe, data.time));
         rows.extend([row("counts", counts(data, probe)), row("damping", damping(&data.profile, probe))]);
@@ -93,7 +96,14 @@ pub(super) fn protection(protection: Option<&ProtectionState>) -> String {
     if *reached { format!("reached, all are shown as healthy: {compared}") } else { compared }
 }
 
+fn is_manual(data: &InstanceExplanation) -> bool {
+    data.checker.as_deref() == Some("NONE")
+}
+
 fn checked(data: &InstanceExplanation) -> String {
+    if is_manual(data) {
+        return "no, its check is NONE; change its health with `muster instance set-health`".into();
+    }
     let mut text = format!("by {}", data.checker.as_deref().unwrap_or("its client"));
     if let Some(probe) = &data.probe {
         text.push_str(&format!(", every {}", format_duration(probe.interval_millis)));

@@ -8,7 +8,7 @@ use crate::overrides::{self, yes_or_no};
 use crate::scope::ServiceArgs;
 use crate::{Failure, exit, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use muster_api::naming::{InstanceState, InstanceValues, ServiceState, format_address};
+use muster_api::naming::{InstanceState, InstanceValues, ServiceState, SetInstanceHealth, format_address};
 use muster_base::shell::quote;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::facts;
@@ -57,6 +57,16 @@ pub(crate) enum Command {
     /// Exits with 1 if any instance is left, or the host has none. Instances that register later are not disabled.
     /// Example: muster instance drain 10.0.0.5
     Drain(DrainArgs),
+    /// Set the health of a persistent instance whose check is NONE
+    ///
+    /// An instance keeps its last health when its check ends. Example: muster instance set-health orders 10.0.0.5:8080 healthy
+    SetHealth {
+        #[command(flatten)]
+        instance: InstanceArgs,
+        /// The new health
+        #[arg(value_name = "HEALTH", value_parser = ["healthy", "unhealthy"])]
+        health: String,
+    },
     /// Remove the overrides of an instance, so that the values of its client apply
     ///
     /// Overrides are what operators set with `disable`, the console or an update through the API. `muster instance
@@ -120,6 +130,7 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
             Command::Enable(instance) => enable(instance).await,
             Command::Disable(instance) => disable(instance).await,
             Command::Drain(arguments) => drain::run(arguments).await,
+            Command::SetHealth { instance, health } => set_health(instance, health).await,
             Command::Reset { instance, only } => reset(instance, only).await,
         }
     });
@@ -296,6 +307,32 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
             arguments.command("reset", &client)
         ));
     }
+    Ok(())
+}
+
+async fn set_health(arguments: &InstanceArgs, health: &str) -> Result<(), Failure> {
+    let client = arguments.service.client().await?;
+    let state = client.existing(client.current_state().await?)?;
+    let instance = arguments.find(&client, &state)?;
+    let address = arguments.label();
+    if state.ephemeral {
+        return Err(Failure::failed(format!(
+            "{address} is ephemeral, so its client and its check decide its health; to hide it, use `{}`",
+            arguments.command("disable", &client)
+        )));
+    }
+    if let Some(check) = state.check(&instance.cluster_name).filter(|check| check.kind() != "NONE") {
+        return Err(Failure::failed(format!(
+            "the check {} decides the health of {address}; end it first with \
+             `muster service check --cluster {} {} NONE`",
+            check.kind(),
+            quote(&instance.cluster_name),
+            client.arguments()
+        )));
+    }
+    let request = SetInstanceHealth { instance: client.instance(instance), healthy: health == "healthy" };
+    client.server.call(&request).await?;
+    print_line(&format!("Set {address} in {} to {health}.", client.label()));
     Ok(())
 }
 

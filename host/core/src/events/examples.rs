@@ -49,7 +49,8 @@ fn naming_subject(kind: EventKind) -> Subject {
         _ => (2, None),
     };
     let (service, counts) = (ServiceKey::new(PUBLIC, DEFAULT_GROUP, NAME), Counts { healthy, total: 2 });
-    let reason = (cause == Some(Cause::Check)).then(|| Reason::new("http.status", MESSAGE));
+    let has_reason = cause == Some(Cause::Check) || kind == EventKind::ServiceUnchecked;
+    let reason = has_reason.then(|| Reason::new("http.status", MESSAGE));
     if kind.as_str().starts_with("service") {
         return Subject::Service { service, counts, cause, reason };
     }

@@ -25,6 +25,10 @@ pub enum EventKind {
     ServiceMultiplePrimaries,
     /// It has exactly one again.
     ServiceSinglePrimary,
+    /// The check of a service gives no verdicts for some of its instances.
+    ServiceUnchecked,
+    /// No such instance is left.
+    ServiceChecked,
     /// A service was created, updated or deleted.
     ServiceChanged,
     /// A member went down.
@@ -63,7 +67,7 @@ pub enum EventKind {
 
 impl EventKind {
     /// All kinds.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 30] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::InstanceAdded,
@@ -75,6 +79,8 @@ impl EventKind {
         Self::ServiceNoPrimary,
         Self::ServiceMultiplePrimaries,
         Self::ServiceSinglePrimary,
+        Self::ServiceUnchecked,
+        Self::ServiceChecked,
         Self::ServiceChanged,
         Self::MemberDown,
         Self::MemberUp,
@@ -95,7 +101,7 @@ impl EventKind {
     ];
 
     /// The kinds that a hook receives unless it selects others.
-    pub const ALERTS: [Self; 17] = [
+    pub const ALERTS: [Self; 19] = [
         Self::InstanceUnhealthy,
         Self::InstanceHealthy,
         Self::ServiceDown,
@@ -103,6 +109,8 @@ impl EventKind {
         Self::ServiceNoPrimary,
         Self::ServiceMultiplePrimaries,
         Self::ServiceSinglePrimary,
+        Self::ServiceUnchecked,
+        Self::ServiceChecked,
         Self::MemberDown,
         Self::MemberUp,
         Self::RolloutPaused,
@@ -129,6 +137,8 @@ impl EventKind {
             Self::ServiceNoPrimary => "service.no-primary",
             Self::ServiceMultiplePrimaries => "service.multiple-primaries",
             Self::ServiceSinglePrimary => "service.single-primary",
+            Self::ServiceUnchecked => "service.unchecked",
+            Self::ServiceChecked => "service.checked",
             Self::ServiceChanged => "service.changed",
             Self::MemberDown => "member.down",
             Self::MemberUp => "member.up",

@@ -68,6 +68,8 @@ impl Event {
             EventKind::ServiceNoPrimary => "has no confirmed primary",
             EventKind::ServiceMultiplePrimaries => "has more than one primary",
             EventKind::ServiceSinglePrimary => "has one primary again",
+            EventKind::ServiceUnchecked => "has a health check that gives no verdicts",
+            EventKind::ServiceChecked => "no longer has a health check without verdicts",
             EventKind::MemberDown => "is down",
             EventKind::MemberUp => "is up again",
             EventKind::MemberDiverged => "differs from the others",

@@ -54,6 +54,7 @@ impl Naming {
             };
             let probed = service.publications.iter().filter(|(client, publication)| {
                 publication.target.is_some()
+                    && !publication.is_batch()
                     && publication.instances.first().is_some_and(|instance| !is_unchecked(&instance.cluster))
                     && self.ring.owns(client)
             });

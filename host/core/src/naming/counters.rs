@@ -1,6 +1,7 @@
 //! The figures that the naming state reports as metrics.
 
 use crate::ids::ServiceKey;
+use crate::plugin_failure::LastingFailures;
 
 /// Statistics of the naming state.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -31,6 +32,10 @@ pub struct NamingCounters {
     pub damped_total: u64,
     /// Number of targets with a warning, for at most 1,000 services.
     pub warned: Vec<(ServiceKey, usize)>,
+    /// Number of targets whose check gives no verdicts, for at most 1,000 services.
+    pub unchecked: Vec<(ServiceKey, usize)>,
+    /// Some of those targets, with the cause. Their times are those of the naming state, not dates.
+    pub unchecked_instances: LastingFailures,
     /// Probes skipped because the previous one was still running.
     pub checks_overlapped: u64,
     /// Services whose push waits for the push delay or for a retry.

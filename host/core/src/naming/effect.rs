@@ -69,6 +69,8 @@ pub struct ProbeJob {
     pub facts: Arc<[String]>,
     /// Delay between the time the check was due and its start.
     pub lateness: Millis,
+    /// What the plugin saved in an earlier probe of the instance; empty if nothing.
+    pub state: Vec<u8>,
 }
 
 /// An action to perform after a step. It carries all that the executor needs, so executors never call back.

@@ -227,6 +227,7 @@ impl Naming {
             self.sweep_at = Some(now + sweep);
             self.sweep_orphans(now);
             self.propose_inherited();
+            self.checks.retry_leftovers();
         }
     }
 

@@ -10,6 +10,8 @@ use crate::plugin::{Outcome, Target};
 use crate::service::{CheckerSettings, ClusterSettings};
 use crate::targets::TargetDenied;
 use crate::time::Millis;
+use crate::unchecked::UncheckedReport;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 impl Naming {
@@ -37,6 +39,11 @@ impl Naming {
     /// Returns the exported facts in the last verdicts of the instances that this node checks.
     pub fn fact_samples(&self) -> FactSamples {
         self.checks.fact_samples(&self.registry)
+    }
+
+    /// Returns how the instances that this node probes differ from the services that are `known` to be unchecked.
+    pub fn unchecked_report(&mut self, known: &BTreeSet<ServiceKey>) -> UncheckedReport {
+        self.checks.unchecked_report(&self.registry, known)
     }
 
     pub(super) fn select_check(&self, service: &ServiceKey, cluster: &str) -> SelectedCheck {

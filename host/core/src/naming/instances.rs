@@ -167,7 +167,7 @@ impl InstanceList {
     }
 
     /// Returns whether any service cluster has an instance at `ip:port`.
-    pub(super) fn has_address(&self, ip: &str, port: u16) -> bool {
+    pub fn has_address(&self, ip: &str, port: u16) -> bool {
         self.root.ceiling((ip, port, "")).is_some_and(|instance| &*instance.ip == ip && instance.port == port)
     }
 

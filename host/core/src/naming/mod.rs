@@ -46,8 +46,8 @@ mod view;
 pub use causes::{CauseKind, InstanceCause};
 pub use census::ClientUsage;
 pub use checks::{
-    FactSamples, FactSeries, FactValue, MAX_FACT_SAMPLES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState,
-    VerdictHistory, VerdictStreak,
+    FactSamples, FactSeries, FactValue, MAX_FACT_SAMPLES, MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits,
+    ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
 };
 pub use counters::NamingCounters;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
@@ -244,6 +244,7 @@ impl Naming {
             self.refresh(now, &service);
         }
         self.suspect_replaced(now);
+        self.checks.withdraw_leftovers(&self.registry, self.is_loaded());
         self.checks.take_effects(&mut self.effects);
         self.sync(now);
         std::mem::take(&mut self.effects)

@@ -140,6 +140,11 @@ impl Publication {
         self.instances.len().max(1)
     }
 
+    /// Returns whether it has several instances. Those are not probed.
+    pub(super) fn is_batch(&self) -> bool {
+        self.instances.len() > 1
+    }
+
     /// Returns the inputs of the heartbeat timer, or `None` without an instance.
     pub(super) fn heartbeat_state(&self) -> Option<HeartbeatState> {
         Some(HeartbeatState {

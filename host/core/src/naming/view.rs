@@ -35,7 +35,7 @@ pub struct HealthExplanation {
     pub profile: CheckProfile,
     /// The origin of each parameter.
     pub origins: Vec<ParamOrigin>,
-    /// State of the check.
+    /// State of the check; `None` if there is none, or it is `NONE`.
     pub probe: Option<ProbeState>,
     /// Whether this node probes the instance or tracks its heartbeats. Other members' state is not included.
     pub is_responsible: bool,
@@ -63,7 +63,7 @@ impl Naming {
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),
             last_known: self.registry.last_known.count(),
-            ..self.checks.counters()
+            ..self.checks.counters(&self.registry)
         }
     }
 
@@ -178,13 +178,14 @@ impl Naming {
             Some(_) => (self.ring.owns(client), self.ring.owner(client)),
             None => (self.is_responsible_for(client), self.owner_of(client)),
         };
+        let target = publication.target.filter(|_| !check.settings.checker.is_none());
         Some(HealthExplanation {
             checker: (!instance.ephemeral || publication.target.is_some())
                 .then_some(check.settings.checker.kind),
             check_source: check.source,
             profile,
             origins,
-            probe: publication.target.and_then(|id| self.checks.state(id)).cloned(),
+            probe: target.and_then(|id| self.checks.state(id)).cloned(),
             is_responsible,
             responsible_member: responsible.filter(|_| !is_responsible),
             silent: now.since(publication.beat.at()),

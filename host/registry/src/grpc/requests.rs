@@ -99,6 +99,9 @@ async fn instance(
             Ok(REGISTER)
         }
         DEREGISTER => {
+            if let Some(instance) = &instance {
+                grpc_naming.naming.report_wrong_kind(&connection.ip, &key, instance, !persistent);
+            }
             if persistent {
                 let instance = require(instance)?;
                 grpc_naming.naming.deregister_persistent(key, &instance.ip, instance.port).await?;

@@ -109,6 +109,7 @@ pub struct NamingHandle {
     /// Taken before `edit_locks`.
     condition_locks: Arc<EditLocks>,
     refusals: Arc<RefusalLog>,
+    ignored_deregistrations: Arc<RefusalLog>,
 }
 
 impl std::fmt::Debug for NamingHandle {
@@ -135,6 +136,7 @@ impl NamingHandle {
             edit_locks: Arc::default(),
             condition_locks: Arc::default(),
             refusals: Arc::default(),
+            ignored_deregistrations: Arc::default(),
         }
     }
 
@@ -151,6 +153,35 @@ impl NamingHandle {
     /// Returns the registrations that this node refused.
     pub fn refusals(&self) -> &RefusalLog {
         &self.refusals
+    }
+
+    /// Returns the deregistrations that removed nothing, because they named the wrong kind of instance.
+    pub fn ignored_deregistrations(&self) -> &RefusalLog {
+        &self.ignored_deregistrations
+    }
+
+    /// Reports a deregistration from `client` if the listed instance is not of the kind that it names. The request still
+    /// succeeds, as in Nacos: Spring Cloud Alibaba deregisters every instance as an ephemeral one.
+    pub(crate) fn report_wrong_kind(
+        &self,
+        client: &str,
+        service: &ServiceKey,
+        instance: &Instance,
+        ephemeral: bool,
+    ) {
+        let is_other_kind = self.published.get(service).is_some_and(|published| {
+            let snapshot = &published.snapshot;
+            snapshot.ephemeral != ephemeral && snapshot.instances.has_address(&instance.ip, instance.port)
+        });
+        if !is_other_kind {
+            return;
+        }
+        let (named, actual) =
+            if ephemeral { ("ephemeral", "persistent") } else { ("persistent", "ephemeral") };
+        let reason = format!("{} is {actual}, but was deregistered as {named}", instance.address());
+        if self.ignored_deregistrations.record(service, client, &reason) {
+            tracing::warn!(%service, client, reason, "a deregistration removed nothing");
+        }
     }
 
     /// Returns the published snapshots.

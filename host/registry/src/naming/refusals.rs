@@ -1,4 +1,4 @@
-//! The latest registrations that this node refused, for its status.
+//! The latest registrations that this node refused, or deregistrations that it ignored, for its status.
 
 use muster_api::members::RefusedRegistration;
 use muster_core::ServiceKey;
@@ -13,12 +13,13 @@ const MAX_ENTRIES: usize = 100;
 /// How long a client stays listed after its last attempt.
 const RETENTION: Duration = Duration::from_secs(15 * 60);
 
-/// Bounded list of refused registrations, with one entry per service and client address.
+/// Bounded list of such requests, with one entry per service and client address.
 #[derive(Debug, Default)]
 pub struct RefusalLog(Mutex<VecDeque<(Instant, RefusedRegistration)>>);
 
 impl RefusalLog {
-    pub(crate) fn record(&self, service: &ServiceKey, address: &str, reason: &str) {
+    /// Adds or renews an entry. Returns whether it is new.
+    pub(crate) fn record(&self, service: &ServiceKey, address: &str, reason: &str) -> bool {
         let refusal = RefusedRegistration {
             service: truncate_label(&service.to_string()).to_owned(),
             address: truncate_label(address).to_owned(),
@@ -26,9 +27,13 @@ impl RefusalLog {
             seconds_ago: 0,
         };
         let mut entries = self.0.lock();
+        entries.retain(|(at, _)| at.elapsed() < RETENTION);
+        let count = entries.len();
         entries.retain(|(_, old)| (&old.service, &old.address) != (&refusal.service, &refusal.address));
+        let is_new = entries.len() == count;
         entries.truncate(MAX_ENTRIES - 1);
         entries.push_front((Instant::now(), refusal));
+        is_new
     }
 
     /// Returns the recent refusals, newest first.

@@ -5,7 +5,6 @@
 
 mod trial;
 
-use crate::check_failures::CheckFailures;
 use crate::naming::{NamingHandle, Proposal};
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -35,6 +34,9 @@ const MAX_CACHED_SETTINGS: usize = 1_024;
 /// Maximum number of durable writes in flight.
 const MAX_CONCURRENT_PROPOSALS: usize = 64;
 
+// The naming state keeps whatever a plugin may save.
+const _: () = assert!(muster_wasm::MAX_STATE_BYTES == muster_core::naming::MAX_SAVED_STATE_BYTES);
+
 /// The dependencies of a probe.
 #[derive(Clone)]
 pub struct ProbeContext {
@@ -52,7 +54,6 @@ pub struct ProbeContext {
 pub fn start(
     tasks: &Tasks,
     context: ProbeContext,
-    failures: CheckFailures,
     naming: NamingHandle,
     mut jobs: mpsc::Receiver<Box<ProbeJob>>,
 ) {
@@ -66,12 +67,11 @@ pub fn start(
                 job = jobs.recv() => match job {
                     Some(job) => {
                         naming.check_lateness().observe(Duration::from_millis(job.lateness.0));
-                        let observer = failures.observe(&job);
                         let (run, naming) = (runner.run(*job), naming.clone());
                         if let Some(shadow) = run.shadow {
                             running.spawn(shadow);
                         }
-                        running.spawn(async move { submit_report(&naming, observer(run.report.await)).await });
+                        running.spawn(async move { submit_report(&naming, run.report.await).await });
                     }
                     None => return Ok(()),
                 },
@@ -159,12 +159,13 @@ impl ProbeRunner {
         target: Arc<Target>,
         checker: Arc<CheckerSettings>,
         timeout: Millis,
+        state: Vec<u8>,
     ) -> impl Future<Output = ProbeReport> + Send + use<> {
         let active =
             self.active(&checker).map(|active| CheckVersion { check: active.check.for_tests(), ..active });
         catch_panic(async move {
             match active {
-                Ok(active) => active.check(&target, timeout).await.report(),
+                Ok(active) => active.check(&target, timeout, &state).await.report(),
                 Err(report) => report,
             }
         })
@@ -246,7 +247,7 @@ impl PendingProbe {
     }
 
     fn active_only(active: CheckVersion, job: ProbeJob) -> Self {
-        Self::new(job.id, async move { active.check(&job.target, job.timeout).await.report() })
+        Self::new(job.id, async move { active.check(&job.target, job.timeout, &job.state).await.report() })
     }
 }
 
@@ -262,21 +263,21 @@ async fn catch_panic(report: impl Future<Output = ProbeReport>) -> ProbeReport {
 enum CheckAttempt {
     /// Not called, because the target has no usable address.
     Unresolved(Verdict, Millis),
-    /// The result and duration of the call.
-    Called(Result<Verdict, PluginError>, Duration),
+    /// The result and duration of the call, and the state for the next probe.
+    Called(Result<Verdict, PluginError>, Duration, Vec<u8>),
 }
 
 impl CheckAttempt {
     fn report(self) -> ProbeReport {
         match self {
-            Self::Unresolved(verdict, elapsed) => ProbeReport { verdict, duration: elapsed },
-            Self::Called(result, elapsed) => {
+            Self::Unresolved(verdict, elapsed) => ProbeReport { verdict, duration: elapsed, state: None },
+            Self::Called(result, elapsed, state) => {
                 let elapsed = Millis(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
                 let verdict = result.unwrap_or_else(|error| {
                     tracing::debug!(error = &error as &dyn std::error::Error, "health check call failed");
                     Verdict::from_host(Outcome::Inconclusive, error.code(), error.to_string())
                 });
-                ProbeReport { verdict, duration: elapsed }
+                ProbeReport { verdict, duration: elapsed, state: Some(state) }
             }
         }
     }
@@ -287,18 +288,23 @@ impl CheckVersion {
     ///
     /// # Errors
     /// Returns the verdict for a target without a usable address.
-    async fn build_call(&self, target: &Arc<Target>, timeout: Millis) -> Result<CheckCall, Verdict> {
+    async fn build_call(
+        &self,
+        target: &Arc<Target>,
+        timeout: Millis,
+        state: &[u8],
+    ) -> Result<CheckCall, Verdict> {
         let deadline = Duration::from_millis(timeout.0);
-        let address = resolve_target(&target.address, target.port, deadline, Some(&self.targets)).await?;
-        let (target, settings) = (Arc::clone(target), self.settings.clone());
-        Ok(CheckCall { target, address, settings, deadline, trace: false })
+        let addresses = resolve_target(&target.address, target.port, deadline, Some(&self.targets)).await?;
+        let call = CheckCall::new(Arc::clone(target), addresses, self.settings.clone(), deadline);
+        Ok(CheckCall { state: state.to_vec(), ..call })
     }
 
-    async fn check(&self, target: &Arc<Target>, timeout: Millis) -> CheckAttempt {
-        match self.build_call(target, timeout).await {
+    async fn check(&self, target: &Arc<Target>, timeout: Millis, state: &[u8]) -> CheckAttempt {
+        match self.build_call(target, timeout, state).await {
             Ok(call) => {
                 let run = self.check.check_inline(call).await;
-                CheckAttempt::Called(run.result, run.took)
+                CheckAttempt::Called(run.result, run.took, run.state)
             }
             Err(verdict) => CheckAttempt::Unresolved(verdict, timeout),
         }
@@ -306,7 +312,11 @@ impl CheckVersion {
 }
 
 fn inconclusive(code: &str, message: String) -> ProbeReport {
-    ProbeReport { verdict: Verdict::from_host(Outcome::Inconclusive, code, message), duration: Millis(0) }
+    ProbeReport {
+        verdict: Verdict::from_host(Outcome::Inconclusive, code, message),
+        duration: Millis(0),
+        state: None,
+    }
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ impl ObservedProbe {
     }
 
     async fn call(&self, version: &CheckVersion) -> CheckAttempt {
-        version.check(&self.job.target, self.job.timeout).await
+        version.check(&self.job.target, self.job.timeout, &self.job.state).await
     }
 
     /// Returns the result that counts. Sends the active version's result to [`Self::observe`], with the previous
@@ -52,7 +52,7 @@ impl ObservedProbe {
     async fn decide(&self, sender: oneshot::Sender<(CheckAttempt, Option<CheckAttempt>)>) -> CheckAttempt {
         let active = self.call(&self.active).await;
         let fallback = match (&self.trial, &active) {
-            (Some(trial), CheckAttempt::Called(Err(error), _)) if trial.state.needs_fallback(error) => {
+            (Some(trial), CheckAttempt::Called(Err(error), ..)) if trial.state.needs_fallback(error) => {
                 Some(self.call(&trial.other).await)
             }
             _ => None,
@@ -100,7 +100,7 @@ impl ObservedProbe {
     }
 
     fn trial_call<'a>(&self, attempt: &'a CheckAttempt) -> Option<TrialCall<'a>> {
-        let CheckAttempt::Called(_, elapsed) = attempt else { return None };
+        let CheckAttempt::Called(_, elapsed, _) = attempt else { return None };
         let result =
             comparable_verdict(attempt)?.map(|verdict| CallEffect::of_verdict(&verdict, &self.job.facts));
         Some(TrialCall { result, elapsed: *elapsed })
@@ -132,10 +132,10 @@ impl ObservedProbe {
     /// Repeats the probe and records it, if this kind of result is new.
     async fn record(&self, attempt: &CheckAttempt) -> Option<()> {
         let (job, check) = (&self.job, &self.active.check);
-        let CheckAttempt::Called(result, _) = attempt else { return None };
+        let CheckAttempt::Called(result, ..) = attempt else { return None };
         let claim =
             check.is_replayable().then(|| self.calls.claim_probe(job, &check.descriptor(), result))??;
-        let call = self.active.build_call(&job.target, job.timeout).await.ok()?;
+        let call = self.active.build_call(&job.target, job.timeout, &job.state).await.ok()?;
         let version = self.plugins.active(PluginKind::HealthCheck, &job.checker.kind)?;
         self.calls.keep_probe(claim, &version, job, call).await
     }
@@ -144,7 +144,7 @@ impl ObservedProbe {
 /// Returns the result of a call. The timeout of a third-party endpoint is no malfunction, and is compared as the
 /// inconclusive verdict that it amounts to.
 fn comparable_verdict(attempt: &CheckAttempt) -> Option<Result<Cow<'_, Verdict>, &PluginError>> {
-    let CheckAttempt::Called(result, _) = attempt else { return None };
+    let CheckAttempt::Called(result, ..) = attempt else { return None };
     Some(match result {
         Err(error @ PluginError::EndpointTimedOut { .. }) => {
             Ok(Cow::Owned(Verdict::from_host(Outcome::Inconclusive, error.code(), error.to_string())))

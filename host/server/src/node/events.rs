@@ -3,6 +3,7 @@
 use super::error::StartError;
 use super::registry::RunningRegistry;
 use super::setup::StartContext;
+use crate::survey::unchecked;
 use futures_util::future::BoxFuture;
 use muster_core::ServiceKey;
 use muster_core::naming::ServiceSnapshot;
@@ -54,6 +55,7 @@ pub(super) async fn start_observer(context: &StartContext<'_>, registry: &Runnin
         clock: context.clock.clone(),
     };
     let observer = observer::start(&context.stages.last_known, context.events.clone(), sources).await;
+    unchecked::start(&context.stages.front, registry.services.clone(), context.events.clone());
     let (events, path) = (context.events.clone(), context.data_dir.file(SAVED_EVENTS));
     context.stages.push.spawn("save events", |stop| async move {
         stop.cancelled().await;

@@ -8,6 +8,7 @@ use super::renewals;
 use super::setup::{self, StartContext};
 use crate::status::{STATUS, StatusCollector};
 use crate::survey::agreement::{AgreementMonitor, AgreementSources};
+use crate::survey::unchecked;
 use muster_cluster::{ClusterHub, HubOptions, MemberLinks, Psk, RequestHandlers};
 use muster_config::listening::LISTENER_QUERY;
 use muster_config::{ConfigService, KEY_QUERY};
@@ -86,6 +87,7 @@ fn member_handlers(
     registry.lookup.member_requests(&mut handlers);
     registry.activity.member_requests(&mut handlers);
     agreement.member_requests(&mut handlers);
+    unchecked::member_requests(&mut handlers, &registry.naming);
     context.events.member_requests(&mut handlers);
     clocks::register_handler(&mut handlers, context.clock.clone());
     renewals::register_handler(&mut handlers, context.access.clone());

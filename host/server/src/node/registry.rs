@@ -17,7 +17,6 @@ use muster_lookup::{ActiveLookup, LookupAdmin, LookupHandle, LookupPreviewer};
 use muster_protocols::grpc::{GrpcRouteTable, GrpcServer};
 use muster_protocols::tls::ReloadableTls;
 use muster_raft::InitialRows;
-use muster_registry::check_failures::CheckFailures;
 use muster_registry::filters::{FilterBinder, PushFilters};
 use muster_registry::lists::ListBuilder;
 use muster_registry::naming::{self, EffectExecutors, NamingHandle, NamingSender, PublishedServices, Pusher};
@@ -271,8 +270,7 @@ async fn start_tasks(
         trials: parts.rollouts.trials().clone(),
         targets: Arc::new(settings.health.targets.clone()),
     };
-    let failures = CheckFailures { failures: context.plugin_failures.clone(), clock: clock.clone() };
-    probe::start(&stages.work, prober, failures, naming.clone(), probe_jobs);
+    probe::start(&stages.work, prober, naming.clone(), probe_jobs);
     let retrying_binder = binder.clone();
     stages.work.spawn("filters", |stop| retrying_binder.retry_failed(stop));
     if let Some(links) = links {

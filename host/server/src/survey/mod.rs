@@ -11,3 +11,4 @@ pub(crate) mod rules;
 pub(crate) mod settings_rules;
 mod stale;
 mod timeline;
+pub(crate) mod unchecked;

@@ -10,15 +10,19 @@ mod facts;
 mod facts_state;
 mod history;
 mod host_queue;
+mod leftovers;
 mod opinions;
 mod outdated_facts;
 mod parked;
 mod probe;
 mod proposals;
 mod roles;
+mod saved_state;
 mod selection;
 mod subject;
 mod targets;
+mod unchecked;
+mod verdict_gap;
 mod verdicts;
 mod warnings;
 
@@ -26,6 +30,7 @@ pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
 pub use facts_state::FactValue;
 pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
 pub use probe::{ProbeLimits, ProbeReport, ProbeState};
+pub use saved_state::MAX_SAVED_STATE_BYTES;
 pub(super) use subject::Subject;
 
 use super::fact_mask::FactMasks;
@@ -36,7 +41,9 @@ use crate::health::CheckRules;
 use crate::ids::{ServiceKey, ServiceMap};
 use crate::switches::Switches;
 use crate::time::Millis;
+use crate::unchecked::MAX_UNCHECKED_SERVICES;
 use crate::wheel::TimerWheel;
+use leftovers::Leftovers;
 use probe::ProbeScheduler;
 use proposals::Proposals;
 use selection::ResolvedCheck;
@@ -51,6 +58,8 @@ enum Timer {
     Probe(TargetId),
     /// The deadline of a change of facts.
     Commit(TargetId),
+    /// The time by which a missed verdict is reported.
+    Gap(TargetId),
 }
 
 /// The health checks of one node.
@@ -69,6 +78,9 @@ pub(super) struct HealthChecks {
     timers: TimerWheel<Timer>,
     /// Targets without a timer.
     parked: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
+    /// Targets that are reported because they get no verdicts.
+    unchecked: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
+    leftovers: Leftovers,
     masks: ServiceMap<FactMasks>,
     /// Services whose masks have changed.
     remasked: Vec<ServiceKey>,
@@ -89,6 +101,8 @@ impl HealthChecks {
             probes: ProbeScheduler::new(limits),
             timers: TimerWheel::default(),
             parked: BTreeMap::new(),
+            unchecked: BTreeMap::new(),
+            leftovers: Leftovers::default(),
             masks: ServiceMap::default(),
             remasked: Vec::new(),
             proposals: Proposals::default(),
@@ -108,7 +122,8 @@ impl HealthChecks {
     }
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
-        if self.outdated.is_empty() { self.timers.next_deadline() } else { Some(super::JOB_IN_PROGRESS) }
+        let has_job = !self.outdated.is_empty() || self.leftovers.is_due();
+        if has_job { Some(super::JOB_IN_PROGRESS) } else { self.timers.next_deadline() }
     }
 
     /// Runs all timers that are due.
@@ -119,6 +134,7 @@ impl HealthChecks {
         for timer in due {
             match timer {
                 Timer::Probe(id) => self.probe_due(now, registry, id),
+                Timer::Gap(id) => self.review_gap(now, id),
                 Timer::Commit(id) => self.commit_due(now, registry, id),
             }
         }
@@ -149,7 +165,8 @@ impl HealthChecks {
     }
 
     /// Returns the statistics that concern checks.
-    pub(super) fn counters(&self) -> NamingCounters {
+    pub(super) fn counters(&self, registry: &Registry) -> NamingCounters {
+        let unchecked = self.unchecked.iter().take(MAX_UNCHECKED_SERVICES);
         NamingCounters {
             targets: self.probes.len(),
             checks_running: self.probes.running(),
@@ -157,6 +174,8 @@ impl HealthChecks {
             damped: self.probes.suppressed,
             damped_total: self.probes.suppressions,
             warned: self.probes.warned.first(MAX_WARNED_SERVICES),
+            unchecked: unchecked.map(|(service, targets)| (service.clone(), targets.len())).collect(),
+            unchecked_instances: self.unchecked_instances(registry),
             checks_overlapped: self.probes.overlaps,
             ..NamingCounters::default()
         }

@@ -21,13 +21,14 @@ const REVIEW_SPACING: Millis = Millis(100);
 
 impl HealthChecks {
     /// Asks other members to probe a target that has failed here, unless a request is pending. Returns `false` if
-    /// there is no member to ask.
+    /// there is no member to ask. They start from the same `state` as the probe that failed.
     pub(super) fn request_opinions(
         &mut self,
         now: Millis,
         id: TargetId,
         subject: Subject<'_>,
         check: &ResolvedCheck,
+        state: &[u8],
     ) -> bool {
         let count = usize::try_from(check.profile.second_opinions).unwrap_or(usize::MAX);
         let members = self.probes.get(id).map(|probe| self.ring.others(&probe.client, count));
@@ -39,7 +40,8 @@ impl HealthChecks {
             let deadline = now + check.profile.timeout + SECOND_OPINION_TIMEOUT;
             probe.opinion_request = Some(OpinionRequest { deadline, was_healthy });
             probe.next_review = now + REVIEW_INTERVAL;
-            self.effects.push(Effect::RequestOpinions { job: check.job(id, subject, Millis(0)), members });
+            let job = check.job(id, subject, Millis(0), state.to_vec());
+            self.effects.push(Effect::RequestOpinions { job, members });
         }
         true
     }
@@ -52,6 +54,7 @@ impl HealthChecks {
         id: TargetId,
         subject: Subject<'_>,
         check: &ResolvedCheck,
+        state: &[u8],
     ) {
         let is_due = self.probes.get(id).is_some_and(|probe| {
             now >= probe.next_review.max(self.probes.next_review)
@@ -60,7 +63,7 @@ impl HealthChecks {
         });
         if is_due && !subject.expects_single_primary() {
             self.probes.next_review = now + REVIEW_SPACING;
-            self.request_opinions(now, id, subject, check);
+            self.request_opinions(now, id, subject, check, state);
         }
     }
 
@@ -81,11 +84,13 @@ impl HealthChecks {
             }
             return;
         };
-        if subject.is_healthy() == healthy || !self.is_enabled(service) || !self.checks_here(id) {
+        let check = self.resolve(subject);
+        let still_counts =
+            self.is_enabled(service) && self.checks_here(id) && !self.has_changed(id, subject, &check);
+        if subject.is_healthy() == healthy || !still_counts {
             return;
         }
         tracing::info!(%service, address, healthy, ?outcomes, "instance health changed, confirmed by other members");
-        let check = self.resolve(subject);
         self.update_facts(id, subject, &check, healthy);
         let reason = match self.probes.get(id).and_then(|probe| probe.state.last.as_ref()) {
             _ if healthy => "host.outvoted the check passes on the other members".to_owned(),

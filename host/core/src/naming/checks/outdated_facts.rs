@@ -26,6 +26,7 @@ impl HealthChecks {
         if is_cut_off {
             return;
         }
+        self.retry_leftovers();
         if now.since(since) >= CUT_OFF_GRACE {
             self.probes.reset_counts();
         }
@@ -107,6 +108,7 @@ impl HealthChecks {
             // A member that is catching up must not remove the facts of a later registration.
             self.proposals.cancel_facts(service.key, id);
         }
+        self.leftovers.follow_overlay(service.key, new);
         // If its check is disabled, these have to be withdrawn.
         if new.is_some_and(|new| new.metadata.get(KEY_WARNING).is_some() || !new.facts.is_empty()) {
             self.wake_all(now, Some(service.key));

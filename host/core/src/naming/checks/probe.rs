@@ -6,6 +6,7 @@
 use super::facts_state::FactState;
 use super::history::VerdictHistory;
 use super::host_queue::HostQueues;
+use super::verdict_gap::VerdictGap;
 use super::warnings::WarningCounts;
 use crate::damping::FlapDamping;
 use crate::health::{self, CheckProfile, VerdictCounts};
@@ -25,6 +26,8 @@ pub struct ProbeReport {
     pub verdict: Verdict,
     /// Duration of the probe.
     pub duration: Millis,
+    /// The state for the next probe; `None` keeps the current one.
+    pub state: Option<Vec<u8>>,
 }
 
 /// State of one target, for `explain`.
@@ -66,6 +69,15 @@ pub(super) struct ProbeTarget {
     pub warning_countdown: u32,
     /// `None` unless this node checks the target, and it has a role or selected facts.
     pub facts: Option<Box<FactState>>,
+    /// Whether it stands for a batch of instances, which is reported instead of probed.
+    pub is_batch: bool,
+    /// The fingerprint of the check and address of its latest probe.
+    pub fingerprint: u64,
+    /// `None` until a probe with that fingerprint saves a state.
+    pub saved: Option<Box<[u8]>>,
+    /// Whether this node checks it, and its latest probe was conclusive.
+    pub has_verdict: bool,
+    pub gap: Option<Box<VerdictGap>>,
 }
 
 /// A pending request for second opinions.
@@ -156,6 +168,7 @@ impl ProbeScheduler {
         host: &ArcStr,
         due: Millis,
         interval: Millis,
+        is_batch: bool,
     ) -> TargetId {
         let state = ProbeState { interval, ..ProbeState::default() };
         let probe = ProbeTarget {
@@ -170,6 +183,11 @@ impl ProbeScheduler {
             next_review: Millis(0),
             warning_countdown: 0,
             facts: None,
+            is_batch,
+            fingerprint: 0,
+            saved: None,
+            has_verdict: false,
+            gap: None,
         };
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push((NonZeroU32::MIN, None));
@@ -244,8 +262,12 @@ impl ProbeScheduler {
     }
 
     /// Records the start of a probe.
-    pub(super) fn start(&mut self, now: Millis, id: TargetId) {
+    pub(super) fn start(&mut self, now: Millis, id: TargetId, fingerprint: u64) {
         let Some(probe) = self.get_mut(id) else { return };
+        if std::mem::replace(&mut probe.fingerprint, fingerprint) != fingerprint {
+            probe.saved = None;
+            probe.opinion_request = None;
+        }
         probe.running = true;
         probe.state.runs += 1;
         probe.state.lateness = now.since(probe.due);
@@ -271,7 +293,7 @@ impl ProbeScheduler {
         has_new_role: bool,
         profile: &CheckProfile,
     ) -> Option<bool> {
-        let ProbeReport { verdict, duration } = report;
+        let ProbeReport { verdict, duration, .. } = report;
         if *self.last_verdict != verdict {
             self.last_verdict = Arc::new(verdict);
         }
@@ -303,6 +325,14 @@ impl ProbeScheduler {
             self.release(&host);
         }
         transition
+    }
+
+    /// Records the end of a probe whose result does not count.
+    pub(super) fn abandon(&mut self, id: TargetId) {
+        let Some(probe) = self.get_mut(id).filter(|probe| probe.running) else { return };
+        probe.running = false;
+        let host = probe.host.clone();
+        self.release(&host);
     }
 
     /// Records whether other members confirmed the failure. Returns the instance's health at the time of the

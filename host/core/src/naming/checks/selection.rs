@@ -8,6 +8,7 @@ use crate::named_check::SelectedCheck;
 use crate::naming::registry::ServiceView;
 use crate::naming::{ProbeJob, TargetId};
 use crate::plugin::Target;
+use crate::rollout::fingerprint;
 use crate::service::{CheckerSettings, ClusterSettings};
 use crate::time::Millis;
 use std::sync::Arc;
@@ -21,15 +22,29 @@ pub(super) struct ResolvedCheck {
     pub facts: FactSelection,
     /// All names in `facts`.
     fact_names: Arc<[String]>,
+    /// Of the checker and its port.
+    fingerprint: u64,
 }
 
 impl ResolvedCheck {
-    pub(super) fn job(&self, id: TargetId, subject: Subject<'_>, lateness: Millis) -> Box<ProbeJob> {
+    /// Identifies what a probe of `subject` does, and where. Its timing is left out.
+    pub(super) fn fingerprint(&self, subject: Subject<'_>) -> u64 {
+        fingerprint(&(self.fingerprint, &subject.instance.ip, subject.instance.port))
+    }
+
+    pub(super) fn job(
+        &self,
+        id: TargetId,
+        subject: Subject<'_>,
+        lateness: Millis,
+        state: Vec<u8>,
+    ) -> Box<ProbeJob> {
         Box::new(ProbeJob {
             id,
             target: Arc::new(subject.probe_target(&self.settings)),
             checker: self.checker.clone(),
             lateness,
+            state,
             timeout: self.profile.timeout,
             facts: self.fact_names.clone(),
         })
@@ -83,7 +98,9 @@ impl HealthChecks {
         let (profile, _) = self.profile(service.key, cluster, &settings);
         let (checker, fact_names) =
             (Arc::new(settings.checker.clone()), facts.metadata.union(&facts.metrics).cloned().collect());
-        let check = Arc::new(ResolvedCheck { checker, settings, profile, facts, fact_names });
+        let fingerprint =
+            fingerprint(&(&checker, (!settings.use_instance_port).then_some(settings.check_port)));
+        let check = Arc::new(ResolvedCheck { checker, settings, profile, facts, fact_names, fingerprint });
         self.resolved.entry(service.key.clone()).or_default().insert(cluster.to_owned(), check.clone());
         check
     }
@@ -92,6 +109,17 @@ impl HealthChecks {
     pub(super) fn is_enabled(&self, service: &ServiceKey) -> bool {
         self.switches.health_check_enabled
             || self.switches.health_check_white_list.contains(&service.grouped())
+    }
+
+    /// Returns whether some member probes a persistent instance.
+    pub(in crate::naming) fn is_probed(&self, subject: Subject<'_>) -> bool {
+        self.is_enabled(subject.service.key)
+            && !self.select(subject.service, &subject.instance.cluster).settings.checker.is_none()
+    }
+
+    /// Returns whether the check or the address of a target has changed since its latest probe started.
+    pub(super) fn has_changed(&self, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) -> bool {
+        self.probes.get(id).is_some_and(|probe| probe.fingerprint != check.fingerprint(subject))
     }
 
     /// Returns whether this node probes the target. Every node runs the timers, so that probes stay spread

@@ -37,14 +37,23 @@ impl HealthChecks {
         let spread = self.random_up_to(profile.first_spread.0);
         let delay = profile.first_delay + Millis(self.random_up_to(spread));
         let due = if subject.expects_single_primary() { now } else { now + delay };
-        let id =
-            self.probes.add(client, subject.service.key, &subject.instance.ip, due, profile.min_interval);
+        let is_batch =
+            Subject::published_by(client, subject.service).is_some_and(|(_, found)| found.is_batch());
+        let id = self.probes.add(
+            client,
+            subject.service.key,
+            &subject.instance.ip,
+            due,
+            profile.min_interval,
+            is_batch,
+        );
         self.timers.insert(due, Timer::Probe(id));
         id
     }
 
     fn drop_target(&mut self, id: TargetId) {
         self.unpark(id);
+        self.close_gap(id);
         self.probes.remove(id);
     }
 
@@ -62,7 +71,6 @@ impl HealthChecks {
     }
 
     /// Adds or removes the target of an ephemeral publication, depending on whether its service cluster has a checker.
-    /// Batch registrations are not checked.
     pub(in crate::naming) fn sync_target(
         &mut self,
         now: Millis,
@@ -75,26 +83,25 @@ impl HealthChecks {
         if !may_have_check && self.probes.len() == 0 {
             return;
         }
-        let Some((subject, publication)) = Subject::published_by(client, service) else { return };
-        let needs_target = may_have_check
-            && publication.instances.len() == 1
-            && self.select(service, &subject.instance.cluster).covers_ephemeral();
-        let target = match publication.target {
-            None if needs_target => Some(self.add_target(now, client, subject)),
-            Some(id) if !needs_target => {
-                self.update_mask(subject, None);
-                if self.checks_here(id) {
-                    self.show_warning(subject, None);
-                    self.withdraw_facts(subject);
-                    if !subject.is_healthy() {
-                        self.proposals.set_health(subject, true, "health check was disabled");
-                    }
-                }
-                self.drop_target(id);
-                None
+        let Some(publication) = registry.find(client, key) else { return };
+        let subjects = publication.instances.iter().map(|instance| Subject { service, instance });
+        let first = subjects.clone().next();
+        let covered = first.filter(|first| {
+            may_have_check && self.select(service, &first.instance.cluster).covers_ephemeral()
+        });
+        if publication.is_batch() {
+            subjects.for_each(|subject| self.leftovers.follow_overlay(key, subject.overlay()));
+        }
+        if let Some(id) = publication.target {
+            if covered.is_some() && self.is_batch(id) == publication.is_batch() {
+                return;
             }
-            _ => return,
-        };
+            if let Some(subject) = first {
+                self.update_mask(subject, None);
+            }
+            self.drop_target(id);
+        }
+        let target = covered.map(|subject| self.add_target(now, client, subject));
         set_target(registry, client, key, target);
     }
 
@@ -103,7 +110,9 @@ impl HealthChecks {
         let Some(id) = previous.target else { return };
         self.drop_target(id);
         if let Some(instance) = previous.instances.first() {
-            self.end_facts_of(Subject { service, instance });
+            let subject = Subject { service, instance };
+            self.end_facts_of(subject);
+            self.leftovers.follow_removal(subject);
         }
     }
 
@@ -117,7 +126,9 @@ impl HealthChecks {
     ) {
         self.forget_service(key);
         self.wake_all(now, Some(key));
+        self.restart_unchecked(now, registry, key);
         let service = registry.view(key);
+        self.leftovers.follow_checks(service);
         let is_ephemeral = service.entry.is_some_and(|entry| entry.ephemeral);
         let mut clusters =
             previous.into_iter().chain(service.metadata).flat_map(|stored| stored.clusters.values());
@@ -131,6 +142,18 @@ impl HealthChecks {
             }
             if has_interval {
                 self.restart_if_outdated(now, registry, client, key, false);
+            }
+        }
+    }
+
+    /// Restarts the reported targets whose check has changed, since the cause in the report belongs to the old one.
+    fn restart_unchecked(&mut self, now: Millis, registry: &mut Registry, key: &ServiceKey) {
+        for id in self.unchecked.get(key).cloned().unwrap_or_default() {
+            let Some(subject) = self.subject(registry, id).filter(|_| !self.is_batch(id)) else { continue };
+            let check = self.resolve(subject);
+            if let Some(probe) = self.probes.get(id).filter(|_| self.has_changed(id, subject, &check)) {
+                let client = probe.client.clone();
+                self.restart_if_outdated(now, registry, &client, key, true);
             }
         }
     }
@@ -157,6 +180,7 @@ impl HealthChecks {
         while handled < MAX_STEP_ITEMS {
             let Some((key, previous)) = self.outdated.pop() else { return self.outdated.shrink_to_fit() };
             handled += 1;
+            self.leftovers.follow_checks(registry.view(&key));
             for (cluster, clients) in clients_by_cluster(registry.view(&key)) {
                 let service = registry.view(&key);
                 let is_ephemeral = service.entry.is_some_and(|entry| entry.ephemeral);

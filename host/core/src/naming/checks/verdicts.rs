@@ -1,10 +1,12 @@
 //! Starts the probes that are due, and handles their verdicts.
 
 use super::probe::DueAction;
+use super::saved_state::discount_baseline;
 use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject, Timer};
 use crate::health::CheckProfile;
 use crate::naming::registry::Registry;
 use crate::naming::{Effect, ProbedTargets, TargetId};
+use crate::plugin::{Outcome, Verdict};
 use crate::time::Millis;
 
 impl HealthChecks {
@@ -18,6 +20,7 @@ impl HealthChecks {
         if !is_probed_here {
             self.probes.clear_warning(id);
             self.forget_facts(id);
+            self.forget_probes(id);
             if check.checker.is_none() && self.checks_here(id) {
                 self.show_warning(subject, None);
                 self.withdraw_facts(subject);
@@ -30,11 +33,41 @@ impl HealthChecks {
             }
             return self.schedule_next_probe(now, id, &check.profile);
         }
+        if self.is_batch(id) {
+            return self.skip_batch(now, id, &check.profile);
+        }
         match self.probes.on_due(id, &check.profile) {
             DueAction::Start => self.start_probe(now, id, subject, &check),
-            DueAction::Skip => self.schedule_next_probe(now, id, &check.profile),
-            DueAction::Wait => {}
+            DueAction::Skip => {
+                self.open_gap(now, id);
+                self.schedule_next_probe(now, id, &check.profile);
+            }
+            DueAction::Wait => _ = self.open_gap(now, id),
         }
+    }
+
+    /// Drops what this node knows from probing a target. It would be outdated if the target came back.
+    fn forget_probes(&mut self, id: TargetId) {
+        self.close_gap(id);
+        if let Some(probe) = self.probes.get_mut(id) {
+            probe.saved = None;
+            probe.has_verdict = false;
+        }
+    }
+
+    pub(super) fn is_batch(&self, id: TargetId) -> bool {
+        self.probes.get(id).is_some_and(|probe| probe.is_batch)
+    }
+
+    /// Records that the check of a batch cannot run.
+    fn skip_batch(&mut self, now: Millis, id: TargetId, profile: &CheckProfile) {
+        let message =
+            "instances that are registered in a batch are not probed; select the check NONE for them";
+        let verdict = Verdict::from_host(Outcome::Inconclusive, "host.batch", message);
+        self.track_gap(now, id, &verdict);
+        let report = ProbeReport { verdict, duration: Millis(0), state: None };
+        self.probes.finish(now, id, report, true, false, profile);
+        self.schedule_next_probe(now, id, profile);
     }
 
     /// Returns the targets that this node probes with `plugin`.
@@ -43,7 +76,8 @@ impl HealthChecks {
         for id in self.probes.ids() {
             let Some(subject) = self.subject(registry, id) else { continue };
             let check = self.resolve(subject);
-            if check.checker.kind == plugin && self.is_enabled(subject.service.key) && self.checks_here(id) {
+            let is_probed = self.is_enabled(subject.service.key) && !self.is_batch(id);
+            if check.checker.kind == plugin && is_probed && self.checks_here(id) {
                 targets.ids.push(id);
                 targets.max_interval = targets.max_interval.max(check.profile.max_interval);
             }
@@ -61,10 +95,10 @@ impl HealthChecks {
     }
 
     fn start_probe(&mut self, now: Millis, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
-        self.probes.start(now, id);
+        self.probes.start(now, id, check.fingerprint(subject));
         self.schedule_next_probe(now, id, &check.profile);
-        let lateness = self.state(id).map_or(Millis(0), |state| state.lateness);
-        self.effects.push(Effect::Probe(check.job(id, subject, lateness)));
+        let Some(probe) = self.probes.get(id) else { return };
+        self.effects.push(Effect::Probe(check.job(id, subject, probe.state.lateness, probe.saved_state())));
     }
 
     fn schedule_next_probe(&mut self, now: Millis, id: TargetId, profile: &CheckProfile) {
@@ -85,6 +119,17 @@ impl HealthChecks {
     ) {
         let Some(subject) = self.subject(registry, id) else { return };
         let (check, service) = (self.resolve(subject), subject.service.key);
+        if check.checker.is_none() || self.has_changed(id, subject, &check) {
+            self.probes.abandon(id);
+            return self.start_queued(now, registry);
+        }
+        let Some(probe) = self.probes.get_mut(id) else { return };
+        let state = probe.saved_state();
+        let is_baseline = probe.save_state(report.state.take());
+        self.track_gap(now, id, &report.verdict);
+        if is_baseline {
+            discount_baseline(&mut report.verdict, subject.is_healthy());
+        }
         self.hold_returning_primary(subject, &mut report.verdict);
         let verdict = report.verdict.clone();
         let mut has_new_role = false;
@@ -98,7 +143,7 @@ impl HealthChecks {
             match transition {
                 // Nothing is proposed, but the facts that readers see here are masked accordingly.
                 _ if self.cut_off_since.is_some() => is_healthy = transition.unwrap_or(is_healthy),
-                Some(false) if !has_new_role && self.request_opinions(now, id, subject, &check) => {}
+                Some(false) if !has_new_role && self.request_opinions(now, id, subject, &check, &state) => {}
                 Some(healthy) => {
                     let address = subject.instance.address();
                     tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
@@ -107,13 +152,13 @@ impl HealthChecks {
                     self.proposals.set_health(subject, healthy, reason.trim());
                 }
                 None if !is_healthy && verdict.outcome.is_failure() => {
-                    self.review_failure(now, id, subject, &check)
+                    self.review_failure(now, id, subject, &check, &state)
                 }
                 None => {}
             }
-            if !check.checker.is_none() {
-                self.update_facts(id, subject, &check, is_healthy);
-            }
+            self.update_facts(id, subject, &check, is_healthy);
+        } else {
+            self.forget_probes(id);
         }
         self.start_queued(now, registry);
     }

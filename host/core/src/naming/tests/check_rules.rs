@@ -111,3 +111,31 @@ fn many_services_follow_new_rules_in_several_steps() {
     node.run_to(0);
     assert_eq!(node.naming.counters().targets, MAX_STEP_ITEMS);
 }
+
+#[test]
+fn registration_revives_a_persistent_instance_only_without_a_check() {
+    let mut node = node();
+    node.register_persistent(persistent(1));
+    run_until_probe(&mut node);
+    node.report(Outcome::FailedNow);
+    node.register_persistent(Instance { weight: 2.0, ..persistent(1) });
+    node.set_check("NONE", &[]);
+    node.run_to(60_000);
+    assert_eq!(node.listed(), [(1, false)]);
+    assert_eq!(node.naming.explain(node.now, &web(), IP, 1).unwrap().probe, None);
+    node.register_persistent(persistent(1));
+    assert_eq!(node.listed(), [(1, true)]);
+}
+
+#[test]
+fn probe_or_second_opinion_that_outlives_its_check_changes_nothing() {
+    let mut node = node_with_second_opinions();
+    fail_twice(&mut node);
+    let (id, _) = node.opinion_requests.pop().unwrap();
+    run_until_probe(&mut node);
+    node.set_check("NONE", &[]);
+    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Failed; 2]));
+    node.report(Outcome::FailedNow);
+    assert!(node.listed()[0].1 && node.opinion_requests.is_empty());
+    assert_eq!(node.naming.counters().checks_running, 0);
+}

@@ -21,7 +21,9 @@ mod parked;
 mod precedence;
 mod quotas;
 mod roles;
+mod saved_state;
 mod seeds;
+mod unchecked;
 mod warnings;
 
 /// A naming state with its rows and recorded effects.
@@ -34,6 +36,8 @@ struct TestNode {
     pushes: Vec<(Millis, Vec<u16>, usize)>,
     probes: Vec<(Millis, ProbeJob)>,
     opinion_requests: Vec<(TargetId, Vec<NodeId>)>,
+    /// The state in the latest of those requests.
+    opinion_state: Vec<u8>,
     published: BTreeMap<ServiceKey, Arc<ServiceSnapshot>>,
 }
 
@@ -47,6 +51,7 @@ impl TestNode {
             pushes: vec![],
             probes: vec![],
             opinion_requests: vec![],
+            opinion_state: vec![],
             published: BTreeMap::new(),
         }
     }
@@ -76,7 +81,10 @@ impl TestNode {
                 self.pushes.push((self.now, ports, to.len()));
             }
             Effect::Probe(job) => self.probes.push((self.now, *job)),
-            Effect::RequestOpinions { job, members } => self.opinion_requests.push((job.id, members)),
+            Effect::RequestOpinions { job, members } => {
+                self.opinion_requests.push((job.id, members));
+                self.opinion_state = job.state;
+            }
             Effect::Propose { .. } if self.drops_proposals => {}
             Effect::Propose { command, .. } => self.commit(&command),
             Effect::Switches(_)
@@ -119,6 +127,23 @@ impl TestNode {
         self.propose(Command::RegisterInstance { service: web(), instance });
     }
 
+    /// Sets the checker of the service cluster `DEFAULT`.
+    fn set_check(&mut self, kind: &str, metadata: &[(&str, &str)]) {
+        let checker = CheckerSettings { kind: kind.into(), ..CheckerSettings::default() };
+        let settings = ClusterSettings {
+            checker,
+            metadata: metadata.iter().copied().collect(),
+            ..ClusterSettings::default()
+        };
+        let ephemeral = self.published.get(&web()).is_some_and(|service| service.ephemeral);
+        self.propose(Command::UpdateCluster {
+            service: web(),
+            ephemeral,
+            cluster: "DEFAULT".into(),
+            settings,
+        });
+    }
+
     fn beat(&mut self, port: u16, full: Option<Instance>) -> HeartbeatReply {
         self.step(|naming, now| naming.beat(now, &web(), Heartbeat { ip: IP.into(), port, instance: full }))
             .unwrap()
@@ -147,7 +172,7 @@ impl TestNode {
         let (_, job) = self.probes.pop().expect("a check was started");
         let verdict = Verdict::from_host(outcome, "test", "");
         self.step(|naming, now| {
-            naming.complete_probe(now, job.id, ProbeReport { verdict, duration: Millis(1) })
+            naming.complete_probe(now, job.id, ProbeReport { verdict, duration: Millis(1), state: None })
         });
     }
 }

@@ -150,7 +150,7 @@ impl World {
 
     pub(super) fn probed(&mut self, node: usize, id: TargetId, outcome: Outcome) {
         let verdict = Verdict::from_host(outcome, "simulated", "");
-        let report = ProbeReport { verdict, duration: Millis(5) };
+        let report = ProbeReport { verdict, duration: Millis(5), state: None };
         self.step(node, |naming, now| naming.complete_probe(now, id, report));
     }
 

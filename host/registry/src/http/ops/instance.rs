@@ -64,6 +64,7 @@ pub(crate) fn try_register(call: &Call<'_>) -> Option<HttpResult> {
 /// Fails with 409 if there is nothing to remove but the registration of a connected gRPC client.
 pub(crate) async fn deregister(call: &Call<'_>) -> HttpResult {
     let (service, instance) = forms::instance(call)?;
+    call.app.naming.report_wrong_kind(&call.client(), &service, &instance, instance.ephemeral);
     let Instance { ip, port, ephemeral, .. } = instance;
     if !ephemeral {
         call.app.naming.deregister_persistent(service, &ip, port).await?;

@@ -61,6 +61,7 @@ metrics! { CURRENT:
     FACT = Gauge "muster_check_fact" ["namespace", "group", "service", "cluster", "address", "fact"] "A numeric fact in the last check of an instance, on the member that checks it";
     FACT_INFO = Gauge "muster_check_fact_info" ["namespace", "group", "service", "cluster", "address", "fact", "value"] "Always 1: any other fact; after 16 different values, further ones are `other`";
     FACTS_DROPPED = Gauge "muster_check_facts_dropped" [] "Facts left out of this scrape, beyond the limit of 10,000";
+    UNCHECKED = Gauge "muster_health_unchecked" ["namespace", "group", "service"] "Instances whose check on this member gives no verdicts; at most 1,000 services";
     WARNED = Gauge "muster_health_warnings" ["namespace", "group", "service"] "Instances whose check on this member passes with a warning; at most 1,000 services";
 
     // Raft and storage.

@@ -226,9 +226,11 @@ fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {
     scrape.add_single(&all::CHECKS_OVERLAPPED, counters.checks_overlapped);
     scrape.add_single(&all::DAMPED, counters.damped);
     scrape.add_single(&all::DAMPED_TOTAL, counters.damped_total);
-    let mut warned = scrape.metric(&all::WARNED);
-    for (service, count) in &counters.warned {
-        warned.add(&[service.namespace(), service.group(), service.name()], count);
+    for (metric, counts) in [(&all::UNCHECKED, &counters.unchecked), (&all::WARNED, &counters.warned)] {
+        let mut series = scrape.metric(metric);
+        for (service, count) in counts {
+            series.add(&[service.namespace(), service.group(), service.name()], count);
+        }
     }
 }
 

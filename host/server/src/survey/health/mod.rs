@@ -1,7 +1,7 @@
 //! The verdict on the whole cluster, as `muster status` shows it.
 
 use super::problem::{self, Finding, Impact, Problem};
-use muster_api::members::{ClusterHealth, CodedFinding, MemberReport};
+use muster_api::members::{ClusterHealth, CodedFinding, MemberReport, RefusedRegistration};
 use muster_api::migration::MigrationSummary;
 use muster_core::migration::MAX_LAG;
 use serde_json::json;
@@ -11,15 +11,30 @@ const MAX_NOTICES: usize = 100;
 
 pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) -> ClusterHealth {
     problem::sort(&mut problems);
-    let [findings, mut warnings, notices] =
+    let [findings, mut warnings, mut notices] =
         [Impact::Fault, Impact::Transition, Impact::Notice].map(|impact| {
             let selected = problems.iter().filter(|problem| Impact::of(problem.code) == impact);
             selected.flat_map(coded_findings).collect::<Vec<_>>()
         });
+    notices.extend(ignored_deregistrations(&members));
     let (well, warning_count) = (findings.is_empty(), warnings.len() + notices.len());
     let agreed = well && warnings.is_empty();
     warnings.extend(notices.into_iter().take(MAX_NOTICES));
     ClusterHealth { well, agreed, findings, warnings, warning_count, members, migration: None }
+}
+
+fn ignored_deregistrations(members: &[MemberReport]) -> impl Iterator<Item = CodedFinding> {
+    let ignored =
+        members.iter().filter_map(|member| member.read_status().ok()??.admission?.ignored_deregistrations);
+    ignored.flatten().map(|RefusedRegistration { service, address, reason, seconds_ago }| CodedFinding {
+        code: "deregistration-ignored".into(),
+        what: format!(
+            "{seconds_ago} s ago, a deregistration by {address} removed nothing from {service}: {reason}"
+        ),
+        advice: "remove it with `muster instance deregister`, and correct `ephemeral` in the client; \
+                 Spring Cloud Alibaba can deregister only ephemeral instances"
+            .into(),
+    })
 }
 
 /// Adds the warning that the services could not be examined.

@@ -40,7 +40,7 @@ fn compared(comparison: Comparison, change: impl FnOnce(&mut Value)) -> ClusterH
     let survey = ClusterSurvey { comparison: Arc::new(comparison), ..ClusterSurvey::from_reports(&members) };
     let mut problems = rules::of_members(&survey);
     problems.extend(rules::of_quorum(&survey));
-    problems.extend(rules::of_plugins(&survey, |_| true));
+    problems.extend(rules::of_plugins(&survey, true, |_| true));
     problems.extend(rules::of_rollouts(&survey, |_| true, |_| None));
     verdict(problems, members)
 }

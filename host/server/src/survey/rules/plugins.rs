@@ -25,8 +25,13 @@ impl Reports {
     }
 }
 
-/// Returns one problem per plugin and kind, with the members that report it.
-pub(crate) fn of_plugins(survey: &ClusterSurvey, is_visible: impl Fn(&str) -> bool) -> Vec<Problem> {
+/// Returns one problem per plugin and kind, with the members that report it. Its detail names the instance of a check only
+/// for a caller who `may_read_members`, whose status names it too.
+pub(crate) fn of_plugins(
+    survey: &ClusterSurvey,
+    may_read_members: bool,
+    is_visible: impl Fn(&str) -> bool,
+) -> Vec<Problem> {
     let mut found = BTreeMap::<(Code, String), Reports>::new();
     for member in &survey.members {
         let (name, Some(status)) = (&member.listed.address, &member.status) else { continue };
@@ -43,14 +48,18 @@ pub(crate) fn of_plugins(survey: &ClusterSurvey, is_visible: impl Fn(&str) -> bo
             let code = if is_quarantined { Code::PluginQuarantined } else { Code::PluginFailing };
             let reports = found.entry((code, failure.plugin.clone())).or_default();
             reports.add(name, describe(name, failure));
-            reports.oldest =
-                reports.oldest.take().into_iter().chain([(failure.since, failure.message.clone())]).min();
+            reports.oldest = reports
+                .oldest
+                .take()
+                .into_iter()
+                .chain([(failure.since, detail(failure, may_read_members))])
+                .min();
             if unlisted > 0 && index + 1 == failures.len() {
                 reports.add(
                     name,
                     Finding::new(
                         format!("{name} has {unlisted} more lasting plugin failures"),
-                        "see its log",
+                        "see its log, and the metric muster_health_unchecked",
                     ),
                 );
             }
@@ -84,6 +93,16 @@ pub(crate) fn of_rollouts(
         Problem::new(Code::RolloutPaused, subject, vec![finding]).with_since(since(name))
     });
     problems.collect()
+}
+
+fn detail(failure: &PluginFailure, may_read_members: bool) -> String {
+    let message = &failure.message;
+    match (failure.kind, failure.service(), &failure.target) {
+        (FailureKind::Check, Some(service), Some(target)) if may_read_members => {
+            format!("no verdicts for {target} of {service}: {message}")
+        }
+        _ => message.clone(),
+    }
 }
 
 fn quarantine(member: &str, plugin: &str) -> Finding {
@@ -125,5 +144,10 @@ fn describe(member: &str, failure: &PluginFailure) -> Finding {
         ),
     };
     let since = format_utc(failure.since, "%F %T UTC");
-    Finding::new(format!("on {member}, {subject} has failed {count} times since {since}: {message}"), advice)
+    let state = if failure.kind == FailureKind::Check {
+        "has given no verdict".to_owned()
+    } else {
+        format!("has failed {count} times")
+    };
+    Finding::new(format!("on {member}, {subject} {state} since {since}: {message}"), advice)
 }

@@ -1,0 +1,143 @@
+//! Withdraws the stored results of ephemeral instances that no check covers: a failure, a warning and facts.
+//!
+//! The results are durable, but a check can end while the node is down, the instance is absent or writes fail. So they are
+//! compared with the checks that exist, until none is left. The member that would probe the instance decides, so all list
+//! the same health while their rules differ.
+
+use super::{HealthChecks, Subject};
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay};
+use crate::naming::MAX_STEP_ITEMS;
+use crate::naming::registry::{Registry, ServiceView};
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The services that may have such results.
+#[derive(Debug, Default)]
+pub(super) struct Leftovers {
+    due: BTreeSet<ServiceKey>,
+    /// Those that are reviewed at the next retry.
+    waiting: BTreeSet<ServiceKey>,
+}
+
+impl Leftovers {
+    /// Schedules the review of a service whose checks have changed.
+    pub(super) fn follow_checks(&mut self, service: ServiceView<'_>) {
+        if service.overlays.is_some() {
+            self.due.insert(service.key.clone());
+        }
+    }
+
+    /// Schedules a review if `overlay` has results. A withdrawal that may be in flight is not proposed again.
+    pub(super) fn follow_overlay(&mut self, service: &ServiceKey, overlay: Option<&Overlay>) {
+        if overlay.is_some_and(has_results) && !self.waiting.contains(service) {
+            self.due.insert(service.clone());
+        }
+    }
+
+    /// Schedules a review with the next retries, because only a batch may be left at the address of a removed instance.
+    pub(super) fn follow_removal(&mut self, subject: Subject<'_>) {
+        if subject.overlay().is_some_and(has_results) {
+            self.waiting.insert(subject.service.key.clone());
+        }
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        !self.due.is_empty()
+    }
+}
+
+fn has_results(overlay: &Overlay) -> bool {
+    overlay.is_failed() || overlay.metadata.get(KEY_WARNING).is_some() || !overlay.facts.is_empty()
+}
+
+/// Returns an ephemeral instance with this [`Instance::metadata_id`].
+fn instance_with_id(id: &str) -> Option<Instance> {
+    let (address, cluster) = id.rsplit_once(':')?;
+    let (ip, port) = address.rsplit_once(':')?;
+    Some(Instance { cluster: cluster.into(), ..Instance::new(ip, port.parse().ok()?) })
+}
+
+/// Returns whether each instance is in a batch, and its client. Of several publications, one that can be probed counts.
+fn publishers(service: ServiceView<'_>) -> BTreeMap<(&str, u16, &str), (bool, &ClientId)> {
+    let mut publishers = BTreeMap::new();
+    for (client, publication) in service.entry.into_iter().flat_map(|entry| entry.publications.iter()) {
+        let publisher = (publication.is_batch(), client);
+        for instance in publication.instances.iter() {
+            let known = publishers.entry(instance.sort_key()).or_insert(publisher);
+            *known = publisher.min(*known);
+        }
+    }
+    publishers
+}
+
+impl HealthChecks {
+    /// Reviews the services again whose withdrawal may have been lost, or was up to another member.
+    pub(in crate::naming) fn retry_leftovers(&mut self) {
+        self.leftovers.due.append(&mut self.leftovers.waiting);
+    }
+
+    /// Reviews as many services as one step handles. Until it `is_loaded`, a member knows neither the instances nor which
+    /// of them are its own.
+    pub(in crate::naming) fn withdraw_leftovers(&mut self, registry: &Registry, is_loaded: bool) {
+        let mut handled = 0;
+        while handled < MAX_STEP_ITEMS {
+            let Some(key) = self.leftovers.due.pop_first() else { return };
+            let service = registry.view(&key);
+            handled += service.overlays.map_or(1, BTreeMap::len);
+            if service.entry.is_some_and(|entry| !entry.ephemeral) {
+                continue;
+            }
+            handled += service.entry.map_or(0, |entry| entry.instances().count());
+            if !is_loaded || self.withdraw_uncovered(service) {
+                self.leftovers.waiting.insert(key);
+            }
+        }
+    }
+
+    /// Proposes the withdrawals that are up to this member. Returns whether any member has to.
+    fn withdraw_uncovered(&mut self, service: ServiceView<'_>) -> bool {
+        let has_batch =
+            service.entry.is_some_and(|entry| entry.publications.iter().any(|(_, one)| one.is_batch()));
+        // Not needed in the usual case, in which a check covers every instance.
+        let publishers = LazyCell::new(|| publishers(service));
+        let mut coverage = BTreeMap::new();
+        let mut has_any = false;
+        let with_results = service.overlays.into_iter().flatten().filter(|(_, overlay)| has_results(overlay));
+        for instance in with_results.filter_map(|(id, _)| instance_with_id(id)) {
+            let has_check = *coverage
+                .entry(instance.cluster.clone())
+                .or_insert_with(|| self.select(service, &instance.cluster).covers_ephemeral());
+            if has_check && !has_batch {
+                continue;
+            }
+            let address = ClientId::address(&instance.ip, instance.port, true);
+            let (is_batch, client) =
+                publishers.get(&instance.sort_key()).copied().unwrap_or((false, &address));
+            if has_check && !is_batch {
+                continue;
+            }
+            has_any = true;
+            if self.ring.owns(client) {
+                let subject = Subject { service, instance: &instance };
+                self.show_warning(subject, None);
+                self.propose_no_facts(subject);
+                if !subject.is_healthy() {
+                    self.proposals.set_health(
+                        subject,
+                        true,
+                        "host.no-check no health check covers the instance",
+                    );
+                }
+            }
+        }
+        has_any
+    }
+
+    /// Removes the stored facts, including masked ones, which no timer of a target is left to remove.
+    fn propose_no_facts(&mut self, subject: Subject<'_>) {
+        if subject.overlay().is_some_and(|overlay| !overlay.facts.is_empty()) {
+            self.propose_facts(subject, Metadata::new());
+        }
+    }
+}

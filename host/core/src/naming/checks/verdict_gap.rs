@@ -1,0 +1,50 @@
+//! How long, and why, one target has had no verdict.
+
+use crate::plugin::Verdict;
+use crate::time::Millis;
+
+/// Consecutive inconclusive probes, and the time that they must span, after which a target is reported.
+const MIN_PROBES: u64 = 3;
+const MIN_DURATION: Millis = Millis::from_secs(10);
+/// Time after which it is reported with fewer, as when its interval is long or its probe does not end.
+pub(super) const MAX_DURATION: Millis = Millis::from_secs(30);
+const MAX_MESSAGE_CHARS: usize = 400;
+/// Code of a call that was not made because of earlier failures, whose cause is more useful.
+const QUARANTINED: &str = "plugin.quarantined";
+const DELAYED: (&str, &str) = ("host.delayed", "its probe still waits for other probes, or has not ended");
+
+/// The time since a target should have had a verdict.
+#[derive(Debug)]
+pub(super) struct VerdictGap {
+    pub since: Millis,
+    /// Time of the latest inconclusive probe.
+    pub last: Millis,
+    /// Number of inconclusive probes.
+    pub count: u64,
+    /// Their code and message.
+    cause: Option<(String, String)>,
+}
+
+impl VerdictGap {
+    pub(super) const fn new(now: Millis) -> Self {
+        Self { since: now, last: now, count: 0, cause: None }
+    }
+
+    /// Records an inconclusive probe.
+    pub(super) fn extend(&mut self, now: Millis, verdict: &Verdict) {
+        self.count += 1;
+        self.last = now;
+        if self.cause.is_none() || verdict.code != QUARANTINED {
+            let message = if verdict.message.is_empty() { &verdict.code } else { &verdict.message };
+            self.cause = Some((verdict.code.clone(), message.chars().take(MAX_MESSAGE_CHARS).collect()));
+        }
+    }
+
+    pub(super) fn is_lasting(&self, now: Millis) -> bool {
+        now.since(self.since) >= if self.count >= MIN_PROBES { MIN_DURATION } else { MAX_DURATION }
+    }
+
+    pub(super) fn cause(&self) -> (&str, &str) {
+        self.cause.as_ref().map_or(DELAYED, |(code, message)| (code, message))
+    }
+}
