@@ -8,15 +8,16 @@ use std::marker::PhantomData;
 pub use crate::bindings::about::muster::plugin::types::{Descriptor, Fault, Kind, Problem, Setting};
 pub use crate::bindings::prober::exports::muster::plugin::prober::{Outcome, Verdict};
 pub use crate::log;
-pub use crate::net::{Connection, DialError, FetchError, HostNet, Net, Request, Response};
+pub use crate::net::{Connection, DialError, FetchError, HostNet, MAX_STATE_BYTES, Net, Request, Response};
 pub use crate::settings::Settings;
 pub use crate::target::Target;
 pub use crate::tls::{Certificate, Tls};
 pub use crate::udp::Datagrams;
+pub use crate::validation;
 pub use std::io::{Read, Write};
 pub use std::time::Duration;
 
-/// A health check plugin. The type is never instantiated: a check keeps no state between calls.
+/// A health check plugin. The type is never instantiated: only [`Net::save_state`] outlasts a call.
 pub trait HealthCheck {
     /// Returns the plugin's name, version and settings.
     fn describe() -> Descriptor;

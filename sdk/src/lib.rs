@@ -58,6 +58,7 @@ mod settings;
 mod target;
 mod tls;
 mod udp;
+pub mod validation;
 mod verdict;
 
 /// Runs the examples of the API reference as doctests.

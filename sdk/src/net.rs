@@ -2,7 +2,7 @@
 
 use crate::bindings::about::muster::plugin::{host, types::Problem};
 use crate::bindings::prober::exports::muster::plugin::prober::Verdict;
-use crate::bindings::prober::muster::plugin::{dial, fetch, udp};
+use crate::bindings::prober::muster::plugin::{dial, fetch, ports, state, udp, usage};
 use crate::tls::{Certificate, Tls};
 use crate::udp::Datagrams;
 use std::io::{self, Read, Write};
@@ -13,6 +13,9 @@ pub use fetch::{FetchError, Request, Response};
 
 /// Maximum number of bytes that the host returns from one read.
 const MAX_READ_BYTES: usize = 64 << 10;
+
+/// Maximum size of the state that a probe passes to the next.
+pub const MAX_STATE_BYTES: usize = 1 << 10;
 
 /// Network access for a health check: its target, and any endpoints that the manifest requests and the
 /// operator grants.
@@ -116,6 +119,35 @@ pub trait Net {
         Err(DialError::Denied)
     }
 
+    /// Selects the port of the target for this probe's further connections, requests and sockets. `None`
+    /// selects the check's own port, with which every probe starts.
+    ///
+    /// # Errors
+    /// Returns [`DialError::Denied`] unless the port is listed in the setting that the manifest names in
+    /// `grants.ports`.
+    fn select_port(&self, port: Option<u16>) -> Result<(), DialError> {
+        port.map_or(Ok(()), |_| Err(DialError::Denied))
+    }
+
+    /// Returns what an earlier probe of this instance saved. It is empty if there is nothing.
+    ///
+    /// The state can be lost at any time, and another version of the plugin may have written it. Neither must
+    /// fail the instance.
+    fn state(&self) -> Vec<u8> {
+        Vec::new()
+    }
+
+    /// Replaces the state if this probe returns a verdict. It must hold no secret. The plugin traps if it
+    /// exceeds [`MAX_STATE_BYTES`].
+    fn save_state(&self, state: &[u8]) {
+        let _ = state; // a state may be lost
+    }
+
+    /// Returns the time that has counted against this call's CPU limit, in whole milliseconds.
+    fn cpu_time(&self) -> Duration {
+        Duration::ZERO
+    }
+
     /// Returns the time remaining until the call's deadline.
     fn remaining(&self) -> Duration;
 }
@@ -199,6 +231,22 @@ impl Net for HostNet {
 
     fn udp(&self) -> Result<Box<dyn Datagrams + '_>, DialError> {
         Ok(Box::new(HostDatagrams(udp::open()?)))
+    }
+
+    fn select_port(&self, port: Option<u16>) -> Result<(), DialError> {
+        ports::select_port(port).then_some(()).ok_or(DialError::Denied)
+    }
+
+    fn state(&self) -> Vec<u8> {
+        state::previous()
+    }
+
+    fn save_state(&self, state: &[u8]) {
+        state::save(state);
+    }
+
+    fn cpu_time(&self) -> Duration {
+        Duration::from_millis(usage::cpu_ms().into())
     }
 
     fn remaining(&self) -> Duration {

@@ -335,3 +335,17 @@ fn pooled_connection_is_kept_with_its_farewell() {
     assert_eq!((net.kept_with(), net.encrypted(0)), (Some(b"QUIT\r\n".to_vec()), true));
     assert_eq!(ping(&FakeNet::new().fails(DialError::TimedOut)), Err(DialError::TimedOut));
 }
+
+#[test]
+fn fake_net_keeps_a_state_and_lists_ports() {
+    use muster_sdk::fake::FakeNet;
+    use muster_sdk::health_check::*;
+
+    let net = FakeNet::new().has_state("1").lists_port(8081);
+    assert_eq!(net.next_state(), b"1");
+    net.save_state(b"2");
+    assert_eq!((net.state(), net.next_state()), (b"1".to_vec(), b"2".to_vec()));
+    let selected = [Some(8081), Some(8082), None].map(|port| net.select_port(port));
+    assert_eq!(selected, [Ok(()), Err(DialError::Denied), Ok(())]);
+    assert_eq!(net.selected_ports(), [Some(8081), None]);
+}

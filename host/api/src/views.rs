@@ -165,6 +165,8 @@ types! {
         pub metadata: Option<String>,
         /// Also run the check that is in effect, and compare the verdicts.
         pub compare: Option<bool>,
+        /// Also run the checker against simulated faults of the instance, which is probed once more for them.
+        pub faults: Option<bool>,
     }
 
     pub struct CheckTest {
@@ -177,6 +179,20 @@ types! {
         /// With `compare`: whether the outcome or a published fact would change. Release 0.4.0 does not compare.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub changes: Option<bool>,
+        /// With `faults`: the verdict for each simulated fault. Absent if the instance has no allowed address, and
+        /// before release 0.6.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub faults: Option<Vec<CheckFaultResult>>,
+    }
+
+    pub struct CheckFaultResult {
+        /// `closed-port`, `silence`, `status-500`, `empty-body` or `cut-off`.
+        pub fault: String,
+        /// The fault in English.
+        pub description: String,
+        pub outcome: CheckOutcome,
+        pub code: String,
+        pub message: String,
     }
 
     #[schemars(extend("enum" = ["passed", "warning", "failed", "failed-now", "inconclusive"]))]

@@ -132,7 +132,7 @@ fn build_call(
         PluginKind::ConfigValidator => return Err(validator_unsupported()),
         PluginKind::HealthCheck => {
             let instance = synthetic_target(&target.ip().to_string(), target.port());
-            LiveCall::Check(CheckCall { target: instance, address: target, settings, deadline, trace: false })
+            LiveCall::Check(CheckCall::new(instance, target, settings, deadline))
         }
         PluginKind::MemberLookup => LiveCall::Find(LookupCall::new(this_node(), settings, deadline)),
         PluginKind::EventHook => {

@@ -1,10 +1,12 @@
 //! Builds a plugin call from command-line arguments and formats its result.
 
 use super::{Failure, events, load_with_grants};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use muster_command::arguments::{deadline, parse_host_port, parse_plugin_settings, script_setting};
 use muster_command::exit;
 use muster_command::output::count;
 use muster_core::ServiceKey;
+use muster_core::health::CHECK_TIMEOUT;
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC};
 use muster_core::plugin::{self, Descriptor, PluginKind, SettingError, Target, Verdict};
 use muster_rollout::plugins::{PluginComponent, SCRIPT_CHECK};
@@ -12,7 +14,8 @@ use muster_settings::plugin_secrets::SecretStore;
 use muster_settings::{self as settings, Settings};
 use muster_wasm::{
     CheckCall, FilterCall, FilterSubscriber, HookCall, HostCall, LiveCall, LookupCall, LookupFiles,
-    LookupNames, PluginError, PluginHost, TestCallReport, ThisNode, TraceEnd, TraceStep,
+    LookupNames, MAX_STATE_BYTES, PluginError, PluginHost, PluginVersion, SettingsChange, TestCallReport,
+    ThisNode, TraceEnd, TraceStep,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -20,23 +23,34 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+/// Default timeout of a plugin that is no health check.
+const DEFAULT_DEADLINE: Duration = Duration::from_secs(3);
+/// Marks a state that is not one line of text.
+const BASE64_PREFIX: &str = "base64:";
+
 /// Arguments of a plugin call.
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub(crate) struct PluginCallArgs {
     /// Bundled plugin name, project directory or component file
     pub(super) plugin: String,
     /// Health check: target to probe
     #[arg(long, value_name = "HOST:PORT")]
-    target: Option<String>,
+    pub(super) target: Option<String>,
+    /// Health check: metadata of the instance; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = label)]
+    metadata: Vec<(String, String)>,
+    /// Health check: the state of the previous probe, as an earlier run printed it
+    #[arg(long, value_name = "TEXT", value_parser = state)]
+    state: Option<Box<[u8]>>,
     /// Plugin settings
     #[arg(long, value_name = "JSON", default_value = "{}")]
     settings: String,
     /// Health check: file with the script of SCRIPT, for which the output shows what was sent and received
     #[arg(long, value_name = "FILE", value_parser = script_setting)]
     script: Option<(String, String)>,
-    /// Timeout for the call
-    #[arg(long, default_value = "3s", value_parser = deadline)]
-    deadline: Duration,
+    /// Timeout for the call [default: 500ms for a health check, as on a node, and otherwise 3s]
+    #[arg(long, value_parser = deadline)]
+    deadline: Option<Duration>,
     /// Settings file that provides [secrets] (as secret:NAME), [plugins.grants] and lookup.name-server
     ///
     /// The member lookup that it selects also gets its [lookup.settings], unless you pass --settings.
@@ -62,6 +76,29 @@ pub(crate) struct PluginCallArgs {
 fn label(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or("must be KEY=VALUE")?;
     Ok((key.to_owned(), value.to_owned()))
+}
+
+fn state(text: &str) -> Result<Box<[u8]>, String> {
+    let bytes = match text.strip_prefix(BASE64_PREFIX) {
+        Some(encoded) => STANDARD.decode(encoded).map_err(|error| error.to_string())?,
+        None => text.into(),
+    };
+    if bytes.len() > MAX_STATE_BYTES {
+        return Err(format!("must be at most {MAX_STATE_BYTES} bytes"));
+    }
+    Ok(bytes.into())
+}
+
+/// Returns the state that a check saved, in the form that `--state` takes.
+pub(super) fn saved_state(answer: &Value) -> Option<String> {
+    let encoded = match answer.get("state")? {
+        Value::String(text) if text.contains(char::is_control) || text.starts_with(BASE64_PREFIX) => {
+            STANDARD.encode(text)
+        }
+        Value::String(text) => return Some(text.clone()),
+        binary => binary["base64"].as_str()?.to_owned(),
+    };
+    Some(format!("{BASE64_PREFIX}{encoded}"))
 }
 
 /// Returns the error of the commands that record calls. A validator makes no host calls to record.
@@ -121,8 +158,14 @@ impl LoadedPlugin {
         &self,
         plugin_settings: &plugin::Settings,
     ) -> Result<Vec<SettingError>, PluginError> {
+        let version = self.version()?;
+        let Some(check) = version.health_check() else { return version.validate(plugin_settings).await };
+        check.validate_change(plugin_settings, SettingsChange::new(plugin_settings, None, None)).await
+    }
+
+    pub(super) fn version(&self) -> Result<PluginVersion, PluginError> {
         let stopped = || PluginError::Stopped { plugin: self.name().to_owned() };
-        self.host.active(self.kind, self.name()).ok_or_else(stopped)?.validate(plugin_settings).await
+        self.host.active(self.kind, self.name()).ok_or_else(stopped)
     }
 }
 
@@ -173,7 +216,11 @@ impl PluginCallArgs {
         node_settings: &Settings,
         settings: Arc<plugin::Settings>,
     ) -> Result<Result<LiveCall, Verdict>, Failure> {
-        let deadline = self.deadline;
+        // With more time than on a node, a check would pass a target that the node fails.
+        let deadline = self.deadline.unwrap_or(match loaded.kind {
+            PluginKind::HealthCheck => Duration::from_millis(CHECK_TIMEOUT.0),
+            _ => DEFAULT_DEADLINE,
+        });
         Ok(Ok(match loaded.kind {
             PluginKind::HealthCheck => {
                 let target = self
@@ -186,12 +233,13 @@ impl PluginCallArgs {
                     Ok(resolved) => resolved,
                     Err(verdict) => return Ok(Err(verdict)),
                 };
+                let mut target = synthetic_target(&address, port);
+                Arc::make_mut(&mut target).metadata.clone_from(&self.metadata);
+                let state = self.state.clone().unwrap_or_default().into();
                 LiveCall::Check(CheckCall {
-                    target: synthetic_target(&address, port),
-                    address: resolved,
-                    settings,
-                    deadline,
+                    state,
                     trace: true,
+                    ..CheckCall::new(target, resolved, settings, deadline)
                 })
             }
             PluginKind::MemberLookup => {
@@ -317,6 +365,7 @@ pub(super) fn as_text(report: &TestCallReport) -> String {
     let header = &report.trace.header;
     let mut lines = vec![format!("{:<9} {} {}", "plugin", header.plugin, header.version)];
     lines.extend(end_lines(&report.outcome));
+    lines.extend(report.timeout_message.iter().map(|message| format!("{:<9} {message}", "message")));
     if report.leaks_secret {
         lines.push(format!("{:<9} the result or the log contains a secret; it is redacted here", "LEAK"));
     }
@@ -362,6 +411,7 @@ pub(super) fn end_lines(end: &TraceEnd) -> Vec<String> {
                     let part = |index: usize| fact[index].as_str().unwrap_or_default();
                     lines.push(titled("fact", &format!("{} = {}", part(0), part(1))));
                 }
+                lines.extend(saved_state(output).map(|state| titled("state", &state)));
                 lines
             }
         },

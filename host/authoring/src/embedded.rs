@@ -50,11 +50,12 @@ pub(super) const SDK: &[EmbeddedFile] = files!("sdk":
     "src/target.rs",
     "src/tls.rs",
     "src/udp.rs",
+    "src/validation.rs",
     "src/verdict.rs",
 );
 
 /// The current WIT files, which every project gets. A test ensures that they are the newest.
-pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.6":
+pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.7":
     "about.wit",
     "candidates.wit",
     "checker.wit",
@@ -66,11 +67,15 @@ pub(super) const WIT: &[EmbeddedFile] = files!("wit/since_v0.1.6":
     "host.wit",
     "lookup.wit",
     "names.wit",
+    "ports.wit",
     "prober.wit",
     "question.wit",
+    "state.wit",
     "tls.wit",
     "types.wit",
     "udp.wit",
+    "usage.wit",
+    "validation.wit",
     "validator.wit",
     "worlds.wit",
 );

@@ -181,6 +181,7 @@ fn grants(manifest: &PluginManifest) -> Vec<String> {
     if !grants.privileged_settings.is_empty() {
         lines.push(format!("privileged-settings = {}", list(&grants.privileged_settings)));
     }
+    lines.extend(grants.ports.iter().map(|key| format!("ports = {key:?}")));
     if !grants.sealed_secrets.is_empty() {
         lines.push(format!("sealed-secrets = {}", list(&grants.sealed_secrets)));
     }
@@ -195,7 +196,7 @@ fn grants_json(manifest: &PluginManifest) -> Value {
     json!({
         "dial": grants.dial, "fetch": grants.fetch, "hosts": grants.hosts, "files": grants.files, "names": grants.names,
         "wasi-sockets": grants.wasi_sockets, "sealed-secrets": grants.sealed_secrets,
-        "privileged-settings": grants.privileged_settings,
+        "privileged-settings": grants.privileged_settings, "ports": grants.ports,
     })
 }
 
@@ -204,7 +205,7 @@ fn limits(manifest: &PluginManifest) -> Vec<String> {
     let limits = limits_json(manifest);
     let set = limits.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
     let line = |(key, value): (&String, &Value)| match value.as_u64() {
-        Some(bytes) if matches!(key.as_str(), "memory" | "traffic") => {
+        Some(bytes) if matches!(key.as_str(), "memory" | "traffic" | "body") => {
             format!("{key} = {}", muster_trust::format_size(bytes))
         }
         _ => format!("{key} = {}", value.as_str().map_or_else(|| value.to_string(), str::to_owned)),
@@ -218,6 +219,7 @@ fn limits_json(manifest: &PluginManifest) -> Value {
     json!({
         "memory": limits.memory, "deadline": millis(limits.deadline), "cpu": millis(limits.cpu),
         "in-flight": limits.in_flight, "connections": limits.connections, "traffic": limits.traffic,
+        "body": limits.body,
     })
 }
 

@@ -22,7 +22,7 @@ mod ship;
 mod sign;
 mod wit;
 
-pub use probe::probe;
+pub use probe::{ProbeRunArgs, probe};
 pub use run::PluginRunArgs;
 
 use load::{PluginLocation, host, load_component, load_one, load_with_grants, locate};

@@ -230,7 +230,7 @@ enum ProbeCommand {
     ///
     /// Takes only the secrets from --config, and needs no grant for them. Example: muster probe run MYSQL --target
     /// 10.0.0.7:3306 --settings '{"user":"probe","pwd":"secret:db"}'
-    Run(muster_authoring::PluginRunArgs),
+    Run(muster_authoring::ProbeRunArgs),
 }
 
 /// Runs the command line. While a node runs, `release_memory` is called every second to return unused memory to

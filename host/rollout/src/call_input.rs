@@ -84,13 +84,7 @@ impl CallInput {
         Some(match self {
             Self::Check { target, facts, responses } => {
                 let address = SocketAddr::from((Ipv4Addr::LOCALHOST, target.port));
-                let mut call = CheckCall {
-                    target: target.clone(),
-                    address,
-                    settings,
-                    deadline: CHECK_TIMEOUT,
-                    trace: false,
-                };
+                let mut call = CheckCall::new(target.clone(), address, settings, CHECK_TIMEOUT);
                 let _port = if responses.is_none() { Some(aim_at_closed_port(&mut call)?) } else { None };
                 let (result, _) = version.check_recorded(call, responses.as_ref(), round).await?;
                 result.map(|verdict| CallResult::of_verdict(target, &verdict, facts))

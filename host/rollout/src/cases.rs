@@ -111,7 +111,7 @@ pub(crate) fn failing_targets(
         let input = CallInput::Check { target: target.clone(), facts: Arc::default(), responses };
         Case { origin: Origin::Fault(fault), settings: settings.clone(), input }
     };
-    TargetFault::ALL
+    TargetFault::COMPARED
         .into_iter()
         .filter(|fault| is_replayable || *fault == TargetFault::Refuses)
         .map(case)
@@ -220,8 +220,12 @@ fn vary_probe(
         all.push(moved("ipv6", "has an IPv6 address", "::1", target.port));
         all.push(moved("host-name", "has a host name", "localhost", target.port));
         let split = responses.split().map(|split| (Origin::Target("splits", "responds in two parts"), split));
-        let faulty = TargetFault::ALL.map(|fault| Some((Origin::Fault(fault), responses.with_fault(fault)?)));
-        let changed = faulty.into_iter().chain([split]).flatten();
+        let faulty =
+            TargetFault::COMPARED.map(|fault| Some((Origin::Fault(fault), responses.with_fault(fault)?)));
+        let stalled = responses
+            .stalled()
+            .map(|same| (Origin::Target("stalls", "repeats its response for an hour"), same));
+        let changed = faulty.into_iter().chain([split, stalled]).flatten();
         all.extend(changed.map(|(origin, responses)| (origin, target.clone(), responses)));
     }
     all

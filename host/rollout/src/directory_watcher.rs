@@ -66,6 +66,11 @@ impl DirectoryWatcher {
         found
     }
 
+    /// Treats a file as new, so that it is read again.
+    pub(crate) fn forget(&mut self, path: &Path) {
+        self.files.remove(path);
+    }
+
     /// Returns a file other than `path` that contains this version.
     pub(crate) fn find_other_file(
         &self,

@@ -63,6 +63,17 @@ pub enum RolloutError {
         /// The cause.
         source: TrustError,
     },
+    /// Another member may be unable to load the version.
+    #[error(
+        "{name}: {feature} needs release 0.6.0 on all members; a member is older, or has not been reached yet; \
+         upgrade all members first"
+    )]
+    OlderMember {
+        /// Plugin name.
+        name: String,
+        /// The import or the key of the manifest.
+        feature: String,
+    },
     /// The previous version cannot be loaded.
     #[error("{name}: the previous version cannot be loaded: {reason}")]
     PreviousUnloadable {
@@ -99,6 +110,7 @@ impl From<RolloutError> for ApiError {
             | RolloutError::NoPrevious { .. }
             | RolloutError::AlreadyActive { .. }
             | RolloutError::NotTrusted { .. }
+            | RolloutError::OlderMember { .. }
             | RolloutError::Bundled { .. } => Self::illegal(error.to_string()),
             RolloutError::PreviousUnloadable { .. } => Self::server_error(&error),
             RolloutError::Store(_) => Self::internal(&error),

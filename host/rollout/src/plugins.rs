@@ -286,7 +286,8 @@ pub async fn load_deferring_bundled(
 pub fn bundled() -> Result<Vec<PluginComponent>, PluginsError> {
     let component = |plugin: &muster_plugins_bundle::BundledPlugin| {
         let load_error = |source| PluginsError::Load { path: plugin.name.into(), source };
-        let manifest = PluginManifest::parse(plugin.manifest).map_err(load_error)?;
+        let mut manifest = PluginManifest::parse(plugin.manifest).map_err(load_error)?;
+        manifest.plugin.is_built_in = true;
         Ok(PluginComponent { origin: plugin.name.into(), wasm: Bytes::from_static(plugin.wasm), manifest })
     };
     muster_plugins_bundle::plugins().iter().map(component).collect()

@@ -148,6 +148,7 @@ impl DifferenceList {
             wasi_sockets,
             sealed_secrets,
             privileged_settings,
+            ports,
         } = new;
         self.flag("grants.dial", old.dial, *dial);
         self.flag("grants.wasi-sockets", old.wasi_sockets, *wasi_sockets);
@@ -156,6 +157,7 @@ impl DifferenceList {
         self.names("grants.hosts", &to_strings(&old.hosts), &to_strings(hosts));
         self.names("grants.files", &old.files, files);
         self.names("grants.names", &old.names, names);
+        self.names("grants.ports", old.ports.as_slice(), ports.as_slice());
         self.sealed(&old.sealed_secrets, sealed_secrets);
         self.privileged(&old.privileged_settings, privileged_settings);
     }
@@ -228,11 +230,12 @@ impl DifferenceList {
 
     fn limits(&mut self, old: &PluginManifest, new: &PluginManifest) {
         let kind = new.plugin.kind;
-        let ManifestLimits { memory, deadline, cpu, in_flight, connections, traffic } = &new.limits;
+        let ManifestLimits { memory, deadline, cpu, in_flight, connections, traffic, body: _ } = &new.limits;
         let before = &old.limits;
         let bytes = |count: &u64| format_size(*count);
         self.limit("limits.memory", &before.memory, memory, bytes);
         self.limit("limits.traffic", &before.traffic, traffic, bytes);
+        self.limit("limits.body", &before.max_body(), &new.limits.max_body(), bytes);
         self.limit("limits.in-flight", &before.in_flight, in_flight, u32::to_string);
         self.limit("limits.connections", &before.connections, connections, u32::to_string);
         let (old_cpu, new_cpu) = (cpu_limit(old.plugin.kind, before.cpu), cpu_limit(kind, *cpu));
@@ -344,7 +347,14 @@ fn classify_setting(
 fn is_inert(import: &str) -> bool {
     matches!(
         import,
-        "muster:plugin/types" | "muster:plugin/host" | "muster:plugin/candidates" | "muster:plugin/question"
+        "muster:plugin/types"
+            | "muster:plugin/host"
+            | "muster:plugin/candidates"
+            | "muster:plugin/question"
+            | "muster:plugin/ports"
+            | "muster:plugin/state"
+            | "muster:plugin/usage"
+            | "muster:plugin/validation"
     ) || (import.starts_with("wasi:") && !import.starts_with("wasi:http/"))
 }
 

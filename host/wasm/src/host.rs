@@ -353,7 +353,7 @@ mod tests {
             metadata: Vec::new(),
         };
         let target = target.into();
-        let call = CheckCall { target, address, settings: Arc::default(), deadline: DEADLINE, trace: false };
+        let call = CheckCall::new(target, address, Arc::default(), DEADLINE);
         host.health_check("guest").unwrap().check(call).await.result.unwrap().message
     }
 

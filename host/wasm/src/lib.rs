@@ -24,10 +24,12 @@
 //! - `version`, `host`: handles to specific versions; the public entry point
 //! - `recording`: the responses that one version got, given to another in a rollout
 //! - `test_call`: a single recorded or replayed call, for plugin authors
+//! - `fault_table`: the verdicts of a check for simulated faults of its target
 
 mod bindings;
 mod clock_random;
 mod error;
+mod fault_table;
 mod host;
 mod imports;
 mod input;
@@ -43,12 +45,15 @@ mod trace;
 mod version;
 
 pub use error::{FaultKind, HostError, LoadError, PluginError};
+pub use fault_table::FaultVerdict;
 pub use host::{PluginHost, PluginHostOptions};
 pub use input::candidates::{Candidate, CandidateColumn, Candidates, FilterSubscriber, SubscriberReads};
 pub use input::instance_list::SnapshotCandidates;
 pub use input::requests::{
-    CheckCall, FilterCall, HookCall, HookEvent, LookupCall, LookupFiles, LookupNames, ThisNode,
+    CheckCall, FilterCall, HookCall, HookEvent, LookupCall, LookupFiles, LookupNames, MAX_STATE_BYTES,
+    ThisNode,
 };
+pub use input::settings_change::SettingsChange;
 pub use kinds::event_hook::Delivery;
 pub use kinds::health_check::{CheckRun, HealthCheck};
 pub use kinds::push_filter::PushFilter;
@@ -60,7 +65,7 @@ pub use muster_core::plugin::{
 };
 pub use net::proxy::{HttpProxy, InvalidProxy};
 pub use net::resolver::{ResolveError, resolve};
-pub use net::target::resolve_target;
+pub use net::target::{TargetAddresses, resolve_target};
 pub use policy::manifest::{
     FaultPolicy, InstanceMode, InstancePolicy, MAX_MEMORY_BYTES, ManifestGrants, ManifestLimits, OnFault,
     PluginManifest, PluginSection,

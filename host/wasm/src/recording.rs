@@ -3,6 +3,7 @@
 //! None of these calls is counted or leads to a quarantine. Round 0 runs in a new instance, so equal versions give equal
 //! results. Later rounds share an instance, as live calls do, and vary the guest's random bytes.
 
+use crate::clock_random::{nanos, wall_time};
 use crate::error::PluginError;
 use crate::input::candidates::SubscriberReads;
 use crate::input::requests::{CheckCall, FilterCall, LookupCall};
@@ -18,26 +19,40 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Number of earlier probes of a target that has stalled, and the time between them.
+const STALLED_PROBES: u32 = 12;
+const STALLED_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The result of a call, and the responses that it got. `None` if a recording does not answer the version's requests,
 /// or an endpoint timed out.
 pub type RecordedCall<T> = Option<(Result<T, PluginError>, Recording)>;
 
 /// The responses of a target or a source during one call.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Recording {
     steps: Vec<TraceStep>,
     /// Whether the call had a secret, so that nothing that it sent is kept.
     withheld: bool,
     /// Whether the responses are valid only for the same requests.
     exact: bool,
+    /// When it was recorded, in Unix nanoseconds. A response that was fresh or stale then stays so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    date: Option<u64>,
+    /// The state that the probe got. `None` if it neither got nor saved one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    state: Option<Vec<u8>>,
+    /// Number of probes that get the same responses first, each with the state of the one before.
+    #[serde(skip)]
+    earlier_probes: u32,
 }
 
 impl Recording {
     /// Simulates a target that has `fault` from the start.
     pub fn simulated(fault: TargetFault) -> Self {
         let mut rng = StdRng::seed_from_u64(1);
-        Self { steps: fault.synthetic_steps(|bytes| rng.fill_bytes(bytes)), withheld: false, exact: false }
+        Self { steps: fault.synthetic_steps(|bytes| rng.fill_bytes(bytes)), ..Self::default() }
     }
 
     /// Returns whether it may hold a credential: one that was issued for a secret, or read from a file for a request.
@@ -52,9 +67,21 @@ impl Recording {
     pub fn into_lenient(mut self) -> Self {
         self.steps.retain(|step| match step.call.as_str() {
             "dial.write" => step.output.as_ref().is_none_or(|output| output.get("ok").is_none()),
-            call => !call.starts_with("wasi.") && !call.starts_with("host."),
+            call => !["wasi.", "host.", "ports."].iter().any(|prefix| call.starts_with(prefix)),
         });
         Self { exact: false, ..self }
+    }
+
+    /// Returns the host calls.
+    pub fn into_steps(self) -> Vec<TraceStep> {
+        self.steps
+    }
+
+    /// Returns a target that repeats these responses for an hour, or `None` if the check keeps no state. Each
+    /// version then reads the state that it saved itself, in whatever format.
+    pub fn stalled(&self) -> Option<Self> {
+        self.state.as_ref()?;
+        Some(Self { state: None, earlier_probes: STALLED_PROBES, ..self.clone().into_lenient() })
     }
 
     /// Returns this recording with `fault` injected, or `None` if that changes nothing.
@@ -81,7 +108,8 @@ impl Recording {
             Some(parts.map(|part| TraceStep { output: Some(json!({"ok": part})), ..step.clone() }).collect())
         };
         let steps = self.steps.iter().flat_map(|step| split(step).unwrap_or_else(|| vec![step.clone()]));
-        Some(Self { steps: steps.collect(), ..*self }).filter(|split| split.steps.len() > self.steps.len())
+        Some(Self { steps: steps.collect(), state: self.state.clone(), ..*self })
+            .filter(|split| split.steps.len() > self.steps.len())
     }
 
     /// Returns this recording with the last digit of every text changed, such as a port in a list of members.
@@ -106,7 +134,8 @@ impl Recording {
 }
 
 impl PluginVersion {
-    /// Runs a check against `responses`. Without any, it probes the target on a new connection.
+    /// Runs a check against `responses`, with their state and date. Without any, it probes the target on a new
+    /// connection.
     pub fn check_recorded<'a>(
         &'a self,
         call: CheckCall,
@@ -114,16 +143,43 @@ impl PluginVersion {
         round: u32,
     ) -> BoxFuture<'a, RecordedCall<Verdict>> {
         Box::pin(async move {
-            let plugin = self.of_kind(PluginKind::HealthCheck).ok()?;
-            let (settings, deadline) = (call.settings.clone(), call.deadline);
-            let run = move |tape, reuse| async move {
-                match health_check::call_with_tape(&plugin, &call, tape, reuse).await.result {
-                    Err(CallFailure::IoTimedOut) => Ok(health_check::timeout_verdict(deadline)),
-                    result => result,
+            let mut call = call;
+            let mut responses = responses.cloned();
+            if let Some(responses) = &mut responses {
+                call.state = responses.state.take().unwrap_or_default();
+                for _ in 0..responses.earlier_probes {
+                    match self.check_once(call.clone(), Some(responses), round).await? {
+                        (Ok((_, saved)), _) => call.state = saved.unwrap_or(call.state),
+                        (Err(error), recording) => return Some((Err(error), recording)),
+                    }
+                    responses.date = responses.date.map(|date| date.saturating_add(nanos(STALLED_INTERVAL)));
                 }
-            };
-            self.run_recorded(&settings, responses, round, run).await
+            }
+            let state = call.state.clone();
+            let (result, recording) = self.check_once(call, responses.as_ref(), round).await?;
+            let keeps_state = !state.is_empty() || matches!(result, Ok((_, Some(_))));
+            let recording = Recording { state: keeps_state.then_some(state), ..recording };
+            Some((result.map(|(verdict, _)| verdict), recording))
         })
+    }
+
+    /// Returns the verdict of one probe, and the state that it saved.
+    async fn check_once(
+        &self,
+        call: CheckCall,
+        responses: Option<&Recording>,
+        round: u32,
+    ) -> RecordedCall<(Verdict, Option<Vec<u8>>)> {
+        let plugin = self.of_kind(PluginKind::HealthCheck).ok()?;
+        let settings = call.settings.clone();
+        let run = move |tape, reuse| async move {
+            let report = health_check::call_with_tape(&plugin, &call, tape, reuse).await;
+            match report.result {
+                Err(CallFailure::IoTimedOut) => Ok((health_check::timeout_verdict(call.deadline), None)),
+                result => result.map(|verdict| (verdict, report.saved_state)),
+            }
+        };
+        self.run_recorded(&settings, responses, round, run).await
     }
 
     /// Runs a lookup against `responses`. Without any, it asks the source.
@@ -175,9 +231,10 @@ impl PluginVersion {
         let withheld = secrets.iter().any(|secret| !secret.is_empty());
         let tape = match responses.cloned() {
             None => TraceTape::record(secrets, 0),
-            Some(Recording { steps, withheld, exact: true }) => TraceTape::replay(steps, withheld, 0),
+            Some(Recording { steps, withheld, exact: true, .. }) => TraceTape::replay(steps, withheld, 0),
             Some(Recording { steps, withheld, .. }) => TraceTape::lenient(steps, withheld, round.into()),
         };
+        let tape = tape.with_date(responses.and_then(|responses| responses.date));
         let result = self.host.run(&descriptor.name, run(tape.clone(), round > 0)).await.ok()?;
         let (steps, None) = tape.finish(false) else { return None };
         let result = match result {
@@ -185,6 +242,7 @@ impl PluginVersion {
             Err(CallFailure::Plugin(error)) => Err(error),
             Err(CallFailure::IoTimedOut | CallFailure::EndpointTimedOut) => return None,
         };
-        Some((result, Recording { steps, withheld, exact: true }))
+        let date = Some(nanos(wall_time()));
+        Some((result, Recording { steps, withheld, exact: true, date, ..Recording::default() }))
     }
 }

@@ -44,8 +44,10 @@ pub struct TestCallReport {
     /// Trace of the call. For a replay, of the new run.
     pub trace: CallTrace,
     /// The result as a node would count it. It differs from the end of the trace if a health check failed after
-    /// a denial, or if it has a token, which the trace masks.
+    /// a denial or at an address of a name, or if it has a token, which the trace masks.
     pub outcome: TraceEnd,
+    /// The message of a node's verdict, if a health check ended with [`TraceEnd::TimedOut`].
+    pub timeout_message: Option<String>,
     /// Wall-clock time of the call, excluding the wait for a permit.
     pub took: Duration,
     /// Resources used.
@@ -197,12 +199,19 @@ impl TestCallSetup {
                     Err(CallFailure::IoTimedOut) => Some(health_check::timeout_verdict(report.took)),
                     Err(_) => None,
                 };
-                let mut report = self.finish(header, &tape, report, encode_verdict);
-                if let (Some(verdict), Some(denial), false) =
-                    (verdict, &report.denial_hint, report.leaks_secret)
-                {
-                    report.outcome =
-                        TraceEnd::Answer(encode_verdict(&health_check::after_denial(verdict, denial)));
+                let denial = report.denial_hint.as_deref();
+                let verdict = verdict
+                    .map(|verdict| health_check::explain(verdict, &call.target, &report.scope, denial));
+                let has_answer = report.result.is_ok() || denial.is_some();
+                let state = report.saved_state.clone();
+                let encode = |verdict: &Verdict| encode_verdict(verdict, state.clone());
+                let mut report = self.finish(header, &tape, report, encode);
+                match verdict {
+                    Some(verdict) if !has_answer => report.timeout_message = Some(verdict.message),
+                    Some(verdict) if !report.leaks_secret => {
+                        report.outcome = TraceEnd::Answer(encode(&verdict))
+                    }
+                    _ => {}
                 }
                 report
             }
@@ -278,6 +287,7 @@ impl TestCallSetup {
         tape.mask_tokens(&mut steps, &mut end);
         TestCallReport {
             outcome,
+            timeout_message: None,
             trace: CallTrace { header, steps, end },
             took: report.took,
             cost: report.cost,
@@ -330,6 +340,7 @@ fn check_input(call: &CheckCall) -> TraceInput {
         service,
         cluster,
         metadata,
+        state: (!call.state.is_empty()).then(|| TraceBytes(call.state.clone()).write()),
         settings,
     })
 }
@@ -365,16 +376,24 @@ fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
     let deadline = if hit_deadline { recorded } else { recorded * 2 + Duration::from_secs(1) };
     Ok(match trace.header.input.clone() {
         TraceInput::Check(input) => {
-            let CheckTraceInput { address, port, namespace, group, service, cluster, metadata, settings } =
-                input;
+            let CheckTraceInput {
+                address,
+                port,
+                namespace,
+                group,
+                service,
+                cluster,
+                metadata,
+                state,
+                settings,
+            } = input;
             let target = Arc::new(Target { address, port, namespace, group, service, cluster, metadata });
             let unspecified = SocketAddr::from(([0, 0, 0, 0], 0));
+            let read = |encoded| TraceBytes::read(&encoded).ok_or(TestCallError::Field("state"));
+            let state = state.map(read).transpose()?.map(|bytes| bytes.0).unwrap_or_default();
             LiveCall::Check(CheckCall {
-                target,
-                address: unspecified,
-                settings: Arc::new(settings),
-                deadline,
-                trace: false,
+                state,
+                ..CheckCall::new(target, unspecified, Arc::new(settings), deadline)
             })
         }
         TraceInput::Find(FindTraceInput { address, port, standalone, cookie, settings }) => {
@@ -401,9 +420,13 @@ fn call_from_trace(trace: &CallTrace) -> Result<LiveCall, TestCallError> {
     })
 }
 
-fn encode_verdict(output: &Verdict) -> Value {
+fn encode_verdict(output: &Verdict, state: Option<Vec<u8>>) -> Value {
     let Verdict { outcome, code, message, facts } = output;
-    json!({"outcome": outcome.as_str(), "code": code, "message": message, "facts": facts})
+    let mut answer = json!({"outcome": outcome.as_str(), "code": code, "message": message, "facts": facts});
+    if let Some(state) = state {
+        answer["state"] = TraceBytes(state).write();
+    }
+    answer
 }
 
 fn encode_members(output: &LookupResponse) -> Value {

@@ -97,11 +97,7 @@ async fn check(host: &PluginHost, name: &str, address: SocketAddr, pairs: &[(&st
         cluster: "DEFAULT".to_owned(),
         metadata: Vec::new(),
     };
-    check
-        .check(CheckCall { target: target.into(), address, settings, deadline: DEADLINE, trace: false })
-        .await
-        .result
-        .unwrap()
+    check.check(CheckCall::new(target.into(), address, settings, DEADLINE)).await.result.unwrap()
 }
 
 /// Returns an address with no listener.

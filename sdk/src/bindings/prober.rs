@@ -2,7 +2,7 @@
 // Options used:
 //   * runtime_path: "crate::rt"
 //   * additional derives ["PartialEq"]
-//   * with "muster:plugin/types@0.1.6" = "crate::bindings::about::muster::plugin::types"
+//   * with "muster:plugin/types@0.1.7" = "crate::bindings::about::muster::plugin::types"
 //   * default-bindings-module: "muster_sdk::bindings::prober"
 //   * pub-export-macro
 #[allow(unfulfilled_lint_expectations, unused_imports)]
@@ -84,7 +84,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "[resource-drop]wishes"]
                         fn drop(_: i32);
@@ -104,7 +104,7 @@ pub mod muster {
                 pub fn new() -> Self {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[constructor]wishes"]
                             fn wit_import0() -> i32;
@@ -128,7 +128,7 @@ pub mod muster {
                         let ptr0 = vec0.as_ptr().cast::<u8>();
                         let len0 = vec0.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.server-name"]
                             fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -148,7 +148,7 @@ pub mod muster {
                 pub fn any_name(&self) -> () {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.any-name"]
                             fn wit_import0(_: i32);
@@ -168,7 +168,7 @@ pub mod muster {
                 pub fn any_certificate(&self) -> () {
                     unsafe {
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.any-certificate"]
                             fn wit_import0(_: i32);
@@ -192,7 +192,7 @@ pub mod muster {
                         let ptr0 = vec0.as_ptr().cast::<u8>();
                         let len0 = vec0.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.authorities"]
                             fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -219,7 +219,7 @@ pub mod muster {
                         let ptr1 = vec1.as_ptr().cast::<u8>();
                         let len1 = vec1.len();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.identity"]
                             fn wit_import2(
@@ -279,7 +279,7 @@ pub mod muster {
                             }
                         }
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/tls@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/tls@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]wishes.protocols"]
                             fn wit_import2(_: i32, _: *mut u8, _: usize);
@@ -404,7 +404,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "[resource-drop]connection"]
                         fn drop(_: i32);
@@ -438,7 +438,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.read"]
                             fn wit_import1(_: i32, _: i32, _: *mut u8);
@@ -546,7 +546,7 @@ pub mod muster {
                         let len0 = vec0.len();
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.write"]
                             fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -659,7 +659,7 @@ pub mod muster {
                         };
                         let ptr2 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.start-tls"]
                             fn wit_import3(
@@ -781,7 +781,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.secure"]
                             fn wit_import1(_: i32, _: i32, _: *mut u8);
@@ -947,7 +947,7 @@ pub mod muster {
                         );
                         let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]connection.peer-certificate"]
                             fn wit_import1(_: i32, _: *mut u8);
@@ -1087,7 +1087,7 @@ pub mod muster {
                     };
                     let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "connect"]
                         fn wit_import2(_: i32, _: i32, _: *mut u8);
@@ -1177,7 +1177,7 @@ pub mod muster {
                     let mut ret_area = RetArea([::core::mem::MaybeUninit::uninit(); 8]);
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "kept"]
                         fn wit_import1(_: *mut u8);
@@ -1213,7 +1213,7 @@ pub mod muster {
                     let ptr0 = vec0.as_ptr().cast::<u8>();
                     let len0 = vec0.len();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/dial@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/dial@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "keep"]
                         fn wit_import1(_: i32, _: *mut u8, _: usize);
@@ -1264,7 +1264,8 @@ pub mod muster {
                         .finish()
                 }
             }
-            /// The body is truncated to 64 KiB in a health check and 1 MiB in a lookup; `cut` tells whether it was.
+            /// The body is truncated to `limits.body` of the manifest in a health check, 64 KiB by default, and to
+            /// 1 MiB in a lookup; `cut` tells whether it was.
             #[derive(Clone, PartialEq)]
             pub struct Response {
                 pub status: u16,
@@ -1446,7 +1447,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "send"]
                         fn wit_import12(
@@ -1735,7 +1736,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "status"]
                         fn wit_import12(
@@ -1960,7 +1961,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "send-secure"]
                         fn wit_import12(
@@ -2300,7 +2301,7 @@ pub mod muster {
                     };
                     let ptr11 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "status-secure"]
                         fn wit_import12(
@@ -2511,7 +2512,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/fetch@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "peer-certificate"]
                         fn wit_import1(_: *mut u8);
@@ -2663,7 +2664,7 @@ pub mod muster {
                 #[inline]
                 unsafe fn drop(_handle: u32) {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/udp@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/udp@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "[resource-drop]socket"]
                         fn drop(_: i32);
@@ -2699,7 +2700,7 @@ pub mod muster {
                         let len0 = vec0.len();
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/udp@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/udp@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]socket.send"]
                             fn wit_import2(_: i32, _: *mut u8, _: usize, _: *mut u8);
@@ -2807,7 +2808,7 @@ pub mod muster {
                         };
                         let ptr1 = ret_area.0.as_mut_ptr().cast::<u8>();
                         #[cfg(target_arch = "wasm32")]
-                        #[link(wasm_import_module = "muster:plugin/udp@0.1.6")]
+                        #[link(wasm_import_module = "muster:plugin/udp@0.1.7")]
                         unsafe extern "C" {
                             #[link_name = "[method]socket.receive"]
                             fn wit_import2(_: i32, _: i32, _: i32, _: *mut u8);
@@ -2917,7 +2918,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/udp@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/udp@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "open"]
                         fn wit_import1(_: *mut u8);
@@ -2998,6 +2999,191 @@ pub mod muster {
                 }
             }
         }
+        /// A small state that one probe of an instance passes to the next, such as the last value of a counter.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod state {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Returns what an earlier probe of this instance saved, or an empty list. The state can be lost at any
+            /// time, and another version of the plugin may have written it. Neither must fail the instance.
+            #[allow(async_fn_in_trait)]
+            pub fn previous() -> _rt::Vec<u8> {
+                unsafe {
+                    #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
+                    #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
+                    struct RetArea(
+                        [::core::mem::MaybeUninit<
+                            u8,
+                        >; 2 * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let mut ret_area = RetArea(
+                        [::core::mem::MaybeUninit::uninit(); 2
+                            * ::core::mem::size_of::<*const u8>()],
+                    );
+                    let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/state@0.1.7")]
+                    unsafe extern "C" {
+                        #[link_name = "previous"]
+                        fn wit_import1(_: *mut u8);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0);
+                    let l2 = *ptr0.add(0).cast::<*mut u8>();
+                    let l3 = *ptr0
+                        .add(::core::mem::size_of::<*const u8>())
+                        .cast::<usize>();
+                    let len4 = l3;
+                    let result5 = <_ as From<
+                        _rt::Vec<_>,
+                    >>::from(_rt::Vec::from_raw_parts(l2.cast(), len4, len4));
+                    result5
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Replaces the state if this probe returns a verdict. More than 1 KiB causes a trap. Other members and
+            /// traces get the state, so it must hold no secret.
+            #[allow(async_fn_in_trait)]
+            pub fn save(state: &[u8]) -> () {
+                unsafe {
+                    let vec0 = state;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/state@0.1.7")]
+                    unsafe extern "C" {
+                        #[link_name = "save"]
+                        fn wit_import1(_: *mut u8, _: usize);
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8, _: usize) {
+                        unreachable!()
+                    }
+                    wit_import1(ptr0.cast_mut(), len0);
+                }
+            }
+        }
+        /// Other ports of the instance that is being checked. An administrator lists them in the setting that the
+        /// manifest names in `grants.ports`.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod ports {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Selects the port of the target for this probe's further connections, requests and sockets. None
+            /// selects the check's own port, with which every probe starts. Returns false, and changes nothing, if
+            /// the port is not listed.
+            #[allow(async_fn_in_trait)]
+            pub fn select_port(port: Option<u16>) -> bool {
+                unsafe {
+                    let (result0_0, result0_1) = match port {
+                        Some(e) => (1i32, _rt::as_i32(e)),
+                        None => (0i32, 0i32),
+                    };
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/ports@0.1.7")]
+                    unsafe extern "C" {
+                        #[link_name = "select-port"]
+                        fn wit_import1(_: i32, _: i32) -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: i32, _: i32) -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import1(result0_0, result0_1);
+                    _rt::bool_lift(ret as u8)
+                }
+            }
+        }
+        /// The resources that the running call has used.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod usage {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Returns the milliseconds that have counted against the CPU limit. Waiting for the network or for a
+            /// processor does not count. A trace does not record the result.
+            #[allow(async_fn_in_trait)]
+            pub fn cpu_ms() -> u32 {
+                unsafe {
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/usage@0.1.7")]
+                    unsafe extern "C" {
+                        #[link_name = "cpu-ms"]
+                        fn wit_import0() -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import0() -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import0();
+                    ret as u32
+                }
+            }
+        }
+        /// The occasion of `about.validate`, so that a stricter rule can spare the settings that are in use already.
+        /// In any other call, both functions return false.
+        #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
+        pub mod validation {
+            #[used]
+            #[doc(hidden)]
+            static __FORCE_SECTION_REF: fn() = super::super::super::__link_custom_section_describing_imports;
+            use super::super::super::_rt;
+            #[allow(unused_unsafe, clippy::all)]
+            /// Returns whether a request sets `key` to another value than the stored one.
+            #[allow(async_fn_in_trait)]
+            pub fn is_new(key: &str) -> bool {
+                unsafe {
+                    let vec0 = key;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/validation@0.1.7")]
+                    unsafe extern "C" {
+                        #[link_name = "is-new"]
+                        fn wit_import1(_: *mut u8, _: usize) -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8, _: usize) -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import1(ptr0.cast_mut(), len0);
+                    _rt::bool_lift(ret as u8)
+                }
+            }
+            #[allow(unused_unsafe, clippy::all)]
+            /// Returns whether the request arrives during an upgrade, while another member may still run a release
+            /// before `release`, such as `0.6.0`.
+            #[allow(async_fn_in_trait)]
+            pub fn has_member_before(release: &str) -> bool {
+                unsafe {
+                    let vec0 = release;
+                    let ptr0 = vec0.as_ptr().cast::<u8>();
+                    let len0 = vec0.len();
+                    #[cfg(target_arch = "wasm32")]
+                    #[link(wasm_import_module = "muster:plugin/validation@0.1.7")]
+                    unsafe extern "C" {
+                        #[link_name = "has-member-before"]
+                        fn wit_import1(_: *mut u8, _: usize) -> i32;
+                    }
+                    #[cfg(not(target_arch = "wasm32"))]
+                    unsafe extern "C" fn wit_import1(_: *mut u8, _: usize) -> i32 {
+                        unreachable!()
+                    }
+                    let ret = wit_import1(ptr0.cast_mut(), len0);
+                    _rt::bool_lift(ret as u8)
+                }
+            }
+        }
         /// The input of a probe. It is copied only on request, because copying can cost more than the check itself.
         #[allow(dead_code, async_fn_in_trait, unused_imports, clippy::all)]
         pub mod question {
@@ -3049,7 +3235,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "get-target"]
                         fn wit_import1(_: *mut u8);
@@ -3174,7 +3360,7 @@ pub mod muster {
                     );
                     let ptr0 = ret_area.0.as_mut_ptr().cast::<u8>();
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "get-settings"]
                         fn wit_import1(_: *mut u8);
@@ -3229,7 +3415,7 @@ pub mod muster {
             pub fn settings_stamp() -> u32 {
                 unsafe {
                     #[cfg(target_arch = "wasm32")]
-                    #[link(wasm_import_module = "muster:plugin/question@0.1.6")]
+                    #[link(wasm_import_module = "muster:plugin/question@0.1.7")]
                     unsafe extern "C" {
                         #[link_name = "settings-stamp"]
                         fn wit_import0() -> i32;
@@ -3586,19 +3772,19 @@ pub mod exports {
                 }
                 #[doc(hidden)]
                 #[macro_export]
-                macro_rules! __export_muster_plugin_prober_0_1_6_cabi {
+                macro_rules! __export_muster_plugin_prober_0_1_7_cabi {
                     ($ty:ident with_types_in $($path_to_types:tt)*) => {
                         const _ : () = { #[unsafe (export_name =
-                        "muster:plugin/prober@0.1.6#probe")] unsafe extern "C" fn
+                        "muster:plugin/prober@0.1.7#probe")] unsafe extern "C" fn
                         export_probe() -> * mut u8 { unsafe { $($path_to_types)*::
                         _export_probe_cabi::<$ty > () } } #[unsafe (export_name =
-                        "cabi_post_muster:plugin/prober@0.1.6#probe")] unsafe extern "C"
+                        "cabi_post_muster:plugin/prober@0.1.7#probe")] unsafe extern "C"
                         fn _post_return_probe(arg0 : * mut u8,) { unsafe {
                         $($path_to_types)*:: __post_return_probe::<$ty > (arg0) } } };
                     };
                 }
                 #[doc(hidden)]
-                pub use __export_muster_plugin_prober_0_1_6_cabi;
+                pub use __export_muster_plugin_prober_0_1_7_cabi;
                 #[cfg_attr(target_pointer_width = "64", repr(align(8)))]
                 #[cfg_attr(target_pointer_width = "32", repr(align(4)))]
                 struct _RetArea(
@@ -3819,22 +4005,22 @@ macro_rules! __export_prober_part_impl {
     };
     ($ty:ident with_types_in $($path_to_types_root:tt)*) => {
         $($path_to_types_root)*::
-        exports::muster::plugin::prober::__export_muster_plugin_prober_0_1_6_cabi!($ty
+        exports::muster::plugin::prober::__export_muster_plugin_prober_0_1_7_cabi!($ty
         with_types_in $($path_to_types_root)*:: exports::muster::plugin::prober); const _
         : () = { #[rustfmt::skip] #[cfg(target_arch = "wasm32")] #[unsafe (link_section =
         "component-type:wit-bindgen:0.60.0:muster:sdk@0.1.0:prober-part:imports and exports")]
         #[doc(hidden)] #[allow(clippy::octal_escapes)] pub static
-        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 2782] = *
+        __WIT_BINDGEN_COMPONENT_TYPE : [u8; 3064] = *
         b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xdc\x14\x01A\x02\x01\
-A\x13\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xf6\x16\x01A\x02\x01\
+A\x1b\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
 q\x05\x04text\0\0\x07integer\x01\x03\0\x07boolean\0\0\x06choice\x01\x04\0\x06sec\
 ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x7f\
 \x07default\x07\x07summarys\x04\0\x07setting\x03\0\x08\x01p\x09\x01r\x04\x04name\
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.6\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.7\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -3843,7 +4029,7 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.6\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.7\x05\x01\x02\x03\0\0\x07problem\x02\x03\
 \0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B'\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunre\
@@ -3859,7 +4045,7 @@ k\x05\x01@\x01\x04self\x0b\0\x16\x04\0#[method]connection.peer-certificate\x01\x
 \x01ky\x01i\x0a\x01j\x01\x19\x01\x07\x01@\x01\x0atimeout-ms\x18\0\x1a\x04\0\x07c\
 onnect\x01\x1b\x01k\x19\x01@\0\0\x1c\x04\0\x04kept\x01\x1d\x01@\x02\x0aconnectio\
 n\x19\x08farewell\x0c\x01\0\x04\0\x04keep\x01\x1e\x03\0\x18muster:plugin/dial@0.\
-1.6\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
+1.7\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
 \x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01\
 o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04p\
 aths\x07headers\x08\x04body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01\
@@ -3873,23 +4059,29 @@ end\x01\x15\x01j\x01{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\
 uest\x0c\x03how\x18\0\x19\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\
 \x08endpoint\x13\x07request\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01\
 k\x05\x01@\0\0\x1d\x04\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetc\
-h@0.1.6\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
+h@0.1.7\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
 dial-error\x03\0\0\x04\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\
 \x04self\x03\x08datagram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01\
 j\x01\x04\x01\x01\x01@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]\
 socket.receive\x01\x09\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\
-\x0c\x03\0\x17muster:plugin/udp@0.1.6\x05\x08\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\
-\x07addresss\x04port{\x09namespaces\x05groups\x07services\x07clusters\x08metadat\
-a\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-target\x01\x04\x01@\0\0\
-\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esettings-stamp\x01\x06\x03\
-\0\x1cmuster:plugin/question@0.1.6\x05\x09\x02\x03\0\0\x05fault\x01B\x0b\x02\x03\
-\x02\x01\x0a\x04\0\x05fault\x03\0\0\x01m\x05\x06passed\x07warning\x06failed\x0af\
-ailed-now\x0cinconclusive\x04\0\x07outcome\x03\0\x02\x01o\x02ss\x01p\x04\x01r\x04\
-\x07outcome\x03\x04codes\x07messages\x05facts\x05\x04\0\x07verdict\x03\0\x06\x01\
-j\x01\x07\x01\x01\x01@\0\0\x08\x04\0\x05probe\x01\x09\x04\0\x1amuster:plugin/pro\
-ber@0.1.6\x05\x0b\x04\0\x1cmuster:sdk/prober-part@0.1.0\x04\0\x0b\x11\x01\0\x0bp\
-rober-part\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070\
-.254.2\x10wit-bindgen-rust\x060.60.0";
+\x0c\x03\0\x17muster:plugin/udp@0.1.7\x05\x08\x01B\x05\x01p}\x01@\0\0\0\x04\0\x08\
+previous\x01\x01\x01@\x01\x05state\0\x01\0\x04\0\x04save\x01\x02\x03\0\x19muster\
+:plugin/state@0.1.7\x05\x09\x01B\x03\x01k{\x01@\x01\x04port\0\0\x7f\x04\0\x0bsel\
+ect-port\x01\x01\x03\0\x19muster:plugin/ports@0.1.7\x05\x0a\x01B\x02\x01@\0\0y\x04\
+\0\x06cpu-ms\x01\0\x03\0\x19muster:plugin/usage@0.1.7\x05\x0b\x01B\x04\x01@\x01\x03\
+keys\0\x7f\x04\0\x06is-new\x01\0\x01@\x01\x07releases\0\x7f\x04\0\x11has-member-\
+before\x01\x01\x03\0\x1emuster:plugin/validation@0.1.7\x05\x0c\x01B\x0a\x01o\x02\
+ss\x01p\0\x01r\x07\x07addresss\x04port{\x09namespaces\x05groups\x07services\x07c\
+lusters\x08metadata\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-targ\
+et\x01\x04\x01@\0\0\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esetting\
+s-stamp\x01\x06\x03\0\x1cmuster:plugin/question@0.1.7\x05\x0d\x02\x03\0\0\x05fau\
+lt\x01B\x0b\x02\x03\x02\x01\x0e\x04\0\x05fault\x03\0\0\x01m\x05\x06passed\x07war\
+ning\x06failed\x0afailed-now\x0cinconclusive\x04\0\x07outcome\x03\0\x02\x01o\x02\
+ss\x01p\x04\x01r\x04\x07outcome\x03\x04codes\x07messages\x05facts\x05\x04\0\x07v\
+erdict\x03\0\x06\x01j\x01\x07\x01\x01\x01@\0\0\x08\x04\0\x05probe\x01\x09\x04\0\x1a\
+muster:plugin/prober@0.1.7\x05\x0f\x04\0\x1cmuster:sdk/prober-part@0.1.0\x04\0\x0b\
+\x11\x01\0\x0bprober-part\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit\
+-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
         };
     };
 }
@@ -3902,16 +4094,16 @@ pub use __export_prober_part_impl as export;
 )]
 #[doc(hidden)]
 #[allow(clippy::octal_escapes)]
-pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2648] = *b"\
-\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xb6\x13\x01A\x02\x01\
-A\x10\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
+pub static __WIT_BINDGEN_COMPONENT_TYPE: [u8; 2930] = *b"\
+\0asm\x0d\0\x01\0\0\x19\x16wit-component-encoding\x04\0\x07\xd0\x15\x01A\x02\x01\
+A\x18\x01B\x11\x01o\x02ss\x01p\0\x04\0\x08settings\x03\0\x01\x01o\x02zz\x01ps\x01\
 q\x05\x04text\0\0\x07integer\x01\x03\0\x07boolean\0\0\x06choice\x01\x04\0\x06sec\
 ret\0\0\x04\0\x04kind\x03\0\x05\x01ks\x01r\x05\x03keys\x04kind\x06\x08required\x7f\
 \x07default\x07\x07summarys\x04\0\x07setting\x03\0\x08\x01p\x09\x01r\x04\x04name\
 s\x07versions\x07summarys\x08settings\x0a\x04\0\x0adescriptor\x03\0\x0b\x01r\x02\
 \x03keys\x07messages\x04\0\x07problem\x03\0\x0d\x01q\x03\x0cbad-settings\x01\x0e\
 \0\x0bunsupported\x01s\0\x08internal\x01s\0\x04\0\x05fault\x03\0\x0f\x03\0\x19mu\
-ster:plugin/types@0.1.6\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
+ster:plugin/types@0.1.7\x05\0\x01B\x14\x01ps\x01p}\x01r\x08\x07subjects\x06issue\
 rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der\
 \x01\x04\0\x0bcertificate\x03\0\x02\x04\0\x06wishes\x03\x01\x01i\x04\x01@\0\0\x05\
 \x04\0\x13[constructor]wishes\x01\x06\x01h\x04\x01@\x02\x04self\x07\x04names\x01\
@@ -3920,7 +4112,7 @@ rs\x05names\0\x0dnot-before-msu\x0cnot-after-msu\x09days-leftz\x06sha256s\x03der
 @\x02\x04self\x07\x07settings\x01\0\x04\0\x1a[method]wishes.authorities\x01\x0a\x01\
 @\x03\x04self\x07\x0bcertificates\x03keys\x01\0\x04\0\x17[method]wishes.identity\
 \x01\x0b\x01@\x02\x04self\x07\x05names\0\x01\0\x04\0\x18[method]wishes.protocols\
-\x01\x0c\x03\0\x17muster:plugin/tls@0.1.6\x05\x01\x02\x03\0\0\x07problem\x02\x03\
+\x01\x0c\x03\0\x17muster:plugin/tls@0.1.7\x05\x01\x02\x03\0\0\x07problem\x02\x03\
 \0\x01\x06wishes\x02\x03\0\x01\x0bcertificate\x01B'\x02\x03\x02\x01\x02\x04\0\x07\
 problem\x03\0\0\x02\x03\x02\x01\x03\x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\
 \x04\0\x0bcertificate\x03\0\x04\x01q\x07\x07refused\0\0\x09timed-out\0\0\x0bunre\
@@ -3936,7 +4128,7 @@ k\x05\x01@\x01\x04self\x0b\0\x16\x04\0#[method]connection.peer-certificate\x01\x
 \x01ky\x01i\x0a\x01j\x01\x19\x01\x07\x01@\x01\x0atimeout-ms\x18\0\x1a\x04\0\x07c\
 onnect\x01\x1b\x01k\x19\x01@\0\0\x1c\x04\0\x04kept\x01\x1d\x01@\x02\x0aconnectio\
 n\x19\x08farewell\x0c\x01\0\x04\0\x04keep\x01\x1e\x03\0\x18muster:plugin/dial@0.\
-1.6\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
+1.7\x05\x05\x01B$\x02\x03\x02\x01\x02\x04\0\x07problem\x03\0\0\x02\x03\x02\x01\x03\
 \x04\0\x06wishes\x03\0\x02\x02\x03\x02\x01\x04\x04\0\x0bcertificate\x03\0\x04\x01\
 o\x02ss\x01p\x06\x04\0\x07headers\x03\0\x07\x01p}\x01ky\x01r\x05\x06methods\x04p\
 aths\x07headers\x08\x04body\x09\x0atimeout-ms\x0a\x04\0\x07request\x03\0\x0b\x01\
@@ -3950,19 +4142,25 @@ end\x01\x15\x01j\x01{\x01\x10\x01@\x02\x08endpoint\x13\x07request\x0c\0\x16\x04\
 uest\x0c\x03how\x18\0\x19\x04\0\x0bsend-secure\x01\x1a\x01j\x01{\x01\x12\x01@\x03\
 \x08endpoint\x13\x07request\x0c\x03how\x18\0\x1b\x04\0\x0dstatus-secure\x01\x1c\x01\
 k\x05\x01@\0\0\x1d\x04\0\x10peer-certificate\x01\x1e\x03\0\x19muster:plugin/fetc\
-h@0.1.6\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
+h@0.1.7\x05\x06\x02\x03\0\x02\x0adial-error\x01B\x10\x02\x03\x02\x01\x07\x04\0\x0a\
 dial-error\x03\0\0\x04\0\x06socket\x03\x01\x01h\x02\x01p}\x01j\0\x01\x01\x01@\x02\
 \x04self\x03\x08datagram\x04\0\x05\x04\0\x13[method]socket.send\x01\x06\x01ky\x01\
 j\x01\x04\x01\x01\x01@\x02\x04self\x03\x0atimeout-ms\x07\0\x08\x04\0\x16[method]\
 socket.receive\x01\x09\x01i\x02\x01j\x01\x0a\x01\x01\x01@\0\0\x0b\x04\0\x04open\x01\
-\x0c\x03\0\x17muster:plugin/udp@0.1.6\x05\x08\x01B\x0a\x01o\x02ss\x01p\0\x01r\x07\
-\x07addresss\x04port{\x09namespaces\x05groups\x07services\x07clusters\x08metadat\
-a\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-target\x01\x04\x01@\0\0\
-\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esettings-stamp\x01\x06\x03\
-\0\x1cmuster:plugin/question@0.1.6\x05\x09\x04\0<muster:sdk/prober-part-with-all\
--of-its-exports-removed@0.1.0\x04\0\x0b1\x01\0+prober-part-with-all-of-its-expor\
-ts-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0dwit-component\x070\
-.254.2\x10wit-bindgen-rust\x060.60.0";
+\x0c\x03\0\x17muster:plugin/udp@0.1.7\x05\x08\x01B\x05\x01p}\x01@\0\0\0\x04\0\x08\
+previous\x01\x01\x01@\x01\x05state\0\x01\0\x04\0\x04save\x01\x02\x03\0\x19muster\
+:plugin/state@0.1.7\x05\x09\x01B\x03\x01k{\x01@\x01\x04port\0\0\x7f\x04\0\x0bsel\
+ect-port\x01\x01\x03\0\x19muster:plugin/ports@0.1.7\x05\x0a\x01B\x02\x01@\0\0y\x04\
+\0\x06cpu-ms\x01\0\x03\0\x19muster:plugin/usage@0.1.7\x05\x0b\x01B\x04\x01@\x01\x03\
+keys\0\x7f\x04\0\x06is-new\x01\0\x01@\x01\x07releases\0\x7f\x04\0\x11has-member-\
+before\x01\x01\x03\0\x1emuster:plugin/validation@0.1.7\x05\x0c\x01B\x0a\x01o\x02\
+ss\x01p\0\x01r\x07\x07addresss\x04port{\x09namespaces\x05groups\x07services\x07c\
+lusters\x08metadata\x01\x04\0\x06target\x03\0\x02\x01@\0\0\x03\x04\0\x0aget-targ\
+et\x01\x04\x01@\0\0\x01\x04\0\x0cget-settings\x01\x05\x01@\0\0y\x04\0\x0esetting\
+s-stamp\x01\x06\x03\0\x1cmuster:plugin/question@0.1.7\x05\x0d\x04\0<muster:sdk/p\
+rober-part-with-all-of-its-exports-removed@0.1.0\x04\0\x0b1\x01\0+prober-part-wi\
+th-all-of-its-exports-removed\x03\0\0\0G\x09producers\x01\x0cprocessed-by\x02\x0d\
+wit-component\x070.254.2\x10wit-bindgen-rust\x060.60.0";
 #[inline(never)]
 #[doc(hidden)]
 pub fn __link_custom_section_describing_imports() {

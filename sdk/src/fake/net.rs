@@ -3,7 +3,7 @@
 use super::connection::{ConnectionRecord, FakeConnection, Script};
 use super::datagrams::{DatagramScript, FakeDatagrams};
 use crate::health_check::Problem;
-use crate::net::{DialError, FetchError, Net, Request, Response};
+use crate::net::{DialError, FetchError, MAX_STATE_BYTES, Net, Request, Response};
 use crate::tls::{Certificate, Tls};
 use crate::udp::Datagrams;
 use std::cell::{Cell, RefCell};
@@ -31,6 +31,10 @@ pub struct FakeNet {
     certificate: Option<Certificate>,
     /// Whether the latest HTTP request received a response over TLS.
     responded_over_tls: Cell<bool>,
+    state: Vec<u8>,
+    saved_state: RefCell<Option<Vec<u8>>>,
+    listed_ports: Vec<u16>,
+    selected_ports: RefCell<Vec<Option<u16>>>,
 }
 
 impl Default for FakeNet {
@@ -46,6 +50,10 @@ impl Default for FakeNet {
             datagrams: RefCell::default(),
             certificate: None,
             responded_over_tls: Cell::new(false),
+            state: Vec::new(),
+            saved_state: RefCell::default(),
+            listed_ports: Vec::new(),
+            selected_ports: RefCell::default(),
             remaining: Rc::new(Cell::new(Duration::from_millis(500))),
         }
     }
@@ -111,6 +119,29 @@ impl FakeNet {
     pub fn answers_datagram(self, answer: impl FnOnce(&[u8]) -> Vec<u8> + 'static) -> Self {
         self.datagrams.borrow_mut().replies.push_back(Box::new(|sent| Ok(answer(sent))));
         self
+    }
+
+    /// Sets the state that the previous probe saved.
+    #[must_use]
+    pub fn has_state(self, state: impl Into<Vec<u8>>) -> Self {
+        Self { state: state.into(), ..self }
+    }
+
+    /// Returns the state that the next probe would get.
+    pub fn next_state(&self) -> Vec<u8> {
+        self.saved_state.borrow().as_ref().unwrap_or(&self.state).clone()
+    }
+
+    /// Lets the check select `port`. All ports share the queues of connections and responses.
+    #[must_use]
+    pub fn lists_port(mut self, port: u16) -> Self {
+        self.listed_ports.push(port);
+        self
+    }
+
+    /// Returns the ports selected so far.
+    pub fn selected_ports(&self) -> Vec<Option<u16>> {
+        self.selected_ports.borrow().clone()
     }
 
     /// Returns the datagrams sent so far.
@@ -230,6 +261,23 @@ impl Net for FakeNet {
 
     fn udp(&self) -> Result<Box<dyn Datagrams + '_>, DialError> {
         Ok(Box::new(FakeDatagrams { script: &self.datagrams, remaining: &self.remaining }))
+    }
+
+    fn select_port(&self, port: Option<u16>) -> Result<(), DialError> {
+        if port.is_some_and(|port| !self.listed_ports.contains(&port)) {
+            return Err(DialError::Denied);
+        }
+        self.selected_ports.borrow_mut().push(port);
+        Ok(())
+    }
+
+    fn state(&self) -> Vec<u8> {
+        self.state.clone()
+    }
+
+    fn save_state(&self, state: &[u8]) {
+        assert!(state.len() <= MAX_STATE_BYTES, "a state of more than {MAX_STATE_BYTES} bytes");
+        *self.saved_state.borrow_mut() = Some(state.to_vec());
     }
 
     fn remaining(&self) -> Duration {

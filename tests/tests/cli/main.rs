@@ -18,6 +18,7 @@ mod namespaces;
 mod naming;
 mod output;
 mod packaging;
+mod probe_run;
 mod relaxed_names;
 mod rules;
 mod secrets;

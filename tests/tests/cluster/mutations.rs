@@ -15,6 +15,8 @@ use muster_tests::webhook::Receiver;
 use muster_tests::{Config, Node, Request, encode, eventually};
 use serde_json::{Value, json};
 use std::cell::Cell;
+use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -168,6 +170,24 @@ fn check_that_is_wrong_for_one_target_in_a_hundred_is_stopped() {
     // It goes live with other words. The simulation in `muster-core` covers every mutation at every stage.
     assert_stopped("trap", true);
     assert_stopped("other-fact", true);
+}
+
+#[test]
+fn check_that_no_longer_saves_its_state_is_stopped() {
+    let site = check_site(&component("watches_counter"), 0, "1h");
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
+    register(&site.node, &target(listener.local_addr().expect("an address").port()), json!({}));
+    // The counter never stalls, so the versions agree in every live probe.
+    std::thread::spawn(move || {
+        for (counter, mut stream) in listener.incoming().flatten().enumerate() {
+            // The node may have stopped.
+            let _ =
+                stream.read_exact(&mut [0]).and_then(|()| stream.write_all(counter.to_string().as_bytes()));
+        }
+    });
+    site.wait(&site.install(component("watches_counter")), &["active"]);
+    let status = site.assert_stopped("watches_counter:forgets", "forgets", false, || ());
+    assert_eq!(status["rollout"]["differences"][0]["fault"], "stalls", "{status:#}");
 }
 
 /// `ROLLOUTS=20` runs more.

@@ -220,6 +220,14 @@ fn an_unsaved_check_runs_once_and_changes_nothing() {
     assert_eq!(column(&test(json!({"type": "GOPHER"}))["errors"], "/key"), json!([""]));
     assert_eq!(target.requests().len(), 2);
 
+    let tested = send(&format!("{instance}&faults=true"), json!({"type": "HTTP"}));
+    let faults = &document().data("POST", &route, &tested)["faults"];
+    assert_eq!(
+        column(faults, "/fault"),
+        json!(["closed-port", "silence", "status-500", "empty-body", "cut-off"])
+    );
+    assert_eq!(column(faults, "/outcome"), json!(["failed-now", "failed", "failed-now", "passed", "failed"]));
+
     let unregistered = format!("serviceName={service}&ip=127.0.0.2&port={}", target.port);
     assert_eq!(send(&unregistered, json!({"type": "TCP"})).status, 404);
     let detail = get(node, &format!("services/detail?serviceName={service}"));
@@ -233,7 +241,9 @@ fn an_unsaved_check_does_not_reach_a_denied_target() {
     let instance = format!("serviceName=web&ip=127.0.0.1&port={}", target.port);
     node.post(format!("/nacos/v1/ns/instance?{instance}{LONG_LIVED}")).ok();
     let checker = encode(r#"{"type":"HTTP"}"#);
-    let tested = node.post(format!("{BASE}/services/test-check?{instance}&healthChecker={checker}")).data();
+    let tested = node
+        .post(format!("{BASE}/services/test-check?{instance}&healthChecker={checker}&faults=true"))
+        .data();
     assert_eq!(fields(&tested["result"], &["outcome", "code"]), json!(["inconclusive", "host.off-limits"]));
     assert_eq!(target.requests().len(), 0);
 

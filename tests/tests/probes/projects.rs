@@ -184,7 +184,9 @@ fn assert_errors_name_their_line(
     let dir = TempDir::with_prefix("muster-project-").expect("a temporary directory");
     let text = build_patched_project(dir.path(), language, source, original, lines);
     for (case, message) in cases {
-        let run = format!("muster plugin run own --target 127.0.0.1:1 --settings '{{\"send\":\"{case}\"}}'");
+        let run = format!(
+            "muster plugin run own {PATIENT} --target 127.0.0.1:1 --settings '{{\"send\":\"{case}\"}}'"
+        );
         let (success, output) = run_as_author(dir.path(), &run);
         let error = output.lines().find(|line| line.contains("trapped")).unwrap_or_default();
         let message = message.replace("LINE", &line_of_comment(&text, case));
@@ -193,10 +195,15 @@ fn assert_errors_name_their_line(
     dir
 }
 
+/// On a busy machine, an interpreter can take longer to start than a check's default timeout.
+const PATIENT: &str = "--deadline 3s";
+
 /// Runs the project `own` with this `send` setting, and asserts that the output has `expected`.
 #[track_caller]
 fn assert_run_shows(dir: &Path, port: u16, send: &str, expected: &str) {
-    let run = format!("muster plugin run own --target 127.0.0.1:{port} --settings '{{\"send\":\"{send}\"}}'");
+    let run = format!(
+        "muster plugin run own {PATIENT} --target 127.0.0.1:{port} --settings '{{\"send\":\"{send}\"}}'"
+    );
     let (_, output) = run_as_author(dir, &run);
     assert!(output.contains(expected) && !output.contains("wasi."), "{send}: no {expected:?} in {output}");
 }
@@ -253,7 +260,7 @@ export const checker = {
     build_patched_project(dir.path(), "javascript", "probe.js", original, lines);
     let target = http_target(r#"{"pass":"opensesame","state":"grün"}"#);
     let script = format!(
-        r#"muster plugin record own --target 127.0.0.1:{} --settings '{{"password":"hunter2"}}' --out login.trace
+        r#"muster plugin record own {PATIENT} --target 127.0.0.1:{} --settings '{{"password":"hunter2"}}' --out login.trace
            muster plugin replay own login.trace
            cat login.trace"#,
         target.port
@@ -334,7 +341,7 @@ fn javascript_uses_udp_and_follows_a_later_wit() {
            sed -i 's|^  check(_target, settings) {{|& const s = udp.open(); s.send(new TextEncoder().encode("hi")); s[Symbol.dispose](); return verdict("passed", "", "");|' probe.js
            sed -i 's/^package muster:plugin@.*/package muster:plugin@0.1.99;/' wit/*.wit
            muster plugin build
-           muster plugin run . --target {}"#,
+           muster plugin run . {PATIENT} --target {}"#,
         target.local_addr().expect("an address")
     );
     let (success, output) = run_as_author(dir.path(), &script);

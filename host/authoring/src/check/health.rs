@@ -72,7 +72,7 @@ pub(super) async fn check(
 impl HealthCheckHarness<'_> {
     fn build_call(&self, address: SocketAddr) -> CheckCall {
         let target = synthetic_target(&address.ip().to_string(), address.port());
-        CheckCall { target, address, settings: Arc::clone(&self.settings), deadline: DEADLINE, trace: false }
+        CheckCall::new(target, address, Arc::clone(&self.settings), DEADLINE)
     }
 
     async fn call(

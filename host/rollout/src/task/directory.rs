@@ -11,6 +11,9 @@ impl RolloutTask {
     /// Scans the plugin directory for changes.
     pub(super) async fn scan_directory(&mut self) {
         let Some(mut watcher) = self.watcher.take() else { return };
+        if !self.postponed_files.is_empty() && !self.may_have_older_member() {
+            std::mem::take(&mut self.postponed_files).iter().for_each(|path| watcher.forget(path));
+        }
         let scanned = tokio::task::spawn_blocking(move || (watcher.scan(), watcher)).await;
         // The scan should not panic. If it does, the directory is no longer watched.
         let Ok((found, watcher)) = scanned else { return };
@@ -54,6 +57,11 @@ impl RolloutTask {
         match installed {
             Ok(()) => tracing::info!(file = origin, "found new version in plugins.directory"),
             Err(RolloutError::AlreadyActive { .. }) => {}
+            Err(error @ RolloutError::OlderMember { .. }) => {
+                tracing::warn!(file = origin, %error, "postponing file in plugins.directory");
+                self.postponed_files.insert(path);
+                return;
+            }
             Err(error) => {
                 tracing::warn!(file = origin, %error, "skipping file in plugins.directory");
                 // An untrusted file prevents startup unless the running node has recorded it.

@@ -1,6 +1,6 @@
 //! The `peer-certificate` functions of `dial` and `fetch`.
 
-use crate::bindings::since_v0_1_6::tls::Certificate;
+use crate::bindings::since_v0_1_7::tls::Certificate;
 use crate::sandbox::guest_state::CallState;
 use crate::sanitize::one_line;
 use crate::trace::json::Never;
@@ -31,6 +31,7 @@ impl CallState {
             HostCallSource::Live(pending) => pending,
         };
         // The certificate differs between targets that otherwise respond identically.
+        self.replay.stop_recording();
         self.replay.mark_uncacheable();
         let certificate = der.map(|der| describe(der, UNIX_EPOCH.elapsed().unwrap_or_default()));
         self.log_host_call(name, started, || match &certificate {

@@ -3,11 +3,11 @@
 //!
 //! Recorded and replayed calls get no pooled connection, so traces never contain `kept` or `keep`.
 
-use crate::bindings::since_v0_1_6::dial::{DialError, Host, HostConnection, SecureError};
-use crate::bindings::since_v0_1_6::tls::Certificate;
-use crate::bindings::since_v0_1_6::types::Problem;
-use crate::net::connection::connect_tcp;
-use crate::net::connection::{TargetConnection, TargetStream};
+use crate::bindings::since_v0_1_7::dial::{DialError, Host, HostConnection, SecureError};
+use crate::bindings::since_v0_1_7::tls::Certificate;
+use crate::bindings::since_v0_1_7::types::Problem;
+use crate::net::connection::{TargetConnection, TargetStream, connect_tcp, is_local_shortage};
+use crate::net::route::TargetRoute;
 use crate::net::tls::{self, GuestTlsOptions, TlsHandshake};
 use crate::sandbox::connection_pool::{MAX_GOODBYE_BYTES, PooledConnection};
 use crate::sandbox::guest_state::{CallState, GuestState};
@@ -15,7 +15,6 @@ use crate::sandbox::probe_replay::{PrefixCall, PrefixReply};
 use crate::trace::HostCallSource;
 use crate::trace::json::TraceBytes;
 use muster_core::plugin::{SettingError, Settings};
-use rustix::io::Errno;
 use serde_json::json;
 use std::{
     io,
@@ -24,6 +23,7 @@ use std::{
 };
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
+    net::TcpStream,
     time::Instant,
 };
 use wasmtime::component::Resource;
@@ -115,19 +115,23 @@ pub(crate) async fn connect(
     call: &mut CallState,
     timeout_ms: Option<u32>,
 ) -> Result<TargetConnection, DialError> {
-    let Some(target) = call.target() else { return Err(DialError::Denied) };
+    call.target().ok_or(DialError::Denied)?;
     call.charge_connection().ok_or(DialError::Denied)?;
-    let shorter_timeout =
-        timeout_ms.map(|ms| Duration::from_millis(ms.into())).filter(|t| *t < call.remaining());
-    let connected = match shorter_timeout {
-        // The call's deadline is the timeout.
-        None => call.wait(connect_tcp(&[target])).await,
-        Some(limit) => call
-            .wait(tokio::time::timeout(limit, connect_tcp(&[target])))
-            .await
-            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
-    };
+    let connected = connect_target(call, timeout_ms.map(|ms| Duration::from_millis(ms.into()))).await;
     connected.map(|stream| TargetConnection::new(TargetStream::Plain(stream))).map_err(dial_error)
+}
+
+/// Connects to whichever address of the target accepts first. It charges no connection.
+pub(crate) async fn connect_target(call: &mut CallState, timeout: Option<Duration>) -> io::Result<TcpStream> {
+    let addresses = call.scope.route_mut().map(TargetRoute::begin_attempt).unwrap_or_default();
+    let remaining = call.remaining();
+    let (stream, peer) = match timeout.filter(|timeout| *timeout < remaining) {
+        // The call's deadline is the timeout.
+        None => call.wait(connect_tcp(&addresses, remaining)).await?,
+        Some(limit) => call.wait(tokio::time::timeout(limit, connect_tcp(&addresses, limit))).await??,
+    };
+    call.scope.note_reached(peer);
+    Ok(stream)
 }
 
 impl HostConnection for GuestState {
@@ -402,9 +406,7 @@ impl From<SettingError> for Problem {
 
 pub(crate) fn dial_error(error: io::Error) -> DialError {
     use io::ErrorKind as Kind;
-    // Running out of file descriptors or local ports is not the target's fault.
-    let local = [Errno::MFILE, Errno::NFILE, Errno::ADDRNOTAVAIL];
-    if local.iter().any(|local| Some(local.raw_os_error()) == error.raw_os_error()) {
+    if is_local_shortage(&error) {
         static WARNED: Once = Once::new();
         WARNED.call_once(|| {
             tracing::warn!(%error, "health checks cannot connect: the node is out of file descriptors or local ports");
@@ -437,6 +439,7 @@ pub(super) fn describe_result(result: Result<String, &DialError>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use rustix::io::Errno;
 
     #[test]
     fn local_resource_exhaustion_is_not_a_target_failure() {

@@ -1,6 +1,6 @@
 //! The `host` interface: logging and the remaining time.
 
-use crate::bindings::since_v0_1_6::host::{Host, Level};
+use crate::bindings::since_v0_1_7::host::{Host, Level};
 use crate::sandbox::guest_state::GuestState;
 use crate::sanitize;
 use crate::trace::HostCallSource;

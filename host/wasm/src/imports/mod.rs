@@ -7,11 +7,15 @@ pub(crate) mod fetch;
 pub(crate) mod files;
 pub(crate) mod host;
 pub(crate) mod names;
+mod ports;
 pub(crate) mod probe_prefix;
 pub(crate) mod question;
+mod state;
 pub(crate) mod tls;
 pub(crate) mod udp;
+mod usage;
+mod validation;
 pub(crate) mod wasi_http;
 mod wasi_names;
 
-impl crate::bindings::since_v0_1_6::types::Host for crate::sandbox::guest_state::GuestState {}
+impl crate::bindings::since_v0_1_7::types::Host for crate::sandbox::guest_state::GuestState {}

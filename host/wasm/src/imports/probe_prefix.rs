@@ -1,8 +1,8 @@
 //! Executes the cached prefix of a probe on the host, before an instance is taken (see `ProbeReplayCache`).
 
 use super::dial::{connect, read, secure, write};
-use crate::bindings::since_v0_1_6::dial::DialError;
-use crate::bindings::since_v0_1_6::fetch::Request;
+use crate::bindings::since_v0_1_7::dial::DialError;
+use crate::bindings::since_v0_1_7::fetch::Request;
 use crate::net::connection::TargetConnection;
 use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::guest_state::CallState;

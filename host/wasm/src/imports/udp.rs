@@ -1,8 +1,8 @@
 //! The `udp` interface: datagrams to the target of the current check, within the limits of `dial`.
 
 use super::dial::{DialResult, describe_result, dial_error};
-use crate::bindings::since_v0_1_6::dial::DialError;
-use crate::bindings::since_v0_1_6::udp::{Host, HostSocket};
+use crate::bindings::since_v0_1_7::dial::DialError;
+use crate::bindings::since_v0_1_7::udp::{Host, HostSocket};
 use crate::net::datagram::{TargetSocket, is_unicast};
 use crate::sandbox::guest_state::{CallState, GuestState};
 use crate::trace::HostCallSource;
@@ -53,7 +53,7 @@ impl HostSocket for GuestState {
                 HostCallSource::Replayed(result) => return Ok(result),
                 HostCallSource::Live(pending) => pending,
             };
-        let result = match call.charge_traffic(datagram.len() as u64 + HEADER_BYTES) {
+        let result = match call.charge_traffic((datagram.len() as u64 + HEADER_BYTES) * socket.peers()) {
             Some(()) => call.wait(socket.send(&datagram)).await.map_err(dial_error),
             None => Err(DialError::Denied),
         };
@@ -71,7 +71,7 @@ impl HostSocket for GuestState {
         timeout_ms: Option<u32>,
     ) -> DialResult<Vec<u8>> {
         let started = Instant::now();
-        let (socket, call) = (self.table.get(&this)?, &mut self.call);
+        let (socket, call) = (self.table.get_mut(&this)?, &mut self.call);
         let source = call.begin_host_call::<Result<TraceBytes, DialError>>(
             "udp.receive",
             |_| json!({"timeout-ms": timeout_ms}),
@@ -97,17 +97,18 @@ impl HostSocket for GuestState {
 }
 
 async fn open(call: &mut CallState) -> Result<TargetSocket, DialError> {
-    let target = call.target().ok_or(DialError::Denied)?;
-    if !is_unicast(target.ip()) {
+    let mut addresses = call.scope.route_mut().ok_or(DialError::Denied)?.begin_attempt();
+    addresses.retain(|address| is_unicast(address.ip()));
+    if addresses.is_empty() {
         return Err(DialError::Unreachable);
     }
     call.charge_connection().ok_or(DialError::Denied)?;
-    TargetSocket::connect(target).await.map_err(dial_error)
+    TargetSocket::connect(addresses).await.map_err(dial_error)
 }
 
 async fn receive(
     call: &mut CallState,
-    socket: &TargetSocket,
+    socket: &mut TargetSocket,
     timeout_ms: Option<u32>,
 ) -> Result<Vec<u8>, DialError> {
     // A timeout beyond the call's deadline has no effect.
@@ -117,7 +118,8 @@ async fn receive(
         None => call.wait(socket.receive()).await,
         Some(limit) => call.wait(timeout(limit, socket.receive())).await.map_err(|_| DialError::TimedOut)?,
     };
-    let datagram = received.map_err(dial_error)?;
+    let (datagram, sender) = received.map_err(dial_error)?;
+    call.scope.note_reached(sender);
     call.charge_traffic(datagram.len() as u64).ok_or(DialError::Denied)?;
     Ok(datagram)
 }

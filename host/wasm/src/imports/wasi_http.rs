@@ -3,7 +3,7 @@
 //! A guest may write a request's body after submitting it, so requests are queued, and sent one at a time
 //! when the guest next polls. That is why this module implements `wasi:io/poll`.
 
-use crate::bindings::since_v0_1_6::fetch::{FetchError, Request, Response, SecureError};
+use crate::bindings::since_v0_1_7::fetch::{FetchError, Request, Response, SecureError};
 use crate::policy::call_scope::CallScope;
 use crate::sandbox::guest_state::GuestState;
 use crate::sandbox::http_queue::{HttpResult, QueuedRequest};
@@ -90,8 +90,10 @@ impl GuestState {
     async fn send_http(&mut self, queued: &mut QueuedRequest) -> wasmtime::Result<HttpResult> {
         let head = &queued.head;
         let Some(origin) = Origin::of(&head.uri) else { return Ok(Err(Error::HttpRequestUriInvalid)) };
+        let selected_port = self.call.scope.route().and_then(|route| route.selected_port);
         let is_target = self.call.check_input.as_ref().is_some_and(|input| {
-            input.target.port == origin.port && normalize_host(&input.target.address) == origin.host
+            selected_port.unwrap_or(input.target.port) == origin.port
+                && normalize_host(&input.target.address) == origin.host
         });
         let endpoint = if is_target { None } else { self.endpoint_of(&origin) };
         if !is_target && endpoint.is_none() {

@@ -5,3 +5,4 @@ pub(crate) mod instance_list;
 pub(crate) mod redaction;
 pub(crate) mod requests;
 pub(crate) mod sealed_secrets;
+pub(crate) mod settings_change;

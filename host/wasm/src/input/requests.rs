@@ -3,6 +3,7 @@
 use crate::input::candidates::{Candidates, FilterSubscriber};
 use crate::input::sealed_secrets::SealedSecrets;
 use crate::net::proxy::HttpProxy;
+use crate::net::target::TargetAddresses;
 use muster_core::{
     Millis, ServiceKey,
     events::{Event, EventKind},
@@ -10,22 +11,47 @@ use muster_core::{
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::{net::SocketAddr, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+    sync::Arc,
+    time::Duration,
+};
+
+/// Maximum size of the state that a probe passes to the next.
+pub const MAX_STATE_BYTES: usize = 1 << 10;
 
 /// Input of one probe of one instance.
 #[derive(Clone, Debug)]
 pub struct CheckCall {
     /// The instance to probe. Visible to the guest.
     pub target: Arc<Target>,
-    /// The only address that the guest can reach, unless its manifest requests more and the operator grants
-    /// it.
+    /// The address that is tried first. The guest reaches no other host than its target, unless its manifest
+    /// requests more and the operator grants it.
     pub address: SocketAddr,
+    /// The other allowed addresses of the target's name.
+    pub other_addresses: Vec<IpAddr>,
+    /// What the previous probe saved. Empty if there is nothing.
+    pub state: Vec<u8>,
     /// Settings with secrets resolved. Defaults may be omitted.
     pub settings: Arc<Settings>,
     /// Wall-clock limit. The manifest may lower it.
     pub deadline: Duration,
     /// Whether to record the guest's host calls.
     pub trace: bool,
+}
+
+impl CheckCall {
+    /// Creates a call without a state or a trace.
+    pub fn new(
+        target: Arc<Target>,
+        addresses: impl Into<TargetAddresses>,
+        settings: Arc<Settings>,
+        deadline: Duration,
+    ) -> Self {
+        let TargetAddresses { first: address, others: other_addresses } = addresses.into();
+        Self { target, address, other_addresses, state: Vec::new(), settings, deadline, trace: false }
+    }
 }
 
 /// Input of a check, which the guest reads on demand.
@@ -35,6 +61,9 @@ pub(crate) struct CheckInput {
     /// Supplies the defaults of omitted settings.
     pub(crate) descriptor: Arc<Descriptor>,
     pub(crate) sealed: SealedSecrets,
+    pub(crate) state: Vec<u8>,
+    /// Key of the setting that lists other ports of the target.
+    pub(crate) ports_setting: Option<String>,
 }
 
 /// The node that performs a lookup.

@@ -1,9 +1,11 @@
 //! Calls health-check plugins, using the core crate's types.
 
-use crate::bindings::since_v0_1_6::health_check::exports::muster::plugin::checker;
-use crate::bindings::since_v0_1_6::health_probe::exports::muster::plugin::prober;
+use crate::bindings::since_v0_1_7::health_check::exports::muster::plugin::checker;
+use crate::bindings::since_v0_1_7::health_probe::exports::muster::plugin::prober;
 use crate::error::PluginError;
 use crate::input::requests::{CheckCall, CheckInput};
+use crate::input::settings_change::SettingsChange;
+use crate::net::route::TargetRoute;
 use crate::policy::call_scope::{CallScope, GrantedEndpoints, endpoints};
 use crate::runtime::call::{
     self, CallFailure, CallReport, CallRequest, GuestError, GuestExport, GuestResult,
@@ -18,6 +20,7 @@ use crate::sandbox::world::{Exports, WrongWorld};
 use crate::sanitize;
 use crate::trace::TraceTape;
 use futures_util::future::BoxFuture;
+use muster_core::network::parse_ip_literal;
 use muster_core::plugin::{Descriptor, Outcome, SettingError, Settings, Target, Verdict};
 use std::{sync::Arc, time::Duration};
 use wasmtime::Store;
@@ -64,6 +67,8 @@ pub struct CheckRun {
     pub took: Duration,
     /// The guest's host calls, if tracing was requested.
     pub trace: Vec<HostCall>,
+    /// The state for the next probe. It is that of the call, unless the guest saved one and returned a verdict.
+    pub state: Vec<u8>,
 }
 
 impl HealthCheck {
@@ -84,7 +89,10 @@ impl HealthCheck {
 
     /// Returns the keys of the settings that only an administrator or the settings file may set.
     pub fn privileged_settings(&self) -> Vec<String> {
-        self.version.current().manifest.grants.privileged_settings.clone()
+        let plugin = self.version.current();
+        let grants = &plugin.manifest.grants;
+        let ports = grants.ports.iter().filter(|key| !grants.privileged_settings.contains(key));
+        grants.privileged_settings.iter().chain(ports).cloned().collect()
     }
 
     /// Returns whether an operator has disabled the plugin, so that every call fails immediately.
@@ -97,7 +105,7 @@ impl HealthCheck {
         !self.version.current().manifest.grants.wasi_sockets
     }
 
-    /// Validates settings against the schema, then with the plugin. Secrets are masked.
+    /// Validates stored settings against the schema, then with the plugin. Secrets are masked.
     ///
     /// # Errors
     /// Returns [`PluginError`] if the plugin could not be called or failed.
@@ -105,7 +113,19 @@ impl HealthCheck {
         &'a self,
         settings: &'a Settings,
     ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
-        Box::pin(validation::validate(&self.host, self.version.current(), settings))
+        self.validate_change(settings, SettingsChange::default())
+    }
+
+    /// Like [`HealthCheck::validate`], for the settings of a request, to which stricter rules may apply.
+    ///
+    /// # Errors
+    /// Returns [`PluginError`] if the plugin could not be called or failed.
+    pub fn validate_change<'a>(
+        &'a self,
+        settings: &'a Settings,
+        change: SettingsChange,
+    ) -> BoxFuture<'a, Result<Vec<SettingError>, PluginError>> {
+        Box::pin(validation::validate(&self.host, self.version.current(), settings, change))
     }
 
     /// Runs the check on the guest threads.
@@ -117,12 +137,14 @@ impl HealthCheck {
         Box::pin(async move {
             let (plugin, use_cache) = (self.version.current(), self.uses_replay_cache());
             let (name, is_test) = (Arc::clone(&plugin.name), self.is_test);
+            let state = call.state.clone();
             let run =
                 self.host.run(&name, async move { check(&plugin, call, use_cache, is_test).await }).await;
             run.unwrap_or_else(|error| CheckRun {
                 result: Err(error),
                 took: Duration::ZERO,
                 trace: Vec::new(),
+                state,
             })
         })
     }
@@ -147,7 +169,7 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
     if !plugin.code.is_compiled() && tokio::time::timeout(call.deadline, plugin.compile()).await.is_err() {
         let (plugin, text) = (plugin.name.to_string(), "the plugin is still being compiled".to_owned());
         let result = Err(PluginError::Overloaded { plugin, text });
-        return CheckRun { result, took: Duration::ZERO, trace: Vec::new() };
+        return CheckRun { result, took: Duration::ZERO, trace: Vec::new(), state: call.state };
     }
     // A traced call must execute the guest.
     let use_cache = use_cache && !call.trace;
@@ -189,14 +211,17 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         Err(CallFailure::EndpointTimedOut) => Err(plugin.endpoint_timed_out(report.took)),
         Err(CallFailure::Plugin(error)) => Err(error),
     };
-    let result = result.map(|verdict| match &report.denial_hint {
-        Some(denial) => after_denial(verdict, denial),
-        None => verdict,
-    });
+    let result =
+        result.map(|verdict| explain(verdict, &call.target, &report.scope, report.denial_hint.as_deref()));
     if let Ok(verdict) = &result {
         plugin.meter.record_verdict(verdict.outcome);
     }
-    CheckRun { result, took: report.took, trace: report.trace }
+    CheckRun {
+        result,
+        took: report.took,
+        trace: report.trace,
+        state: report.saved_state.unwrap_or(call.state),
+    }
 }
 
 /// Runs a recorded or replayed check.
@@ -218,7 +243,10 @@ fn request(plugin: &LoadedPlugin, call: &CheckCall, is_test: bool) -> CallReques
     CallRequest {
         tenant: plugin.tenant(&call.target.namespace),
         caller,
-        scope: CallScope::Target(call.address, extra_endpoints(plugin, &call.settings)),
+        scope: CallScope::Target(
+            TargetRoute::new(call.address, call.other_addresses.clone()),
+            extra_endpoints(plugin, &call.settings),
+        ),
         deadline: call.deadline,
         settings: Some(Arc::clone(&call.settings)),
         secrets: plugin.sealed.for_call(&call.settings),
@@ -228,6 +256,8 @@ fn request(plugin: &LoadedPlugin, call: &CheckCall, is_test: bool) -> CallReques
             settings: Arc::clone(&call.settings),
             descriptor: Arc::clone(&plugin.descriptor),
             sealed: plugin.sealed.clone(),
+            state: call.state.clone(),
+            ports_setting: plugin.manifest.grants.ports.clone(),
         }),
         ..CallRequest::default()
     }
@@ -241,9 +271,22 @@ fn extra_endpoints(plugin: &LoadedPlugin, settings: &Settings) -> Option<Arc<Gra
     (!keys.is_empty()).then(build)
 }
 
+/// Adds what only the host knows to a verdict: a denial, or the address behind a failure.
+pub(crate) fn explain(verdict: Verdict, target: &Target, scope: &CallScope, denial: Option<&str>) -> Verdict {
+    if let Some(denial) = denial {
+        return after_denial(verdict, denial);
+    }
+    let is_failure = matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow);
+    let describe = |route: &TargetRoute| route.describe(parse_ip_literal(&target.address).is_none());
+    let Some(place) = scope.route().filter(|_| is_failure).and_then(describe) else { return verdict };
+    let suffix = format!(" ({})", sanitize::one_line(&place, MAX_MESSAGE_LEN / 2));
+    let message = sanitize::one_line(&verdict.message, MAX_MESSAGE_LEN - suffix.len()) + &suffix;
+    Verdict { message: message.trim_start().to_owned(), ..verdict }
+}
+
 /// Returns the verdict of a probe during which the host denied something. Its failure says nothing about the
 /// target, so it becomes inconclusive and names the denial. A target that passed regardless is healthy.
-pub(crate) fn after_denial(verdict: Verdict, denial: &str) -> Verdict {
+fn after_denial(verdict: Verdict, denial: &str) -> Verdict {
     /// Leaves room for the denial.
     const MAX_OWN_MESSAGE_LEN: usize = 80;
     let code = match verdict.outcome {

@@ -1,22 +1,67 @@
 //! A connection to a health check's target, which can be pooled and reused by another guest instance.
 
 use crate::net::tls::TlsHandshake;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use muster_base::self_connections;
+use rustix::io::Errno;
 use std::io::{self, Write as _};
 use std::net::SocketAddr;
+use std::time::Duration;
 use tokio::{net::TcpStream, time::Instant};
 use tokio_rustls::client::TlsStream;
 
+/// Maximum head start of one address before the next is tried too. Source: RFC 8305, section 5.
+const MAX_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+
 /// Connects to the first of `addresses` that accepts, on behalf of a plugin. See [`self_connections`].
-pub(crate) async fn connect_tcp(addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut last_error = io::Error::from(io::ErrorKind::InvalidInput);
-    for address in addresses {
-        match TcpStream::connect(address).await {
-            Ok(stream) => return self_connections::record(&stream, *address).map(|()| stream),
-            Err(error) => last_error = error,
+///
+/// All attempts start within half of `time_left`, so that silent addresses leave time for the exchange.
+pub(crate) async fn connect_tcp(
+    addresses: &[SocketAddr],
+    time_left: Duration,
+) -> io::Result<(TcpStream, SocketAddr)> {
+    let (stream, peer) = match addresses {
+        [only] => (TcpStream::connect(only).await?, *only),
+        several => Box::pin(race(several, time_left)).await?,
+    };
+    self_connections::record(&stream, peer)?;
+    Ok((stream, peer))
+}
+
+async fn race(addresses: &[SocketAddr], time_left: Duration) -> io::Result<(TcpStream, SocketAddr)> {
+    let count = u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
+    let delay = MAX_ATTEMPT_DELAY.min(time_left / 2 / count);
+    let mut untried = addresses.iter().copied();
+    let mut attempts = FuturesUnordered::new();
+    let mut failures = Vec::new();
+    loop {
+        attempts.extend(untried.next().map(|peer| async move { (peer, TcpStream::connect(peer).await) }));
+        tokio::select! {
+            biased;
+            finished = attempts.next() => match finished {
+                Some((peer, Ok(stream))) => return Ok((stream, peer)),
+                Some((peer, Err(error))) => failures.push((peer, error)),
+                None => return Err(decisive_error(failures)),
+            },
+            () = tokio::time::sleep(delay), if untried.len() > 0 => {}
         }
     }
-    Err(last_error)
+}
+
+/// Returns whether the node is out of file descriptors or local ports, which is not the target's fault.
+pub(crate) fn is_local_shortage(error: &io::Error) -> bool {
+    matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE | Errno::ADDRNOTAVAIL))
+}
+
+/// Returns the error that stands for a target whose addresses have all failed.
+pub(crate) fn decisive_error(failures: Vec<(SocketAddr, io::Error)>) -> io::Error {
+    let decisive = failures.into_iter().max_by_key(|(peer, error)| {
+        let node_lacks_ipv6 = peer.is_ipv6()
+            && matches!(Errno::from_io_error(error), Some(Errno::ADDRNOTAVAIL | Errno::AFNOSUPPORT));
+        // An address that the node could not try may be the one that works.
+        (!node_lacks_ipv6, is_local_shortage(error), error.kind() == io::ErrorKind::ConnectionRefused)
+    });
+    decisive.map_or_else(|| io::ErrorKind::NotConnected.into(), |(_, error)| error)
 }
 
 /// A connection to the target of a check.
@@ -96,5 +141,24 @@ impl io::Write for NonBlockingWriter<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_decides_unless_an_address_could_not_be_tried() {
+        for (ipv6, ipv4, expected) in [
+            (Errno::ADDRNOTAVAIL, Errno::HOSTUNREACH, Errno::HOSTUNREACH),
+            (Errno::NETUNREACH, Errno::CONNREFUSED, Errno::CONNREFUSED),
+            (Errno::CONNREFUSED, Errno::ADDRNOTAVAIL, Errno::ADDRNOTAVAIL),
+            (Errno::MFILE, Errno::CONNREFUSED, Errno::MFILE),
+        ] {
+            let failures = [("127.0.0.1:1", ipv4), ("[::1]:1", ipv6)];
+            let failures = failures.map(|(peer, errno)| (peer.parse().unwrap(), errno.into()));
+            assert_eq!(Errno::from_io_error(&decisive_error(failures.into())), Some(expected));
+        }
     }
 }

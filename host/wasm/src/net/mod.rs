@@ -6,6 +6,7 @@ pub(crate) mod dns;
 pub(crate) mod egress;
 pub(crate) mod proxy;
 pub(crate) mod resolver;
+pub(crate) mod route;
 pub(crate) mod target;
 pub(crate) mod task;
 pub(crate) mod tls;

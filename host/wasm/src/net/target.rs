@@ -7,7 +7,23 @@ use muster_core::targets::{TargetAllowList, TargetDenied};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-/// Returns the first allowed address of a target.
+/// Maximum number of a name's addresses that are tried. Each silent one holds a socket.
+const MAX_ADDRESSES: usize = 16;
+
+/// The addresses of a target, in the resolver's order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TargetAddresses {
+    pub(crate) first: SocketAddr,
+    pub(crate) others: Vec<IpAddr>,
+}
+
+impl From<SocketAddr> for TargetAddresses {
+    fn from(first: SocketAddr) -> Self {
+        Self { first, others: Vec::new() }
+    }
+}
+
+/// Returns the allowed addresses of a target.
 ///
 /// Host names are resolved here so that the plugin cannot choose another address. Without `targets` (for a
 /// manually specified target), all addresses are allowed.
@@ -20,12 +36,12 @@ pub async fn resolve_target(
     port: u16,
     timeout: Duration,
     targets: Option<&TargetAllowList>,
-) -> Result<SocketAddr, Verdict> {
+) -> Result<TargetAddresses, Verdict> {
     if let Some(ip) = network::parse_ip_literal(address) {
-        return first_allowed(&[ip], targets).map(|ip| SocketAddr::new(ip, port));
+        return allowed(&[ip], port, targets);
     }
     let (outcome, code, reason) = match tokio::time::timeout(timeout, resolve(address)).await {
-        Ok(Ok(found)) => return first_allowed(&found, targets).map(|ip| SocketAddr::new(ip, port)),
+        Ok(Ok(found)) => return allowed(&found, port, targets),
         Ok(Err(ResolveError::Missing(reason))) => (Outcome::Failed, "host.unresolved", reason),
         Ok(Err(ResolveError::Unknown(reason))) => (Outcome::Inconclusive, "host.resolver-failed", reason),
         Err(_) => (Outcome::Inconclusive, "host.resolver-timeout", "timed out".to_owned()),
@@ -33,19 +49,24 @@ pub async fn resolve_target(
     Err(Verdict::from_host(outcome, code, format!("the name {address} cannot be resolved: {reason}")))
 }
 
-/// Returns the first address that `targets` allows.
+/// Returns the addresses that `targets` allows.
 ///
 /// # Errors
 /// Returns a verdict that explains why the first address is denied.
-fn first_allowed(found: &[IpAddr], targets: Option<&TargetAllowList>) -> Result<IpAddr, Verdict> {
+fn allowed(
+    found: &[IpAddr],
+    port: u16,
+    targets: Option<&TargetAllowList>,
+) -> Result<TargetAddresses, Verdict> {
     let check_allowed = |ip: &IpAddr| targets.map_or(Ok(()), |targets| targets.check(*ip));
-    let allowed = found.iter().find(|ip| check_allowed(ip).is_ok());
+    let mut allowed = found.iter().copied().filter(|ip| check_allowed(ip).is_ok()).take(MAX_ADDRESSES);
     let first_denial = || found.iter().find_map(|ip| check_allowed(ip).err());
-    allowed.copied().ok_or_else(|| {
+    let first = allowed.next().ok_or_else(|| {
         let reason = first_denial()
             .map_or_else(|| "the name has no address".to_owned(), |reason: TargetDenied| reason.to_string());
         Verdict::from_host(Outcome::Inconclusive, "host.off-limits", reason)
-    })
+    })?;
+    Ok(TargetAddresses { first: SocketAddr::new(first, port), others: allowed.collect() })
 }
 
 #[cfg(test)]
@@ -57,7 +78,10 @@ mod tests {
         let timeout = Duration::from_millis(100);
         for (address, expected) in [("127.0.0.1", "127.0.0.1:80"), ("::1", "[::1]:80"), ("[::1]", "[::1]:80")]
         {
-            assert_eq!(resolve_target(address, 80, timeout, None).await.unwrap(), expected.parse().unwrap());
+            assert_eq!(
+                resolve_target(address, 80, timeout, None).await.unwrap().first,
+                expected.parse().unwrap()
+            );
         }
     }
 
@@ -72,13 +96,14 @@ mod tests {
     }
 
     #[test]
-    fn first_allowed_address_is_used() {
+    fn only_allowed_addresses_are_used() {
         let targets = TargetAllowList::new(vec!["loopback".parse().unwrap()]).unwrap();
         let found: Vec<IpAddr> =
-            ["10.0.0.1", "127.0.0.2", "127.0.0.3"].map(|ip| ip.parse().unwrap()).to_vec();
-        assert_eq!(first_allowed(&found, Some(&targets)), Ok(found[1]));
-        assert_eq!(first_allowed(&found, None), Ok(found[0]));
-        let verdict = first_allowed(&found[..1], Some(&targets)).unwrap_err();
+            ["10.0.0.1", "127.0.0.2", "10.0.0.2", "127.0.0.3"].map(|ip| ip.parse().unwrap()).to_vec();
+        let expected = TargetAddresses { first: (found[1], 80).into(), others: vec![found[3]] };
+        assert_eq!(allowed(&found, 80, Some(&targets)), Ok(expected));
+        assert_eq!(allowed(&found, 80, None).unwrap().others, found[1..]);
+        let verdict = allowed(&found[..1], 80, Some(&targets)).unwrap_err();
         assert!(verdict.message.contains("10.0.0.1"), "{}", verdict.message);
     }
 

@@ -1,8 +1,10 @@
 //! Access scope of a call: the intersection of what the manifest, the operator and the caller allow.
 
 use crate::input::candidates::FilterView;
+use crate::input::settings_change::SettingsChange;
 use crate::net::egress::EgressPolicy;
 use crate::net::proxy::HttpProxy;
+use crate::net::route::TargetRoute;
 use crate::policy::operator_limits::CappedLimits;
 use muster_core::plugin::Settings;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc};
@@ -10,17 +12,37 @@ use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf, sync::Arc};
 /// Resources that a call may access.
 #[derive(Default)]
 pub(crate) enum CallScope {
-    /// For `describe`, `validate` and the time between calls.
+    /// For `describe` and the time between calls.
     #[default]
     Nothing,
+    /// For `validate`: only its occasion.
+    Validation(SettingsChange),
     /// A health check: the target and the URLs that its manifest names.
-    Target(SocketAddr, Option<Arc<GrantedEndpoints>>),
+    Target(TargetRoute, Option<Arc<GrantedEndpoints>>),
     /// A lookup: what both its manifest and the caller allow.
     Lookup(Arc<GrantedFiles>, Arc<GrantedEndpoints>, Arc<GrantedNames>),
     /// A hook: the URLs that its manifest names, and the proxy that leads to them.
     Hook(Arc<GrantedEndpoints>, Option<Box<HttpProxy>>),
     /// A filter: the list and the subscriber.
     Filter(Box<FilterView>),
+}
+
+impl CallScope {
+    /// Returns the route to the target of a health check.
+    pub(crate) const fn route(&self) -> Option<&TargetRoute> {
+        if let Self::Target(route, _) = self { Some(route) } else { None }
+    }
+
+    pub(crate) const fn route_mut(&mut self) -> Option<&mut TargetRoute> {
+        if let Self::Target(route, _) = self { Some(route) } else { None }
+    }
+
+    /// Notes that the target has answered at `peer`.
+    pub(crate) fn note_reached(&mut self, peer: SocketAddr) {
+        if let Some(route) = self.route_mut() {
+            route.note_reached(peer);
+        }
+    }
 }
 
 /// A plugin's egress policy and the DNS server used to evaluate it.

@@ -3,6 +3,8 @@
 use crate::policy::operator_limits::{CallLimit, CappedLimits};
 use std::fmt;
 
+const MANIFEST: &str = "the manifest";
+
 /// An access that was denied to a guest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AccessDenial {
@@ -21,7 +23,7 @@ pub(crate) struct AccessDenial {
 impl AccessDenial {
     pub(crate) fn in_manifest(limit: Option<CallLimit>, line: String) -> Self {
         let section = if limit.is_some() { "limits" } else { "grants" };
-        Self { section: section.to_owned(), file: "the manifest", line, limit, is_from_caller: false }
+        Self { section: section.to_owned(), file: MANIFEST, line, limit, is_from_caller: false }
     }
 
     /// Creates a denial from the caller's own hint, which includes the location.
@@ -55,6 +57,16 @@ impl AccessDenial {
             }
             _ => self,
         }
+    }
+
+    /// States an exceeded limit instead of advising an edit of the manifest.
+    pub(crate) fn with_fixed_limits(self, (connections, traffic): (u32, u64)) -> Self {
+        let limit = match self.limit.filter(|_| self.file == MANIFEST) {
+            Some(CallLimit::Connections) => format!("{connections} connections or requests"),
+            Some(CallLimit::Traffic) => format!("{} KiB of traffic", traffic >> 10),
+            None => return self,
+        };
+        Self { limit: self.limit, ..Self::forbidden(format!("one call is limited to {limit}")) }
     }
 
     /// Returns whether a grant is missing, as opposed to a limit being exceeded.

@@ -44,6 +44,9 @@ pub struct PluginSection {
     /// Interface version that the component targets, such as `0.1`.
     #[serde(default)]
     pub api: Option<String>,
+    /// Whether the manifest is part of the program, so that nobody can edit it.
+    #[serde(skip)]
+    pub is_built_in: bool,
 }
 
 /// The `[grants]` section.
@@ -68,6 +71,9 @@ pub struct ManifestGrants {
     /// Keys of a health check's settings that choose the bytes it sends. Only an administrator or the node's
     /// settings file may set them.
     pub privileged_settings: Vec<String>,
+    /// Key of the setting that lists the other ports of its target that a health check may select. That
+    /// setting is always privileged.
+    pub ports: Option<String>,
 }
 
 /// The `[limits]` section, which applies per call.
@@ -91,11 +97,33 @@ pub struct ManifestLimits {
     /// Maximum bytes sent plus received per check.
     #[serde(deserialize_with = "size")]
     pub traffic: u64,
+    /// Size at which an HTTP response body is cut for a check. See [`Self::max_body`].
+    #[serde(deserialize_with = "maybe_size")]
+    pub body: Option<u64>,
+}
+
+/// Default and maximum of `limits.body`.
+pub(crate) const DEFAULT_BODY_BYTES: u64 = 64 << 10;
+const MAX_BODY_BYTES: u64 = 1 << 20;
+
+impl ManifestLimits {
+    /// Returns `body`, or its default.
+    pub fn max_body(&self) -> u64 {
+        self.body.unwrap_or(DEFAULT_BODY_BYTES)
+    }
 }
 
 impl Default for ManifestLimits {
     fn default() -> Self {
-        Self { memory: 16 << 20, deadline: None, cpu: None, in_flight: 512, connections: 8, traffic: 1 << 20 }
+        Self {
+            memory: 16 << 20,
+            deadline: None,
+            cpu: None,
+            in_flight: 512,
+            connections: 8,
+            traffic: 1 << 20,
+            body: None,
+        }
     }
 }
 
@@ -175,6 +203,7 @@ impl PluginManifest {
                 component: None,
                 sha256: None,
                 api: Some("0.1".to_owned()),
+                is_built_in: false,
             },
             grants: ManifestGrants { dial: kind == PluginKind::HealthCheck, ..ManifestGrants::default() },
             limits: ManifestLimits::default(),
@@ -201,6 +230,12 @@ impl PluginManifest {
         }
         if !(64 << 10..=MAX_MEMORY_BYTES).contains(&memory) {
             return Err("limits.memory: must be from \"64KiB\" to \"128MiB\"".into());
+        }
+        if self.limits.max_body() > MAX_BODY_BYTES {
+            return Err("limits.body: must be at most \"1MiB\"".into());
+        }
+        if self.limits.body.is_some() && self.plugin.kind != PluginKind::HealthCheck {
+            return Err(format!("limits.body: not available to {}", self.plugin.kind.with_article()));
         }
         if in_flight == 0 {
             return Err("limits.in-flight: must be at least 1".into());
@@ -240,6 +275,7 @@ impl PluginManifest {
             wasi_sockets,
             sealed_secrets,
             privileged_settings,
+            ports,
         } = &self.grants;
         let kind = self.plugin.kind;
         let (is_check, is_lookup) = (kind == PluginKind::HealthCheck, kind == PluginKind::MemberLookup);
@@ -262,6 +298,7 @@ impl PluginManifest {
             PluginKind::PushFilter | PluginKind::ConfigValidator if !fetch.is_empty() => unsupported("fetch"),
             _ if !is_lookup && !files.is_empty() => unsupported("files"),
             _ if !is_check && !privileged_settings.is_empty() => unsupported("privileged-settings"),
+            _ if !is_check && ports.is_some() => unsupported("ports"),
             _ => Ok(()),
         }
     }
@@ -298,6 +335,10 @@ fn size<'de, D: Deserializer<'de>>(input: D) -> Result<u64, D::Error> {
         number.checked_mul(1 << shift)
     });
     parsed.ok_or_else(|| D::Error::custom(format!("must be a size such as \"16MiB\", got {text:?}")))
+}
+
+fn maybe_size<'de, D: Deserializer<'de>>(input: D) -> Result<Option<u64>, D::Error> {
+    size(input).map(Some)
 }
 
 /// Parses a duration such as `500ms` or `10s`.
@@ -370,6 +411,7 @@ mod tests {
             ("\"32MiB\"", "\"1GiB\"", "128MiB"),
             ("\"500ms\"", "\"500\"", "500ms"),
             ("\"50ms\"", "\"0ms\"", "500ms"),
+            ("in-flight = 64", "body = \"2MiB\"", "limits.body"),
             ("in-flight = 64", "in-flight = 0", "in-flight"),
             ("\"health-check\"", "\"health\"", "push-filter"),
             ("dial = true", "fetch = [\"url\"]", "dial = true"),

@@ -4,3 +4,4 @@ pub(crate) mod call_scope;
 pub(crate) mod denial;
 pub(crate) mod manifest;
 pub(crate) mod operator_limits;
+pub(crate) mod port_list;

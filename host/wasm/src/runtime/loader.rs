@@ -13,7 +13,7 @@ use crate::runtime::plugin::{HostShared, LoadedPlugin};
 use crate::sandbox::linker;
 use crate::sandbox::world::LinkedWorld;
 use crate::{ComponentInfo, LoadError, PluginManifest};
-use muster_core::plugin::{Descriptor, PluginKind};
+use muster_core::plugin::{Descriptor, PluginKind, SettingKind, SettingSpec};
 use wasmtime::component::Component;
 
 /// Runs all checks that do not require compiling.
@@ -116,6 +116,19 @@ pub(crate) fn finish(plugin: LoadedPlugin, descriptor: Descriptor) -> Result<Loa
         return Err(LoadError::Manifest(format!(
             "grants.privileged-settings: the plugin has no setting {key:?}"
         )));
+    }
+    if let Some(key) = &plugin.manifest.grants.ports {
+        // Anyone may set a privileged setting to its default.
+        let can_list_ports = |spec: &SettingSpec| {
+            spec.key == *key
+                && spec.kind == SettingKind::Text
+                && spec.default.as_deref().is_none_or(str::is_empty)
+        };
+        if !descriptor.settings.iter().any(can_list_ports) {
+            let text =
+                format!("grants.ports: {key:?} must be a text setting of the plugin, without a default");
+            return Err(LoadError::Manifest(text));
+        }
     }
     Ok(plugin.with_descriptor(descriptor, sealed))
 }

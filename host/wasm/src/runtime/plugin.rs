@@ -413,6 +413,7 @@ fn tick(call: &mut CallState) -> wasmtime::Result<UpdateDeadline> {
         return Ok(UpdateDeadline::Continue(1));
     }
     call.ticks = call.ticks.checked_sub(1).ok_or(OutOfCpu)?;
+    call.used_ticks += 1;
     call.yielded_at = Some(Instant::now());
     Ok(UpdateDeadline::YieldCustom(1, Box::pin(tokio::task::yield_now())))
 }

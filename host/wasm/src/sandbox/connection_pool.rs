@@ -193,7 +193,7 @@ mod tests {
             metadata: Vec::new(),
         };
         let (target, settings) = (Arc::new(target), Arc::default());
-        let call = CheckCall { target, address, settings, deadline: Duration::from_secs(1), trace: false };
+        let call = CheckCall::new(target, address, settings, Duration::from_secs(1));
         (call, PooledConnection::new(client.unwrap().into(), b"bye".as_slice().into()), server.unwrap().0)
     }
 

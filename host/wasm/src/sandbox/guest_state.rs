@@ -5,9 +5,10 @@ use crate::input::redaction::SecretRedactor;
 use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::CallSecrets;
 use crate::net::egress::MissingRule;
+use crate::net::route::TargetRoute;
 use crate::policy::call_scope::{CallScope, EgressContext};
 use crate::policy::denial::AccessDenial;
-use crate::policy::manifest::PluginManifest;
+use crate::policy::manifest::{DEFAULT_BODY_BYTES, PluginManifest};
 use crate::policy::operator_limits::CallLimit;
 use crate::sandbox::connection_pool::PooledConnection;
 use crate::sandbox::http_queue::HttpQueue;
@@ -17,7 +18,7 @@ use crate::sandbox::stderr::StderrCapture;
 use crate::sandbox::wasi::{self, SocketDenial, SocketPolicy};
 use crate::sanitize;
 use crate::trace::json::TraceValue;
-use crate::trace::{HostCallSource, InputEncoder, PendingTraceStep, TraceTape};
+use crate::trace::{CurrentTape, HostCallSource, InputEncoder, PendingTraceStep, TraceTape};
 use muster_core::plugin::Settings;
 use rustls::pki_types::CertificateDer;
 use serde_json::Value;
@@ -58,6 +59,9 @@ pub(crate) struct GuestState {
     pub(crate) stamp: SettingsStamp,
     /// Whether the guest read a clock or a random source.
     nondeterminism: NondeterminismFlag,
+    /// Set if the instance serves recorded or replayed calls.
+    tape: Option<CurrentTape>,
+    is_built_in: bool,
 }
 
 impl GuestState {
@@ -70,7 +74,9 @@ impl GuestState {
         let mut table = ResourceTable::new();
         table.set_max_capacity(MAX_HANDLES);
         let (stderr, nondeterminism) = (StderrCapture::default(), NondeterminismFlag::default());
-        let (wasi, sockets) = wasi::wasi(manifest, &egress.policy, stderr.clone(), tape, &nondeterminism);
+        let tape = tape.map(CurrentTape::new);
+        let (wasi, sockets) =
+            wasi::wasi(manifest, &egress.policy, stderr.clone(), tape.as_ref(), &nondeterminism);
         let memory = MemoryLimiter::new(manifest.limits.memory);
         Self {
             plugin,
@@ -87,6 +93,8 @@ impl GuestState {
             logged_denials: BTreeSet::new(),
             stamp: SettingsStamp::default(),
             nondeterminism,
+            tape,
+            is_built_in: manifest.plugin.is_built_in,
         }
     }
 
@@ -95,6 +103,9 @@ impl GuestState {
         if let Some(sockets) = &self.sockets {
             // A new call has no denials yet.
             let _ = sockets.reset(call.target(), call.connections);
+        }
+        if let Some((current, tape)) = self.tape.as_ref().zip(call.tape.as_ref()) {
+            current.set(tape);
         }
         self.stderr.clear();
         self.call = call;
@@ -117,6 +128,8 @@ impl GuestState {
         let mut trace = call.trace.take();
         let denial =
             call.denial.take().map(|denial| denial.attribute_limit(&self.plugin, self.egress.capped));
+        let denial = denial
+            .map(|denial| if self.is_built_in { denial.with_fixed_limits(call.limits) } else { denial });
         if let Some(denial) = &denial {
             if let Some(trace) = &mut trace {
                 let detail = denial.to_string();
@@ -153,6 +166,7 @@ impl GuestState {
             denial,
             cache_update,
             pooled,
+            saved_state: call.saved_state.take(),
         }
     }
 
@@ -210,6 +224,7 @@ pub(crate) struct FinishedCall {
     pub(crate) cache_update: Option<ReplayCacheUpdate>,
     /// Connection to pool for the next probe.
     pub(crate) pooled: Option<PooledConnection>,
+    pub(crate) saved_state: Option<Vec<u8>>,
 }
 
 /// State of the current call.
@@ -225,6 +240,11 @@ pub(crate) struct CallState {
     pub(crate) log_lines: u8,
     /// Remaining CPU budget, in ticks.
     pub(crate) ticks: u32,
+    pub(crate) used_ticks: u32,
+    /// The manifest's limit of a response body, in bytes.
+    body_limit: u64,
+    /// The state that a check has saved for its next probe.
+    pub(crate) saved_state: Option<Vec<u8>>,
     /// Whether the call is currently waiting for I/O.
     pub(crate) waiting: bool,
     /// Whether the I/O is with an endpoint other than a check's target.
@@ -270,6 +290,7 @@ impl CallState {
             scope,
             connections: limits.connections,
             traffic: limits.traffic,
+            body_limit: limits.max_body(),
             log_lines: MAX_LOG_LINES,
             ticks: u32::try_from(manifest.cpu().as_millis()).unwrap_or(u32::MAX),
             trace: trace.then(Vec::new),
@@ -289,6 +310,9 @@ impl CallState {
             traffic: 0,
             log_lines: 0,
             ticks: 0,
+            used_ticks: 0,
+            body_limit: 0,
+            saved_state: None,
             waiting: false,
             on_endpoint: false,
             skip_next_tick: false,
@@ -389,10 +413,13 @@ impl CallState {
 
     /// Returns the target of a health check.
     pub(crate) fn target(&self) -> Option<SocketAddr> {
-        match self.scope {
-            CallScope::Target(address, _) => Some(address),
-            CallScope::Nothing | CallScope::Lookup(..) | CallScope::Hook(..) | CallScope::Filter(_) => None,
-        }
+        self.scope.route().map(TargetRoute::address)
+    }
+
+    /// Returns the size at which the next response body of a check is cut. Beyond the default size, a body must
+    /// fit the remaining traffic, which the operator can cap.
+    pub(crate) fn max_body(&self) -> usize {
+        usize::try_from(self.body_limit.min(self.traffic.max(DEFAULT_BODY_BYTES))).unwrap_or(usize::MAX)
     }
 
     /// Returns the address or host name under which the target is registered.

@@ -1,6 +1,8 @@
 //! Links the host functions that a manifest grants.
 
-use crate::bindings::since_v0_1_6::{candidates, dial, fetch, files, host, names, question, tls, udp};
+use crate::bindings::since_v0_1_7::{
+    candidates, dial, fetch, files, host, names, ports, question, state, tls, udp, usage, validation,
+};
 use crate::policy::manifest::PluginManifest;
 use crate::sandbox::guest_state::GuestState;
 use muster_core::plugin::PluginKind;
@@ -34,7 +36,16 @@ pub(crate) fn check_import(manifest: &PluginManifest, import: &str) -> Result<()
         if granted { Ok(()) } else { Err(format!("add to [grants] in the manifest: {line}")) }
     };
     match (interface, manifest.plugin.kind) {
-        ("muster:plugin/types" | "muster:plugin/host", _) | ("muster:plugin/question", HealthCheck) => Ok(()),
+        ("muster:plugin/types" | "muster:plugin/host", _) => Ok(()),
+        // Each port is checked when it is selected.
+        (
+            "muster:plugin/question"
+            | "muster:plugin/ports"
+            | "muster:plugin/state"
+            | "muster:plugin/usage"
+            | "muster:plugin/validation",
+            HealthCheck,
+        ) => Ok(()),
         (
             "muster:plugin/dial" | "muster:plugin/fetch" | "muster:plugin/tls" | "muster:plugin/udp",
             HealthCheck,
@@ -61,6 +72,10 @@ pub(crate) fn linker(engine: &Engine, manifest: &PluginManifest) -> wasmtime::Re
     host::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
     let grants = &manifest.grants;
     if manifest.plugin.kind == PluginKind::HealthCheck {
+        state::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+        ports::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+        usage::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
+        validation::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
         question::add_to_linker::<_, HasSelf<GuestState>>(&mut linker, |state| state)?;
     }
     match manifest.plugin.kind {

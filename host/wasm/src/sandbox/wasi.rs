@@ -8,7 +8,7 @@ use crate::clock_random::{MonotonicClock, NondeterminismFlag, WallClock};
 use crate::net::egress::{EgressPolicy, MissingRule};
 use crate::policy::manifest::PluginManifest;
 use crate::sandbox::stderr::StderrCapture;
-use crate::trace::{TraceTape, install_taped_sources};
+use crate::trace::{CurrentTape, install_taped_sources};
 use muster_core::plugin::PluginKind;
 use parking_lot::Mutex;
 use std::{net::SocketAddr, sync::Arc, time::Duration};
@@ -22,7 +22,7 @@ pub(crate) fn wasi(
     manifest: &PluginManifest,
     egress: &Arc<EgressPolicy>,
     stderr: StderrCapture,
-    tape: Option<&TraceTape>,
+    tape: Option<&CurrentTape>,
     nondeterminism: &NondeterminismFlag,
 ) -> (WasiCtx, Option<SocketPolicy>) {
     let mut builder = WasiCtxBuilder::new();
@@ -102,6 +102,11 @@ impl SocketPolicy {
     pub(crate) fn reset(&self, target: Option<SocketAddr>, connections: u32) -> Option<SocketDenial> {
         let new = SocketState { target, remaining: connections, ..SocketState::default() };
         std::mem::replace(&mut *self.state.lock(), new).denied
+    }
+
+    /// Follows the port that the guest has selected.
+    pub(crate) fn retarget(&self, target: Option<SocketAddr>) {
+        self.state.lock().target = target;
     }
 
     /// Returns the peers that the call has connected to so far.

@@ -17,7 +17,18 @@ pub enum TargetFault {
     Closes,
     /// Every response is random bytes.
     Noise,
+    /// It accepts connections and never responds.
+    Silent,
+    /// It responds to everything with the HTTP status 500.
+    ServerError,
+    /// Its responses are empty. Over HTTP, they have the status 200.
+    EmptyBody,
+    /// It closes the connection in the middle of a response.
+    CutOff,
 }
+
+/// The body of a simulated status 500. It is JSON, because a check that finds no field in it may pass.
+pub(super) const ERROR_BODY: &str = r#"{"error":"Internal Server Error"}"#;
 
 /// Number of responses of each kind in a synthetic trace.
 const SYNTHETIC_RESPONSES: usize = 32;
@@ -25,8 +36,9 @@ const SYNTHETIC_RESPONSES: usize = 32;
 const DEFAULT_NOISE_BYTES: usize = 64;
 
 impl TargetFault {
-    /// All faults.
-    pub const ALL: [Self; 5] = [Self::Refuses, Self::Unreachable, Self::TimesOut, Self::Closes, Self::Noise];
+    /// The faults on which a rollout compares versions.
+    pub const COMPARED: [Self; 5] =
+        [Self::Refuses, Self::Unreachable, Self::TimesOut, Self::Closes, Self::Noise];
 
     /// Returns its name in the API.
     pub const fn code(self) -> &'static str {
@@ -36,6 +48,10 @@ impl TargetFault {
             Self::TimesOut => "times-out",
             Self::Closes => "closes",
             Self::Noise => "noise",
+            Self::Silent => "silence",
+            Self::ServerError => "status-500",
+            Self::EmptyBody => "empty-body",
+            Self::CutOff => "cut-off",
         }
     }
 
@@ -47,29 +63,43 @@ impl TargetFault {
             Self::TimesOut => "lets connections time out",
             Self::Closes => "closes connections immediately",
             Self::Noise => "responds with random bytes",
+            Self::Silent => "never responds",
+            Self::ServerError => "responds with status 500",
+            Self::EmptyBody => "responds with an empty body",
+            Self::CutOff => "cuts its response off",
         }
     }
 
     /// Returns whether a plugin must read from the target to detect this fault.
     pub const fn requires_read(self) -> bool {
-        matches!(self, Self::Closes | Self::Noise)
+        !matches!(self, Self::Refuses | Self::Unreachable | Self::TimesOut)
     }
 
     /// Returns the result of a host call under this fault, or `None` if it is unaffected. `noise` fills a
     /// buffer.
-    fn response(
+    pub(super) fn response(
         self,
         call: &str,
         healthy: Option<&Value>,
         noise: &mut dyn FnMut(&mut [u8]),
     ) -> Option<Value> {
+        let http = |status: u16, body: &str| {
+            let headers = [("content-length", body.len().to_string())];
+            json!({"ok": {"status": status, "headers": headers, "body": body, "cut": false}})
+        };
         Some(match (self, call) {
             (Self::Refuses, "dial.connect" | "udp.receive" | "fetch.send") => json!({"error": "refused"}),
             (Self::Unreachable, "dial.connect" | "udp.receive" | "fetch.send") => {
                 json!({"error": "unreachable"})
             }
             (Self::TimesOut, "dial.connect" | "udp.receive" | "fetch.send") => json!({"error": "timed-out"}),
-            (Self::Closes, "dial.read" | "udp.receive") => json!({"ok": ""}),
+            (Self::Silent, "udp.receive" | "fetch.send") => json!({"error": "timed-out"}),
+            (Self::ServerError, "fetch.send") => http(500, ERROR_BODY),
+            (Self::EmptyBody, "fetch.send") => http(200, ""),
+            (Self::CutOff, "fetch.send") => {
+                json!({"error": {"bad-response": "error reading a body from connection"}})
+            }
+            (Self::Closes | Self::EmptyBody, "dial.read" | "udp.receive") => json!({"ok": ""}),
             (Self::Closes | Self::Noise, "fetch.send") => json!({"error": {"bad-response": "not HTTP"}}),
             (Self::Noise, "dial.read" | "udp.receive") => {
                 let length = healthy
@@ -133,9 +163,9 @@ mod tests {
     #[test]
     fn connect_only_check_is_unaffected_by_response_faults() {
         let (all, connect_only) = (steps(), &steps()[..1]);
-        assert!(TargetFault::ALL.iter().all(|fault| fault.affects(&all)));
+        assert!(TargetFault::COMPARED.iter().all(|fault| fault.affects(&all)));
         let effective: Vec<_> =
-            TargetFault::ALL.into_iter().filter(|fault| fault.affects(connect_only)).collect();
+            TargetFault::COMPARED.into_iter().filter(|fault| fault.affects(connect_only)).collect();
         assert_eq!(effective, [TargetFault::Refuses, TargetFault::Unreachable, TargetFault::TimesOut]);
     }
 

@@ -106,6 +106,9 @@ pub struct CheckTraceInput {
     /// Instance metadata.
     #[serde(default)]
     pub metadata: Vec<(String, String)>,
+    /// What the previous probe saved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<Value>,
     /// Settings, without defaults.
     #[serde(default)]
     pub settings: BTreeMap<String, String>,
@@ -287,6 +290,7 @@ mod tests {
 
     fn trace() -> CallTrace {
         let input = CheckTraceInput {
+            state: None,
             address: "10.0.0.1".into(),
             port: 6379,
             namespace: "public".into(),

@@ -9,6 +9,7 @@ mod format;
 mod issued_tokens;
 pub(crate) mod json;
 mod record_replay;
+mod simulated_target;
 mod wasi;
 
 pub use fault_injection::TargetFault;
@@ -20,4 +21,5 @@ pub use record_replay::ReplayDivergence;
 pub(crate) use record_replay::{
     HostCallSource, InputEncoder, PendingTraceStep, RecordedTimeout, TraceTape, redact,
 };
-pub(crate) use wasi::install_taped_sources;
+pub(crate) use simulated_target::SimulatedTarget;
+pub(crate) use wasi::{CurrentTape, install_taped_sources};

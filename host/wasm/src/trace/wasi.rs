@@ -3,10 +3,30 @@
 use super::json::{Never, TraceBytes, TraceValue};
 use super::record_replay::{HostCallSource, TraceTape};
 use crate::clock_random::{MonotonicClock, RandomBytes, WallClock, nanos, random, wall_time};
+use parking_lot::Mutex;
 use serde_json::{Value, json};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use wasmtime_wasi::WasiCtxBuilder;
+
+/// The tape of the call that an instance is serving. A reused instance must read the date of that call.
+#[derive(Clone)]
+pub(crate) struct CurrentTape(Arc<Mutex<TraceTape>>);
+
+impl CurrentTape {
+    pub(crate) fn new(tape: &TraceTape) -> Self {
+        Self(Arc::new(Mutex::new(tape.clone())))
+    }
+
+    pub(crate) fn set(&self, tape: &TraceTape) {
+        *self.0.lock() = tape.clone();
+    }
+
+    fn get(&self) -> TraceTape {
+        self.0.lock().clone()
+    }
+}
 
 /// Returns the replayed result, or calls the host. A diverged call gets `fallback`: it cannot be aborted from
 /// here, but its next other host call aborts it.
@@ -31,12 +51,14 @@ fn via_tape<T: TraceValue>(
 }
 
 /// Installs clocks and random sources that go through the tape.
-pub(crate) fn install_taped_sources(builder: &mut WasiCtxBuilder, tape: &TraceTape) {
+pub(crate) fn install_taped_sources(builder: &mut WasiCtxBuilder, current: &CurrentTape) {
     let started = Instant::now();
-    let (wall, monotonic) = (tape.clone(), tape.clone());
+    let tape = &current.get();
+    let wall = current.clone();
+    let monotonic = tape.clone();
     let wall = move || {
         let now = || nanos(wall_time());
-        Duration::from_nanos(via_tape(&wall, "wasi.wall-clock", Value::Null, now, 0))
+        Duration::from_nanos(via_tape(&wall.get(), "wasi.wall-clock", Value::Null, now, 0))
     };
     let monotonic =
         move || via_tape(&monotonic, "wasi.monotonic-clock", Value::Null, || nanos(started.elapsed()), 0);

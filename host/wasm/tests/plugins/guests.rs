@@ -63,6 +63,11 @@ guests! {
             crate::wasi_http::has_the_grants_and_limits_of_fetch(stage).await;
         }
     }
+    watches_counter {
+        async fn passes_its_state_on(stage) {
+            crate::state_and_ports::passes_its_state_on(stage, component("watches_counter").await).await;
+        }
+    }
     well_behaved {
         async fn distinguishes_open_and_closed_ports(stage) {
             let good = stage.host.health_check("good").unwrap();

@@ -5,6 +5,7 @@
 #![allow(unreachable_pub, reason = "modules of a single test binary")]
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a panic fails the test")]
 
+mod addresses;
 mod cache;
 mod connection_pool;
 mod egress;
@@ -16,6 +17,7 @@ mod lookups;
 mod museum;
 mod pitfalls;
 mod pure;
+mod state_and_ports;
 mod support;
 mod tls;
 mod traces;

@@ -133,7 +133,7 @@ async fn the_lookup_of_0_1_0_loads_and_reads_its_file() {
 
 #[tokio::test]
 async fn lookups_since_0_1_1_load_and_resolve_their_name() {
-    for version in ["0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6"] {
+    for version in ["0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"] {
         let fixture = HostFixture::new().await;
         load(&fixture, version, "dns", PluginKind::MemberLookup, |grants| grants.names = vec!["name".into()])
             .await;
@@ -185,7 +185,7 @@ async fn name_server() -> std::net::SocketAddr {
 
 #[tokio::test]
 async fn checks_and_filters_of_every_version_load_and_work() {
-    for version in ["0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6"] {
+    for version in ["0.1.0", "0.1.1", "0.1.2", "0.1.3", "0.1.4", "0.1.5", "0.1.6", "0.1.7"] {
         let fixture = HostFixture::new().await;
         load(&fixture, version, "TCP", PluginKind::HealthCheck, |_| {}).await;
         let check = fixture.host.health_check("TCP").unwrap();
@@ -248,11 +248,20 @@ async fn the_hook_and_the_udp_check_of_0_1_5_load_and_work() {
 }
 
 #[tokio::test]
-async fn the_hook_and_the_validator_of_0_1_6_load_and_work() {
-    let (fixture, component) = (HostFixture::new().await, |name| released_component("0.1.6", name));
-    crate::hooks::delivers_and_classifies_failures(&fixture, component("event-hook")).await;
-    crate::validators::reports_findings_and_is_never_quarantined(&fixture, component("config-validator"))
-        .await;
+async fn hooks_and_validators_since_0_1_6_load_and_work() {
+    for version in ["0.1.6", "0.1.7"] {
+        let fixture = HostFixture::new().await;
+        let component = |name| released_component(version, name);
+        crate::hooks::delivers_and_classifies_failures(&fixture, component("event-hook")).await;
+        crate::validators::reports_findings_and_is_never_quarantined(&fixture, component("config-validator"))
+            .await;
+    }
+}
+
+#[tokio::test]
+async fn the_check_with_a_state_of_0_1_7_loads_and_works() {
+    let component = released_component("0.1.7", "state-check");
+    crate::state_and_ports::passes_its_state_on(&HostFixture::new().await, component).await;
 }
 
 /// Four healthy instances in the clusters a, b, a, b.

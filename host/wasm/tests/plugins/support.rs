@@ -103,7 +103,7 @@ pub fn call(address: SocketAddr, mode: &str) -> CheckCall {
         cluster: "DEFAULT".into(),
         metadata: vec![("zone".into(), "a".into())],
     };
-    CheckCall { target: target.into(), address, settings: settings(mode), deadline: DEADLINE, trace: false }
+    CheckCall::new(target.into(), address, settings(mode), DEADLINE)
 }
 
 pub async fn run(check: &HealthCheck, address: SocketAddr, mode: &str) -> CheckRun {

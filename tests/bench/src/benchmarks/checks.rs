@@ -148,5 +148,5 @@ fn call(address: SocketAddr, settings: Arc<Settings>) -> CheckCall {
         cluster: "DEFAULT".into(),
         metadata: vec![("zone".into(), "az-1".into())],
     };
-    CheckCall { target: target.into(), address, settings, deadline: CHECK_TIMEOUT, trace: false }
+    CheckCall::new(target.into(), address, settings, CHECK_TIMEOUT)
 }

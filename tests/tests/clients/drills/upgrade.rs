@@ -90,7 +90,7 @@ fn rolling_upgrade_from_the_previous_release() {
                 load.wait_converged(cluster);
                 assert_no_alarm(cluster);
                 // An old member could not run this check.
-                let checker = muster_tests::encode(r#"{"type":"SCRIPT","script":"true"}"#);
+                let checker = muster_tests::encode(r#"{"type":"SCRIPT","script":"now() > 0"}"#);
                 let validate =
                     format!("/nacos/v3/admin/muster/check/validate?serviceName=s&healthChecker={checker}");
                 cluster

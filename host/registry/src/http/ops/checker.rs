@@ -9,10 +9,10 @@ use crate::http::call::Call;
 use crate::http::error::ApiError;
 use muster_api::naming::HealthChecker;
 use muster_core::named_check::{CheckSource, SelectedCheck};
+use muster_core::persist::{MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
 use muster_core::service::{CheckerSettings, NO_CHECKER};
-use muster_rollout::plugins::SCRIPT_CHECK;
-use muster_wasm::PluginHost;
+use muster_wasm::{PluginHost, SettingsChange};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -24,8 +24,6 @@ const MYSQL_PASSWORD_KEY: &str = "pwd";
 const HEADERS: &str = "headers";
 /// Maximum size of a checker's JSON, which is passed to every probe.
 const MAX_CHECKER_BYTES: usize = 16 << 10;
-/// The command level of the first release that bundles the `SCRIPT` check.
-const SCRIPT_CHECK_LEVEL: u32 = 10;
 
 /// Why a checker was rejected.
 #[derive(Debug)]
@@ -79,14 +77,11 @@ pub(crate) async fn parse(
     };
     let stored = stored.filter(|stored| stored.kind == checker.kind).map(|stored| &stored.settings);
     checker_policy::authorize(call, &plugin, &checker.settings, stored).await?;
-    // An older member would store the check, and leave its share of the instances unchecked.
-    if checker.kind == SCRIPT_CHECK && stored.is_none() && !app.naming.all_members_support(SCRIPT_CHECK_LEVEL)
-    {
-        let text = "health checker SCRIPT: a member runs a release before 0.5.0, or has not been reached yet; \
-                    upgrade all members first";
-        return Err(ApiError::illegal(text).into());
-    }
-    let problems = plugin.validate(&checker.settings).await.map_err(|error| ApiError::internal(&error))?;
+    // An older member would store a check that it cannot run, and misjudge its share of the instances.
+    let older_release = (!app.naming.all_members_support(MAX_COMMAND_LEVEL)).then_some(PREVIOUS_RELEASE);
+    let change = SettingsChange::new(&checker.settings, stored, older_release);
+    let problems = plugin.validate_change(&checker.settings, change).await;
+    let problems = problems.map_err(|error| ApiError::internal(&error))?;
     if !problems.is_empty() {
         return Err(CheckerError::Settings { kind: checker.kind, problems });
     }

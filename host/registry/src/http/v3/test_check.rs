@@ -10,14 +10,16 @@ use crate::http::ops::checker::{self, CheckerError};
 use crate::http::ops::{instance, service};
 use crate::http::router::Table;
 use futures_util::future::{OptionFuture, join};
-use muster_api::views::{CheckTest, CheckTestError, CheckTestResult, TestCheck};
+use muster_api::views::{CheckFaultResult, CheckTest, CheckTestError, CheckTestResult, TestCheck};
 use muster_core::ServiceKey;
 use muster_core::instance::Instance;
 use muster_core::plugin::{Outcome, PluginKind, SettingError};
 use muster_core::service::ClusterSettings;
 use muster_protocols::http::V3;
 use muster_protocols::route;
+use muster_wasm::{CheckCall, FaultVerdict, resolve_target};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     route!(table, V3, untyped TestCheck => async test);
@@ -47,9 +49,15 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
         checker,
         metadata: service::cluster_metadata(call)?,
     };
+    let faults = match call.params.flag("faults", call.bool_syntax())? {
+        Some(true) => {
+            simulate_faults(call, key.clone(), Instance::clone(&instance), settings.clone()).await?
+        }
+        _ => None,
+    };
     if call.params.flag("compare", call.bool_syntax())? != Some(true) {
         let result = Some(run(call, &key, &instance, settings).await?);
-        return Ok(CheckTest { errors: Vec::new(), result, current: None, changes: None });
+        return Ok(CheckTest { errors: Vec::new(), result, current: None, changes: None, faults });
     }
     let check =
         call.app.published().check_rules().select(&key, &instance.cluster, snapshot.metadata.as_deref());
@@ -64,7 +72,7 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
             || current.outcome.0 != result.outcome.0
             || check.facts.metadata.iter().any(|name| current.facts.get(name) != result.facts.get(name))
     });
-    Ok(CheckTest { errors: Vec::new(), result: Some(result), current, changes: Some(changes) })
+    Ok(CheckTest { errors: Vec::new(), result: Some(result), current, changes: Some(changes), faults })
 }
 
 async fn run(
@@ -82,8 +90,7 @@ async fn run(
     let (target, checker, timeout) = probe.await?;
     let port = target.port;
     let report = call.app.prober.run(Arc::new(target), checker, timeout).await;
-    let report =
-        report.ok_or_else(|| ApiError::unavailable(&"too many checks are being tested, try again later"))?;
+    let report = report.ok_or_else(busy)?;
     let verdict = report.verdict;
     Ok(CheckTestResult {
         outcome: verdict.outcome.into(),
@@ -96,6 +103,48 @@ async fn run(
     })
 }
 
+/// Returns `None` if the instance cannot be probed, which the result of the real probe explains.
+async fn simulate_faults(
+    call: &Call<'_>,
+    key: ServiceKey,
+    instance: Instance,
+    settings: ClusterSettings,
+) -> Result<Option<Vec<CheckFaultResult>>, ApiError> {
+    let probe = call.app.naming.step(move |naming, _| naming.unsaved_probe(&key, &instance, settings));
+    let (target, checker, timeout) = probe.await?;
+    let timeout = Duration::from_millis(timeout.0);
+    let (context, permit) = call.app.prober.reserve().ok_or_else(busy)?;
+    // The calls outlive a caller that goes away, so their task holds the permit.
+    let task = call.app.plugins.guest_runtime().spawn(async move {
+        let _permit = permit;
+        let version = context.plugins.active(PluginKind::HealthCheck, &checker.kind)?;
+        let settings = context.secrets.resolve_granted(&version.descriptor(), &checker.settings).ok()?;
+        let addresses =
+            resolve_target(&target.address, target.port, timeout, Some(&context.targets)).await.ok()?;
+        let check = CheckCall::new(Arc::new(target), addresses, Arc::new(settings), timeout);
+        let real = version.check_recorded(check.clone(), None, 0).await;
+        let steps = real.map(|(_, recording)| recording.into_steps()).unwrap_or_default();
+        Some(version.simulate_faults(check, steps).await)
+    });
+    let rows = task.await.map_err(|error| ApiError::internal(&error))?;
+    let rows = rows.transpose().map_err(|error| ApiError::unavailable(&error))?;
+    Ok(rows.map(|rows| rows.into_iter().map(fault_view).collect()))
+}
+
+fn fault_view(FaultVerdict { fault, description, verdict }: FaultVerdict) -> CheckFaultResult {
+    CheckFaultResult {
+        fault: fault.to_owned(),
+        description: description.to_owned(),
+        outcome: verdict.outcome.into(),
+        code: verdict.code,
+        message: verdict.message,
+    }
+}
+
+fn busy() -> ApiError {
+    ApiError::unavailable(&"too many checks are being tested, try again later")
+}
+
 /// Returns an error that concerns no single setting.
 fn whole(message: &str) -> SettingError {
     SettingError { key: String::new(), message: message.to_owned() }
@@ -104,5 +153,5 @@ fn whole(message: &str) -> SettingError {
 fn invalid(problems: &[SettingError]) -> CheckTest {
     let errors =
         problems.iter().cloned().map(|SettingError { key, message }| CheckTestError { key, message });
-    CheckTest { errors: errors.collect(), result: None, current: None, changes: None }
+    CheckTest { errors: errors.collect(), result: None, current: None, changes: None, faults: None }
 }

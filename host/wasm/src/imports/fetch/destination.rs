@@ -1,12 +1,9 @@
 //! Where a request goes: the target of a check, or a URL from the settings.
 
-use crate::bindings::since_v0_1_6::fetch::FetchError;
+use crate::bindings::since_v0_1_7::fetch::FetchError;
 use crate::net::tls::{GuestTlsOptions, TlsHandshake};
 use http::Uri;
 use std::net::SocketAddr;
-
-/// Maximum response body for a health check, in bytes.
-pub(super) const MAX_CHECK_BODY_BYTES: usize = 64 << 10;
 
 /// Maximum response body for a lookup or hook, in bytes.
 pub(super) const MAX_LOOKUP_BODY_BYTES: usize = 1 << 20;
@@ -17,8 +14,8 @@ pub(super) struct FetchDestination {
     pub(super) authority: String,
     pub(super) path: String,
     pub(super) max_body: usize,
-    /// Whether the guest may set the `Host` header.
-    pub(super) allows_host_header: bool,
+    /// Whether this is the target of a check, for which the guest may set the `Host` header.
+    pub(super) is_target: bool,
 }
 
 impl FetchDestination {
@@ -42,14 +39,14 @@ pub(super) enum FetchPeer {
     Name(String, u16),
 }
 
-pub(super) fn target_destination(address: SocketAddr, path: &str) -> FetchDestination {
+pub(super) fn target_destination(address: SocketAddr, path: &str, max_body: usize) -> FetchDestination {
     FetchDestination {
         tls: None,
         host: FetchPeer::Addresses(vec![address]),
         authority: address.to_string(),
         path: path.to_owned(),
-        max_body: MAX_CHECK_BODY_BYTES,
-        allows_host_header: true,
+        max_body,
+        is_target: true,
     }
 }
 
@@ -95,7 +92,7 @@ pub(super) fn parse_endpoint(
         authority: authority.as_str().to_owned(),
         path,
         max_body,
-        allows_host_header: false,
+        is_target: false,
     };
     Ok((destination, tls_name))
 }

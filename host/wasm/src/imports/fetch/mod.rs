@@ -9,8 +9,9 @@ mod proxied;
 mod request;
 mod transport;
 
-use crate::bindings::since_v0_1_6::fetch::{FetchError, Host, Request, Response, SecureError};
-use crate::bindings::since_v0_1_6::tls::Certificate;
+use super::dial::connect_target;
+use crate::bindings::since_v0_1_7::fetch::{FetchError, Host, Request, Response, SecureError};
+use crate::bindings::since_v0_1_7::tls::Certificate;
 use crate::input::sealed_secrets::{self, CallSecrets};
 use crate::net::task::on_task;
 use crate::net::tls::{GuestTlsOptions, TlsHandshake};
@@ -20,17 +21,20 @@ use crate::sandbox::probe_replay::{FetchResult, PrefixCall, PrefixReply, Respons
 use crate::sanitize::one_line;
 use crate::trace::HostCallSource;
 use destination::{
-    FetchDestination, FetchPeer, MAX_CHECK_BODY_BYTES, MAX_LOOKUP_BODY_BYTES, invalid_url, parse_endpoint,
-    target_destination,
+    FetchDestination, FetchPeer, MAX_LOOKUP_BODY_BYTES, invalid_url, parse_endpoint, target_destination,
 };
+use http::{HeaderValue, header};
 use muster_core::plugin::SettingError;
 use request::{OutgoingRequest, prepare};
 use serde_json::{Value, json};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::time::Instant;
-use transport::{addresses, exchange, exchange_plain, with_deadline};
+use transport::{
+    addresses, connect_error, exchange, exchange_on, mark_if_local, send_request, with_deadline,
+};
 use wasmtime::component::Resource;
 
 impl From<FetchError> for SecureError {
@@ -208,7 +212,8 @@ impl CallState {
     }
 
     async fn exchange(&mut self, prepared: PreparedRequest, detail: ResponseDetail) -> FetchResult {
-        let PreparedRequest { destination, request, deadline } = prepared;
+        let PreparedRequest { destination, mut request, deadline } = prepared;
+        let time_left = deadline.unwrap_or(self.deadline).saturating_duration_since(Instant::now());
         let max_body = destination.max_body;
         // A status code cannot leak a secret.
         let secrets = self.secrets.as_deref().filter(|_| detail == ResponseDetail::All);
@@ -218,19 +223,27 @@ impl CallState {
         let proxy = if let CallScope::Hook(_, proxy) = &self.scope { proxy.clone() } else { None };
         let mut result = match (destination.tls, destination.host, proxy) {
             (tls, host, Some(proxy)) => {
-                let exchange = Box::pin(proxied::exchange(*proxy, tls, host, request, read_limit));
+                let exchange = Box::pin(proxied::exchange(*proxy, tls, host, request, read_limit, time_left));
                 let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
                 self.peer_certificate = certificate;
                 Ok(response)
             }
             // Hot path for most checks, hundreds of times per second: no separate task. Boxed here and below
             // to avoid copying the future on every request.
-            (None, FetchPeer::Addresses(addresses), None) => {
-                self.wait(with_deadline(deadline, Box::pin(exchange_plain(addresses, request, read_limit))))
+            (None, _, None) if destination.is_target => {
+                let stream = self.connect_for(&mut request, deadline).await?;
+                self.wait(with_deadline(deadline, Box::pin(send_request(stream, request, read_limit, None))))
                     .await?
             }
+            (tls, _, None) if destination.is_target => {
+                let stream = self.connect_for(&mut request, deadline).await?;
+                let exchange = Box::pin(exchange_on(stream, tls, request, read_limit));
+                let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
+                self.peer_certificate = certificate;
+                Ok(response)
+            }
             (tls, host, None) => {
-                let exchange = Box::pin(exchange(tls, host, request, read_limit));
+                let exchange = Box::pin(exchange(tls, host, request, read_limit, time_left));
                 let (response, certificate) = self.wait_on_task(deadline, exchange).await??;
                 self.peer_certificate = certificate;
                 Ok(response)
@@ -243,6 +256,26 @@ impl CallState {
             self.traffic = self.traffic.saturating_sub(response.body.len() as u64);
         }
         result
+    }
+
+    /// Connects to the target for `request`, whose default `Host` header then names the address that accepted.
+    async fn connect_for(
+        &mut self,
+        request: &mut OutgoingRequest,
+        deadline: Option<Instant>,
+    ) -> Result<TcpStream, FetchError> {
+        let expected = self.target();
+        let timeout = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+        let stream = connect_target(self, timeout).await.map_err(connect_error)?;
+        let as_header = |address: Option<SocketAddr>| HeaderValue::try_from(address?.to_string()).ok();
+        if self.target() != expected
+            && request.headers().get(header::HOST) == as_header(expected).as_ref()
+            && let Some(reached) = as_header(self.target())
+        {
+            request.headers_mut().insert(header::HOST, reached);
+        }
+        mark_if_local(&stream, request)?;
+        Ok(stream)
     }
 
     /// Awaits a future in a separate task, because TLS and DNS need more stack than a guest's fiber has
@@ -265,8 +298,8 @@ impl CallState {
     ) -> Result<FetchDestination, SecureError> {
         let settings = self.settings.clone().unwrap_or_default();
         let (endpoints, max_body) = match (&self.scope, endpoint) {
-            (CallScope::Target(address, _), None) => {
-                let plain = target_destination(*address, &request.path);
+            (CallScope::Target(route, _), None) => {
+                let plain = target_destination(route.address(), &request.path, self.max_body());
                 let Some(tls_options) = tls_options else { return Ok(plain) };
                 let name = self.target_name().unwrap_or_default();
                 return Ok(
@@ -274,7 +307,7 @@ impl CallState {
                 );
             }
             (CallScope::Target(_, endpoints), Some(_)) => {
-                (endpoints.clone().unwrap_or_default(), MAX_CHECK_BODY_BYTES)
+                (endpoints.clone().unwrap_or_default(), self.max_body())
             }
             (CallScope::Lookup(_, endpoints, _) | CallScope::Hook(endpoints, _), Some(_)) => {
                 (Arc::clone(endpoints), MAX_LOOKUP_BODY_BYTES)

@@ -4,7 +4,7 @@
 use super::destination::FetchPeer;
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
 use super::transport::{connect_error, exchange_on, resolve_system};
-use crate::bindings::since_v0_1_6::fetch::{FetchError, Response, SecureError};
+use crate::bindings::since_v0_1_7::fetch::{FetchError, Response, SecureError};
 use crate::net::connection::connect_tcp;
 use crate::net::proxy::HttpProxy;
 use crate::net::tls::TlsHandshake;
@@ -16,6 +16,7 @@ use hyper_util::rt::TokioIo;
 use muster_base::self_connections;
 use rustls::pki_types::CertificateDer;
 use std::fmt::Display;
+use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Returns the response and, with TLS, the certificate of the destination.
@@ -25,6 +26,7 @@ pub(super) async fn exchange(
     destination: FetchPeer,
     mut request: OutgoingRequest,
     max_body: Option<usize>,
+    time_left: Duration,
 ) -> Result<(Response, Option<CertificateDer<'static>>), SecureError> {
     // A proxy may answer TRACE itself, with a copy of the request that includes its credentials.
     let (FetchPeer::Name(host, port), false) = (destination, request.method() == Method::TRACE) else {
@@ -32,7 +34,8 @@ pub(super) async fn exchange(
     };
     let authority = if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
     let addresses = resolve_system(&proxy.host, proxy.port).await.map_err(|error| failed(&proxy, error))?;
-    let mut stream = connect_tcp(&addresses).await.map_err(|error| failed(&proxy, connect_error(error)))?;
+    let (mut stream, _) =
+        connect_tcp(&addresses, time_left).await.map_err(|error| failed(&proxy, connect_error(error)))?;
     // The proxy may run on a node's machine, where its connections look like those of a local caller.
     request.headers_mut().append(header::VIA, HeaderValue::from_static(self_connections::VIA));
     if tls.is_some() {

@@ -1,7 +1,7 @@
 //! Validates the path and headers of a plugin's request, and builds the HTTP request.
 
 use super::destination::FetchDestination;
-use crate::bindings::since_v0_1_6::fetch::{FetchError, Request};
+use crate::bindings::since_v0_1_7::fetch::{FetchError, Request};
 use crate::sanitize::one_line;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Uri, header};
 use http_body_util::Full;
@@ -72,7 +72,7 @@ fn headers(destination: &FetchDestination, provided: &[(String, String)]) -> Res
         }
         headers.append(name, value);
     }
-    if !destination.allows_host_header || !headers.contains_key(header::HOST) {
+    if !destination.is_target || !headers.contains_key(header::HOST) {
         let value = HeaderValue::from_str(&destination.authority).map_err(|e| other(e.to_string()))?;
         headers.insert(header::HOST, value);
     }

@@ -31,7 +31,7 @@ fn prepare_get(path: &str, headers: &[(&str, &str)]) -> Result<OutgoingRequest, 
         body: Vec::new(),
         timeout_ms: None,
     };
-    prepare(&target_destination("127.0.0.1:80".parse().unwrap(), path), request)
+    prepare(&target_destination("127.0.0.1:80".parse().unwrap(), path, 0), request)
 }
 
 #[test]
@@ -66,7 +66,13 @@ async fn fetch_raw_response(bytes: String) -> FetchResult {
         }
         stream.write_all(bytes.as_bytes()).await.unwrap();
     });
-    exchange_plain(vec![address], prepare_get("/", &[]).unwrap(), Some(MAX_CHECK_BODY_BYTES)).await
+    send_request(
+        TcpStream::connect(address).await.unwrap(),
+        prepare_get("/", &[]).unwrap(),
+        Some(64 << 10),
+        None,
+    )
+    .await
 }
 
 #[tokio::test]

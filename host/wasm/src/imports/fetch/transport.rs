@@ -1,8 +1,8 @@
 //! Resolves, connects and performs one HTTP/1.1 exchange.
 
-use super::destination::{FetchPeer, MAX_CHECK_BODY_BYTES};
+use super::destination::FetchPeer;
 use super::request::{MAX_HEADER_BYTES, OutgoingRequest};
-use crate::bindings::since_v0_1_6::fetch::{FetchError, Response, SecureError};
+use crate::bindings::since_v0_1_7::fetch::{FetchError, Response, SecureError};
 use crate::net::connection::connect_tcp;
 use crate::net::dns::{self, DnsError};
 use crate::net::resolver::{ResolveError, resolve};
@@ -19,12 +19,16 @@ use rustls::pki_types::CertificateDer;
 use std::error::Error;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 /// Maximum number of response headers. The effective limit is [`MAX_HEADER_BYTES`].
 const MAX_RESPONSE_HEADERS: usize = 500;
+
+/// Maximum number of bytes read of a body that the guest does not want.
+const MAX_DRAINED_BYTES: usize = 64 << 10;
 
 /// Applies the guest's timeout, which may be shorter than the call's deadline.
 pub(super) async fn with_deadline<T>(
@@ -63,25 +67,13 @@ pub(super) async fn addresses(server: Option<SocketAddr>, name: &str) -> Result<
     found.map(|found| found.addresses).map_err(to_fetch_error)
 }
 
-/// Connects for `request`. Over loopback, adds a `Via` header so that other nodes on this machine do not
-/// treat the request as coming from a local caller.
-async fn connect_for(
-    addresses: &[SocketAddr],
-    request: &mut OutgoingRequest,
-) -> Result<TcpStream, FetchError> {
-    let stream = connect_tcp(addresses).await.map_err(connect_error)?;
+/// Over loopback, adds a `Via` header so that other nodes on this machine do not treat the request as coming
+/// from a local caller.
+pub(super) fn mark_if_local(stream: &TcpStream, request: &mut OutgoingRequest) -> Result<(), FetchError> {
     if stream.local_addr().map_err(connect_error)?.ip().to_canonical().is_loopback() {
         request.headers_mut().append(header::VIA, HeaderValue::from_static(self_connections::VIA));
     }
-    Ok(stream)
-}
-
-pub(super) async fn exchange_plain(
-    addresses: Vec<SocketAddr>,
-    mut request: OutgoingRequest,
-    max_body: Option<usize>,
-) -> FetchResult {
-    send_request(connect_for(&addresses, &mut request).await?, request, max_body, None).await
+    Ok(())
 }
 
 /// Returns the response and, with TLS, the server's certificate.
@@ -90,12 +82,14 @@ pub(super) async fn exchange(
     host: FetchPeer,
     mut request: OutgoingRequest,
     max_body: Option<usize>,
+    time_left: Duration,
 ) -> Result<(Response, Option<CertificateDer<'static>>), SecureError> {
     let addresses = match host {
         FetchPeer::Addresses(addresses) => addresses,
         FetchPeer::Name(name, port) => resolve_system(&name, port).await?,
     };
-    let stream = connect_for(&addresses, &mut request).await?;
+    let (stream, _) = connect_tcp(&addresses, time_left).await.map_err(connect_error)?;
+    mark_if_local(&stream, &mut request)?;
     exchange_on(stream, tls, request, max_body).await
 }
 
@@ -118,7 +112,7 @@ pub(super) async fn exchange_on(
 }
 
 /// Sends the request on `stream`. `tls` is used to explain TLS errors.
-async fn send_request<S>(
+pub(super) async fn send_request<S>(
     stream: S,
     request: OutgoingRequest,
     max_body: Option<usize>,
@@ -176,7 +170,7 @@ async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) ->
     let headers = if max_body.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
     let (mut body, mut cut) = (Vec::new(), false);
     // Drain an unwanted body too, up to a limit: a server may count an unread body as an error.
-    let mut remaining = max_body.unwrap_or(MAX_CHECK_BODY_BYTES);
+    let mut remaining = max_body.unwrap_or(MAX_DRAINED_BYTES);
     while let Some(frame) = incoming.frame().await {
         let frame = frame.map_err(|error| FetchError::BadResponse(one_line(&error.to_string(), 256)))?;
         let Ok(data) = frame.into_data() else { continue };
@@ -194,7 +188,7 @@ async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) ->
 }
 
 pub(super) fn connect_error(error: io::Error) -> FetchError {
-    use crate::bindings::since_v0_1_6::dial::DialError;
+    use crate::bindings::since_v0_1_7::dial::DialError;
     match crate::imports::dial::dial_error(error) {
         DialError::Refused => FetchError::Refused,
         DialError::TimedOut => FetchError::TimedOut,

@@ -2,7 +2,7 @@
 
 use super::report::CallFailure;
 use super::request::GuestError;
-use crate::bindings::since_v0_1_6::types;
+use crate::bindings::since_v0_1_7::types;
 use crate::error::FaultKind;
 use crate::policy::denial::AccessDenial;
 use crate::runtime::plugin::{LoadedPlugin, OutOfCpu};

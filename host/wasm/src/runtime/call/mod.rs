@@ -12,7 +12,8 @@ use super::circuit_breaker::CallOutcome;
 use super::plugin::{GuestInstance, LoadedPlugin};
 use crate::PluginError;
 use crate::error::OWN_LIMIT_REACHED;
-use crate::imports::probe_prefix;
+use crate::imports::{dial, probe_prefix};
+use crate::net::route::TargetRoute;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
 use crate::sandbox::probe_replay::{PrefixMismatch, ProbeReplay};
 use crate::sandbox::wasi::{DialledPeers, SocketPolicy};
@@ -131,7 +132,6 @@ async fn call_with_limits<E: GuestExport>(
         call.ticks = u32::try_from(cpu.as_millis()).unwrap_or(u32::MAX);
     }
     let may_share = tape.is_none() || reuse;
-    let ticks = call.ticks;
     (call.replay, call.pooled) = (request.replay, request.pooled);
     // Whether a slow target left the guest little time.
     let mut target_was_slow = false;
@@ -145,9 +145,16 @@ async fn call_with_limits<E: GuestExport>(
         };
         if let Some(result) = early_result {
             let report = CallReport::without_guest(result, Instant::now() - started);
-            return CallReport { pooled: call.pooled, ..report };
+            return CallReport { pooled: call.pooled, scope: call.scope, ..report };
         }
         target_was_slow = started.elapsed() > deadline / 2;
+    }
+    if plugin.manifest.grants.wasi_sockets
+        && call.scope.route().is_some_and(TargetRoute::has_several_addresses)
+    {
+        // The guest connects by itself, and would wait for a silent address, so the name resolves to one that
+        // accepts. If none does, the guest finds that out too.
+        let _ = Box::pin(dial::connect_target(&mut call, Some(deadline / 2))).await;
     }
     let _running = plugin.shared.ticker.running();
     // An instance that has replayed a tape must not serve live calls.
@@ -193,22 +200,35 @@ async fn call_with_limits<E: GuestExport>(
     }
     let cost = CallCost { cpu_time: busy.total, ..cost(plugin, &guest) };
     if tape.is_none() {
-        let used = ticks.saturating_sub(guest.store.data().call.ticks);
+        let used = guest.store.data().call.used_ticks;
         plugin.meter.record_usage(used.into(), cost.memory);
     }
-    let FinishedCall { scope, trace, denial, cache_update, pooled } = guest.store.data_mut().end_call();
+    let FinishedCall { scope, trace, denial, cache_update, pooled, saved_state } =
+        guest.store.data_mut().end_call();
     if result.is_ok() && may_share {
         plugin.release_instance(guest, now);
     }
     // A failed guest may have left the connection in any state.
     let pooled = pooled.filter(|_| result.is_ok());
+    let saved_state = saved_state.filter(|_| result.is_ok());
     let denial_hint = denial.as_ref().map(ToString::to_string);
     // The outcome of a recorded call must not depend on host state, which a replay does not consult.
     let result = match denial.filter(|denial| denial.is_missing_grant() && tape.is_none()) {
         Some(denial) => result.map_err(|failure| attribute_to_denial(&denial, failure)),
         None => result,
     };
-    CallReport { result, took, trace, scope, cost, denial_hint, cache_update, pooled, replay_mismatch }
+    CallReport {
+        result,
+        took,
+        trace,
+        scope,
+        cost,
+        denial_hint,
+        cache_update,
+        pooled,
+        saved_state,
+        replay_mismatch,
+    }
 }
 
 /// Time a call spent running rather than waiting.

@@ -44,6 +44,8 @@ pub(crate) struct CallReport<A> {
     pub(crate) cache_update: Option<ReplayCacheUpdate>,
     /// Connection to pool for the next call.
     pub(crate) pooled: Option<PooledConnection>,
+    /// The state that a check saved, if it returned a verdict.
+    pub(crate) saved_state: Option<Vec<u8>>,
     /// The call deviated from the cached prefix and must be retried.
     pub(crate) replay_mismatch: bool,
 }
@@ -60,6 +62,7 @@ impl<A> CallReport<A> {
             denial_hint: None,
             cache_update: None,
             pooled: None,
+            saved_state: None,
             replay_mismatch: false,
         }
     }

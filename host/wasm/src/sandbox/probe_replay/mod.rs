@@ -10,8 +10,8 @@
 //! guest read its target or the remaining time, or sent more to the target. A probe that still deviates from
 //! the prefix is retried without the cache, and the cache is disabled for the plugin.
 
-use crate::bindings::since_v0_1_6::dial::{self, DialError};
-use crate::bindings::since_v0_1_6::fetch::{self, Request, Response};
+use crate::bindings::since_v0_1_7::dial::{self, DialError};
+use crate::bindings::since_v0_1_7::fetch::{self, Request, Response};
 use crate::net::connection::TargetConnection;
 use crate::net::tls::GuestTlsOptions;
 use crate::sandbox::connection_pool::PooledConnection;

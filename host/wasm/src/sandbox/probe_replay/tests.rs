@@ -1,5 +1,5 @@
 use super::*;
-use crate::bindings::since_v0_1_6::fetch::Response;
+use crate::bindings::since_v0_1_7::fetch::Response;
 use muster_core::plugin::Outcome;
 
 /// Returns the prefix recorded from these calls, each paired with whether it succeeded.

@@ -3,6 +3,7 @@
 use super::format::{TraceEnd, TraceStep};
 use super::issued_tokens::{self, SentData};
 use super::json::{TraceBytes, TraceValue};
+use super::simulated_target::SimulatedTarget;
 use crate::input::redaction::SecretRedactor;
 use parking_lot::Mutex;
 use rand::{Rng, SeedableRng, rngs::StdRng};
@@ -14,6 +15,7 @@ const MAX_STEPS: usize = 20_000;
 /// Maximum number of requests to a simulated receiver. A further one times out.
 const MAX_SIMULATED_REQUESTS: usize = 64;
 
+const WALL_CLOCK: &str = "wasi.wall-clock";
 /// Value of a clock that is not in the trace. Non-zero because Go treats 0 as a broken clock.
 const FROZEN_CLOCK_NANOS: u64 = 1_000_000_000;
 /// Amount by which a synthetic clock advances on each read in lenient mode.
@@ -42,6 +44,10 @@ struct TapeState {
     logged_secret: bool,
     /// Number of clock or random reads that the trace had no result for.
     synthesized: u64,
+    /// The wall clock where the steps have none, in Unix nanoseconds.
+    date: Option<u64>,
+    /// Responds instead of the steps.
+    target: Option<SimulatedTarget>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -137,6 +143,18 @@ impl TraceTape {
         Self::new(TapeMode::Simulate(response), Vec::new(), SecretRedactor::withheld(false), 0)
     }
 
+    pub(crate) fn of_target(target: SimulatedTarget) -> Self {
+        let tape = Self::lenient(Vec::new(), false, 0);
+        tape.0.lock().target = Some(target);
+        tape
+    }
+
+    /// Sets the date of a replay, so that a guest may read the wall clock at other points than the recorded one.
+    pub(crate) fn with_date(self, unix_nanos: Option<u64>) -> Self {
+        self.0.lock().date = unix_nanos;
+        self
+    }
+
     fn new(mode: TapeMode, steps: Vec<TraceStep>, secrets: SecretRedactor, seed: u128) -> Self {
         Self(Arc::new(Mutex::new(TapeState {
             mode,
@@ -150,6 +168,8 @@ impl TraceTape {
             diverged: None,
             logged_secret: false,
             synthesized: 0,
+            date: None,
+            target: None,
         })))
     }
 
@@ -177,6 +197,7 @@ impl TraceTape {
         let replayed = match state.mode.clone() {
             TapeMode::Live => return Ok(HostCallSource::Live(PendingTraceStep::unrecorded())),
             TapeMode::Record => return Ok(HostCallSource::Live(state.begin(call, input))),
+            _ if call == WALL_CLOCK && state.date.is_some() => state.next_date(),
             TapeMode::Script | TapeMode::Simulate(_) if call.starts_with("wasi.") => {
                 scripted_wasi_result(call).ok_or(RecordedTimeout)?
             }
@@ -327,8 +348,26 @@ impl TapeState {
         Ok(output.ok_or(RecordedTimeout)?)
     }
 
+    /// Returns the reading of the wall clock that was recorded at this point, or else the date of the replay.
+    fn next_date(&mut self) -> Value {
+        let mut readings = self
+            .steps
+            .iter()
+            .enumerate()
+            .skip(self.position)
+            .take_while(|(_, step)| step.call.starts_with("wasi."));
+        if let Some((index, step)) = readings.find(|(_, step)| step.call == WALL_CLOCK) {
+            self.position = index + 1;
+            self.date = step.output.as_ref().and_then(|output| output["ok"].as_u64()).or(self.date);
+        }
+        json!({"ok": self.date})
+    }
+
     /// Returns the next result of a call with this name, or a default that ends the exchange.
     fn next_lenient(&mut self, call: &str, input: &Value) -> Option<Value> {
+        if let Some(target) = self.target.as_mut().filter(|_| !call.starts_with("wasi.")) {
+            return target.respond(call, input);
+        }
         let rest = self.steps.get(self.position..).unwrap_or_default();
         if let Some(offset) = rest.iter().position(|step| step.call == call) {
             let output = rest[offset].output.clone();
@@ -343,7 +382,9 @@ impl TapeState {
             "files.read" | "names.addresses" | "names.services" => Some(json!({"error": "missing"})),
             "udp.receive" => Some(json!({"error": "timed-out"})),
             "dial.peer-certificate" | "fetch.peer-certificate" => Some(json!({"ok": null})),
-            "dial.write" | "udp.open" | "udp.send" | "host.log" => Some(json!({"ok": true})),
+            "dial.write" | "udp.open" | "udp.send" | "host.log" | "ports.select-port" => {
+                Some(json!({"ok": true}))
+            }
             "host.remaining-ms" => Some(json!({"ok": 1})),
             _ => self.synthesized(call, input),
         }

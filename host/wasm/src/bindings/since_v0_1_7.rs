@@ -1,16 +1,20 @@
-//! Bindings for `muster:plugin@0.1.6`: six worlds that share one set of types. Wasmtime also links
+//! Bindings for `muster:plugin@0.1.7`: six worlds that share one set of types. Wasmtime also links
 //! components of every older 0.1 version against them.
 
 #![allow(missing_docs, unreachable_pub, clippy::all, clippy::pedantic, reason = "generated code")]
 
-/// The `health-check` world. Defines `types`, `host`, `tls`, `dial`, `udp` and `fetch`.
+/// The `health-check` world. Defines `types`, `host`, and all imports of health checks but `question`.
 pub mod health_check {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.6",
+        path: "../../wit/since_v0.1.7",
         world: "muster:plugin/health-check",
         imports: {
             "muster:plugin/host": trappable,
             "muster:plugin/tls": trappable,
+            "muster:plugin/state": trappable,
+            "muster:plugin/ports": trappable,
+            "muster:plugin/usage": trappable,
+            "muster:plugin/validation": trappable,
             default: async | trappable,
         },
         exports: { default: async },
@@ -26,7 +30,7 @@ pub mod health_check {
 /// The `health-probe` world. Defines `question`.
 pub mod health_probe {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.6",
+        path: "../../wit/since_v0.1.7",
         world: "muster:plugin/health-probe",
         imports: { "muster:plugin/question": trappable, default: async | trappable },
         exports: { default: async },
@@ -36,6 +40,10 @@ pub mod health_probe {
             "muster:plugin/host": super::health_check::muster::plugin::host,
             "muster:plugin/dial": super::health_check::muster::plugin::dial,
             "muster:plugin/udp": super::health_check::muster::plugin::udp,
+            "muster:plugin/state": super::health_check::muster::plugin::state,
+            "muster:plugin/ports": super::health_check::muster::plugin::ports,
+            "muster:plugin/usage": super::health_check::muster::plugin::usage,
+            "muster:plugin/validation": super::health_check::muster::plugin::validation,
             "muster:plugin/tls": super::health_check::muster::plugin::tls,
             "muster:plugin/fetch": super::health_check::muster::plugin::fetch,
         },
@@ -45,7 +53,7 @@ pub mod health_probe {
 /// The `member-lookup` world. Defines `files` and `names`.
 pub mod member_lookup {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.6",
+        path: "../../wit/since_v0.1.7",
         world: "muster:plugin/member-lookup",
         additional_derives: [serde::Serialize, serde::Deserialize],
         imports: { default: async | trappable },
@@ -63,7 +71,7 @@ pub mod member_lookup {
 /// The `push-filter` world. Defines `candidates`.
 pub mod push_filter {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.6",
+        path: "../../wit/since_v0.1.7",
         world: "muster:plugin/push-filter",
         additional_derives: [serde::Serialize, serde::Deserialize],
         imports: { default: trappable },
@@ -81,7 +89,7 @@ pub mod push_filter {
 /// The `event-hook` world.
 pub mod event_hook {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.6",
+        path: "../../wit/since_v0.1.7",
         world: "muster:plugin/event-hook",
         imports: { default: async | trappable },
         exports: { default: async },
@@ -98,7 +106,7 @@ pub mod event_hook {
 /// The `config-validator` world.
 pub mod config_validator {
     wasmtime::component::bindgen!({
-        path: "../../wit/since_v0.1.6",
+        path: "../../wit/since_v0.1.7",
         world: "muster:plugin/config-validator",
         imports: { default: async | trappable },
         exports: { default: async },
@@ -110,7 +118,7 @@ pub mod config_validator {
     });
 }
 
-pub use health_check::muster::plugin::{dial, fetch, host, tls, types, udp};
+pub use health_check::muster::plugin::{dial, fetch, host, ports, state, tls, types, udp, usage, validation};
 pub use health_probe::muster::plugin::question;
 pub use member_lookup::muster::plugin::{files, names};
 pub use push_filter::muster::plugin::candidates;
