@@ -11,6 +11,8 @@ pub(crate) enum MySqlError {
     Server { code: u16, message: String },
     /// The server returned an error during login.
     Login { code: u16, message: String },
+    /// The server returned an error for the setting `query`.
+    Query { code: u16, message: String },
     /// The server violated the MySQL protocol.
     Protocol(&'static str),
     /// TLS is required, but the server does not support it.
@@ -40,6 +42,7 @@ impl MySqlError {
         match self {
             Self::Server { code, message } => Self::Server { code, message: redact(message, password) },
             Self::Login { code, message } => Self::Login { code, message: redact(message, password) },
+            Self::Query { code, message } => Self::Query { code, message: redact(message, password) },
             Self::UnknownAuth(name) => Self::UnknownAuth(redact(name, password)),
             other => other,
         }
@@ -49,6 +52,14 @@ impl MySqlError {
     pub(crate) fn into_login_error(self) -> Self {
         match self {
             Self::Server { code, message } => Self::Login { code, message },
+            other => other,
+        }
+    }
+
+    /// Marks a server error as the response to the setting `query`.
+    pub(crate) fn into_query_error(self) -> Self {
+        match self {
+            Self::Server { code, message } => Self::Query { code, message },
             other => other,
         }
     }

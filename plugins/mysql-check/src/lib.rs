@@ -8,6 +8,8 @@
 //! some hostile input, so they are used only where they cannot.
 
 mod auth;
+mod cluster;
+mod comparison;
 mod error;
 mod login;
 mod options;
@@ -15,6 +17,7 @@ mod query;
 mod replication;
 mod rsa;
 mod status;
+mod variables;
 mod verdict;
 mod wire;
 
@@ -80,7 +83,7 @@ impl HealthCheck for MySql {
                 "how to treat a server that replicates and accepts writes",
             )
             .default("warn"),
-        )
+        ).setting(comparison::query_setting()).setting(comparison::expect_setting())
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
@@ -142,10 +145,15 @@ fn run_statements(
         (VerdictMode::Master | VerdictMode::Any, command) => {
             let verdict = Status::query(session)?.verdict(options);
             // On the wrong server, the statement's error would hide the role.
-            if !command.is_empty() && verdict.outcome != Outcome::Failed {
+            if verdict.outcome == Outcome::Failed {
+                return Ok(verdict);
+            }
+            if !command.is_empty() {
                 session.query(command)?;
             }
-            Ok(verdict)
+            let Some(comparison) = options.comparison else { return Ok(verdict) };
+            let rows = session.query(comparison.query).map_err(MySqlError::into_query_error)?.rows;
+            Ok(comparison.mismatch("mysql.mismatch", rows.first().map(Vec::as_slice)).unwrap_or(verdict))
         }
     }
 }

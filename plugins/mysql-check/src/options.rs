@@ -1,5 +1,6 @@
 //! The settings of one check.
 
+use crate::comparison::{self, Comparison};
 use muster_sdk::health_check::*;
 
 /// The rules that map a result to a verdict.
@@ -38,6 +39,7 @@ pub(crate) struct CheckOptions<'a> {
     pub(crate) user: &'a str,
     pub(crate) password: &'a str,
     pub(crate) command: &'a str,
+    pub(crate) comparison: Option<Comparison<'a>>,
     pub(crate) tls: TlsMode,
     pub(crate) verify: bool,
     pub(crate) key_retrieval: bool,
@@ -54,6 +56,7 @@ impl<'a> CheckOptions<'a> {
             user: settings.text("user"),
             password: settings.text("pwd"),
             command: command(settings),
+            comparison: Comparison::of(settings),
             tls: tls(settings)?,
             verify: settings.flag("tls-verify")?,
             key_retrieval: settings.flag("public-key-retrieval")?,
@@ -100,7 +103,10 @@ fn writable_replica(settings: &Settings) -> Result<WritableReplica, Problem> {
 
 /// Returns the problems of settings that conflict with each other.
 pub(crate) fn validate(settings: &Settings) -> Vec<Problem> {
-    let mut problems = Vec::new();
+    let mut problems = Vec::from_iter(comparison::validate(settings));
+    if mode(settings) == Ok(VerdictMode::Nacos) && Comparison::of(settings).is_some() {
+        problems.push(Problem::new("query", "requires mode = master or any"));
+    }
     if settings.get("mode") == Some("nacos") && command(settings).is_empty() {
         problems.push(Problem::new("cmd", "is required in mode nacos"));
     }

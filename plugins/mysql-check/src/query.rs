@@ -6,8 +6,8 @@ use muster_sdk::health_check::Connection;
 
 /// Maximum number of rows to keep; the rest are read and discarded.
 const MAX_ROWS: usize = 16;
-/// Maximum number of fields to keep per row. The replication status has about 60.
-const MAX_FIELDS: usize = 64;
+/// Maximum number of fields per row, which is MySQL's own limit.
+const MAX_FIELDS: usize = 4096;
 /// Maximum bytes of a result to read. By then the statement is known to succeed.
 const MAX_RESULT_BYTES: usize = 256 << 10;
 
@@ -93,8 +93,8 @@ impl<C: Connection> Session<C> {
 
     /// Reads the column definitions and their EOF packet, and returns the names.
     fn read_columns(&mut self, count: usize) -> Result<Vec<String>, MySqlError> {
-        if count > 4096 {
-            return Err(MySqlError::Protocol("too many columns")); // MySQL's own limit
+        if count > MAX_FIELDS {
+            return Err(MySqlError::Protocol("too many columns"));
         }
         let mut names = Vec::new();
         for _ in 0..count {

@@ -1,45 +1,66 @@
 //! The role of a server, and its verdict in the modes `master` and `any`.
 
+use crate::cluster::ClusterProblem;
 use crate::error::{MySqlError, redact};
 use crate::options::{CheckOptions, VerdictMode, WritableReplica};
 use crate::query::Session;
 use crate::replication::Replication;
-use crate::wire::sanitize;
+use crate::variables::Variables;
 use muster_sdk::health_check::*;
 
 /// Works on MySQL 5.7, MySQL 8 and MariaDB: an unknown variable yields no row instead of an error.
 pub(crate) const ROLE_STATEMENT: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN \
-     ('read_only', 'super_read_only', 'innodb_read_only', 'version')";
+     ('read_only', 'super_read_only', 'innodb_read_only', 'version', \
+     'wsrep_on', 'wsrep_provider', 'wsrep_reject_queries', 'group_replication_group_name')";
+
+const READ_ONLY_VARIABLES: [&str; 3] = ["innodb_read_only", "read_only", "super_read_only"];
 
 /// The state that a server reports.
 pub(crate) struct Status {
     version: Option<String>,
     /// Names of the read-only variables that are on; `None` if the server has none of them.
-    read_only: Option<Vec<String>>,
+    read_only: Option<Vec<&'static str>>,
     replication: Option<Replication>,
+    cluster: Option<ClusterProblem>,
 }
 
 impl Status {
     pub(crate) fn query(session: &mut Session<impl Connection>) -> Result<Self, MySqlError> {
-        let mut status = Self { version: None, read_only: None, replication: None };
-        for row in session.query(ROLE_STATEMENT)?.rows {
-            let [Some(name), Some(value), ..] = &row[..] else { continue };
-            let name = sanitize(name, 32).to_ascii_lowercase();
-            if name == "version" {
-                status.version = Some(sanitize(value, 64));
-            } else {
-                status.read_only.get_or_insert_default().extend(is_on(value).then_some(name));
+        let variables = Variables::of(&session.query(ROLE_STATEMENT)?);
+        let version = variables.get("version").map(str::to_owned);
+        let mut read_only: Option<Vec<_>> = None;
+        for name in READ_ONLY_VARIABLES {
+            if let Some(is_on) = variables.is_on(name) {
+                read_only.get_or_insert_default().extend(is_on.then_some(name));
             }
         }
-        if let Some(version) = &status.version {
-            status.replication = Replication::query(session, version)?;
-        }
-        Ok(status)
+        let replication = match &version {
+            Some(version) => Replication::query(session, version)?,
+            None => None,
+        };
+        Ok(Self { version, read_only, replication, cluster: ClusterProblem::query(session, &variables)? })
     }
 
     pub(crate) fn verdict(self, options: &CheckOptions<'_>) -> Verdict {
+        let by_role = self.role_verdict(options);
+        let is_read_only = self.read_only.as_ref().is_some_and(|names| !names.is_empty());
+        let verdict = match self.cluster.map(|problem| problem.verdict(is_read_only)) {
+            // The failure has no role: the rest of the cluster may have replaced this primary.
+            Some(failure) if failure.outcome == Outcome::Failed => failure,
+            Some(warning) if by_role.outcome == Outcome::Passed => {
+                Verdict { facts: by_role.facts, ..warning }
+            }
+            _ => by_role,
+        };
+        match self.version {
+            Some(version) => verdict.fact("version", redact(version, options.password)),
+            None => verdict,
+        }
+    }
+
+    fn role_verdict(&self, options: &CheckOptions<'_>) -> Verdict {
         let is_replicating = self.replication.is_some_and(|state| state.is_started);
-        let verdict = match self.read_only.as_deref() {
+        match self.read_only.as_deref() {
             None => Verdict::inconclusive(
                 "mysql.role-unknown",
                 "the server does not report whether it is read-only",
@@ -59,17 +80,16 @@ impl Status {
                 let names = names.join(", ");
                 self.replica_verdict(options, Some(&names)).fact("read-only", names)
             }
-        };
-        match self.version {
-            Some(version) => verdict.fact("version", redact(version, options.password)),
-            None => verdict,
         }
     }
 
     /// `read_only` names the variables that are on, unless the replica accepts writes.
     fn replica_verdict(&self, options: &CheckOptions<'_>, read_only: Option<&str>) -> Verdict {
         let needs_primary = options.mode == VerdictMode::Master;
-        let is_link_down = self.replication.is_some_and(|state| !state.is_linked);
+        let is_link_down = match self.replication {
+            Some(state) => !state.is_linked,
+            None => self.cluster.is_some_and(ClusterProblem::is_link_down),
+        };
         let lag = self.replication.and_then(|state| state.lag_seconds);
         let verdict = match (read_only, options.max_lag) {
             (Some(names), _) if needs_primary => {
@@ -96,7 +116,7 @@ impl Status {
             _ => Verdict::passed(),
         };
         let mut verdict = verdict.fact("role", "replica");
-        if self.replication.is_some() {
+        if self.replication.is_some() || is_link_down {
             verdict = verdict.fact("link", if is_link_down { "down" } else { "up" });
         }
         match lag {
@@ -104,9 +124,4 @@ impl Status {
             None => verdict,
         }
     }
-}
-
-/// Treats every value but `OFF` and `0` as on, because MariaDB 12 has more values than `ON`.
-fn is_on(value: &[u8]) -> bool {
-    !value.eq_ignore_ascii_case(b"OFF") && value != b"0"
 }

@@ -14,7 +14,28 @@ pub(crate) fn for_error(options: &CheckOptions<'_>, error: MySqlError) -> Verdic
     // Nacos has no limits of its own that could deny a connection.
     let follows_nacos = options.mode == VerdictMode::Nacos && error != MySqlError::Dial(DialError::Denied);
     let outcome = if follows_nacos { Outcome::FailedNow } else { outcome };
-    Verdict { outcome, ..Verdict::failed(code, error_message(&error)) }
+    match explain_block(&error) {
+        Some(message) if follows_nacos => Verdict::failed_now(code, message),
+        Some(message) => Verdict::inconclusive("mysql.blocked", message),
+        None => Verdict { outcome, ..Verdict::failed(code, error_message(&error)) },
+    }
+}
+
+/// Explains the errors that checks themselves can cause, and that outlast their cause.
+fn explain_block(error: &MySqlError) -> Option<String> {
+    let MySqlError::Login { code, .. } = error else { return None };
+    let explanation = match code {
+        1129 => {
+            "the server has blocked this member's address after unfinished handshakes, such as those of a TCP \
+             check; run `mysqladmin flush-hosts` on the server, and raise max_connect_errors"
+        }
+        // MySQL, MariaDB.
+        3955 | 4150 => {
+            "the server has blocked the account after wrong passwords; correct pwd, then run FLUSH PRIVILEGES"
+        }
+        _ => return None,
+    };
+    Some(format!("error {code}: {explanation}"))
 }
 
 /// Returns the verdict in `nacos` mode. Source: Nacos `MysqlHealthCheckProcessor`.
@@ -39,6 +60,7 @@ fn classify(error: &MySqlError) -> (Outcome, &'static str) {
         MySqlError::Dial(error) => classify_dial_error(error),
         MySqlError::Server { code, .. } => classify_server_error(*code),
         MySqlError::Login { code, .. } => classify_login_error(*code),
+        MySqlError::Query { code, .. } => classify_query_error(*code),
         MySqlError::Protocol(_) => (Outcome::Failed, "mysql.protocol"),
         MySqlError::NoTls => (Outcome::Inconclusive, "mysql.no-tls"),
         MySqlError::TlsNeeded(_) => (Outcome::Inconclusive, "mysql.tls-needed"),
@@ -79,6 +101,21 @@ const fn classify_server_error(code: u16) -> (Outcome, &'static str) {
     }
 }
 
+/// Classifies an error of the setting `query`. A mistake in it would otherwise fail all servers at once.
+const fn classify_query_error(code: u16) -> (Outcome, &'static str) {
+    match code {
+        // Wrong syntax, grouping, operands or arguments.
+        1052 | 1055 | 1064 | 1065 | 1111 | 1140 | 1149 | 1235 | 1238 | 1241 | 1267 | 1318 | 1582 => {
+            (Outcome::Inconclusive, "mysql.bad-query")
+        }
+        // Unknown database, column, table, variable or function.
+        1046 | 1049 | 1051 | 1054 | 1109 | 1146 | 1193 | 1305 | 1630 => {
+            (Outcome::Inconclusive, "mysql.bad-query")
+        }
+        _ => classify_server_error(code),
+    }
+}
+
 /// Classifies an error received during login.
 ///
 /// Unknown codes from 3000 to 4999 count as account problems, because MySQL and MariaDB keep adding such
@@ -98,7 +135,9 @@ const fn classify_login_error(code: u16) -> (Outcome, &'static str) {
 fn error_message(error: &MySqlError) -> String {
     match error {
         MySqlError::Dial(error) => error.reason(),
-        MySqlError::Server { code, message } | MySqlError::Login { code, message } => {
+        MySqlError::Server { code, message }
+        | MySqlError::Login { code, message }
+        | MySqlError::Query { code, message } => {
             format!("error {code}: {message}")
         }
         MySqlError::Protocol(reason) | MySqlError::TlsNeeded(reason) => (*reason).to_owned(),

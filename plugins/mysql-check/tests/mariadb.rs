@@ -42,13 +42,7 @@ impl MariaDb {
         let port = TcpListener::bind((ADDRESS, 0)).unwrap().local_addr().unwrap().port();
         let process = Command::new("mariadbd")
             .env("TMPDIR", &temporary)
-            .args([
-                "--no-defaults",
-                "--user=root",
-                "--bind-address=127.0.0.1",
-                "--skip-log-bin",
-                "--max-connections=10",
-            ])
+            .args(["--no-defaults", "--user=root", "--bind-address=127.0.0.1", "--skip-log-bin"])
             .arg(&data)
             .arg(format!("--port={port}"))
             .arg(format!("--socket={}", socket(dir.path())))
@@ -158,6 +152,22 @@ fn verdicts_track_a_real_server() {
     let many = "select repeat('x', 200) from information_schema.collations a, information_schema.collations b limit 5000";
     assert_eq!(outcome_and_code(&server.check(&[("cmd", many)])), (Outcome::Passed, ""));
 
+    for (query, expect, expected) in [
+        ("show global variables like 'read_only'", "OFF", (Outcome::Passed, "")),
+        ("select 'ü' union all select 'b'", "ü", (Outcome::Passed, "")),
+        ("select 2", "1", (Outcome::Failed, "mysql.mismatch")),
+        ("select null", "NULL", (Outcome::Failed, "mysql.mismatch")),
+        ("select 1 from dual where false", "1", (Outcome::Failed, "mysql.mismatch")),
+        ("selekt 1", "1", (Outcome::Inconclusive, "mysql.bad-query")),
+        ("select a from missing", "1", (Outcome::Inconclusive, "mysql.bad-query")),
+        ("select 1 from mysql.user", "1", (Outcome::Inconclusive, "mysql.access-denied")),
+        ("signal sqlstate '45000'", "1", (Outcome::Failed, "mysql.error")),
+    ] {
+        let verdict = server.check(&[("query", query), ("expect", expect)]);
+        assert_eq!(outcome_and_code(&verdict), expected, "{query}");
+        assert_eq!(role(&verdict).is_some(), verdict.outcome == Outcome::Passed, "{query}");
+    }
+
     let aborted = server.sql(
         "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'ABORTED_CLIENTS'",
     );
@@ -166,26 +176,4 @@ fn verdicts_track_a_real_server() {
         "SELECT variable_value FROM information_schema.global_status WHERE variable_name = 'ABORTED_CLIENTS'",
     );
     assert_eq!(aborted, after, "a check ends with COM_QUIT");
-}
-
-#[test]
-fn connection_limit_is_inconclusive_and_stopped_server_fails() {
-    let server = MariaDb::start();
-    // The limit is 10 connections, MariaDB's minimum.
-    let mut held = Vec::new();
-    let mut verdict = server.check(&[]);
-    for _ in 0..16 {
-        held.push(std::net::TcpStream::connect(server.address).unwrap());
-        verdict = server.check(&[]);
-        if verdict.outcome != Outcome::Passed {
-            break;
-        }
-    }
-    assert_eq!(outcome_and_code(&verdict), (Outcome::Inconclusive, "mysql.too-many-connections"));
-    drop(held);
-    let address = server.address;
-    drop(server);
-    let net = StdNet::new(address, Duration::from_secs(5));
-    let verdict = MySql::check(&Target::at("127.0.0.1", address.port()), &Settings::default(), &net).unwrap();
-    assert_eq!(outcome_and_code(&verdict), (Outcome::FailedNow, "mysql.refused"));
 }

@@ -9,10 +9,12 @@ const UNSUPPORTED: [&str; 3] = ["0A000", "42883", "42P01"];
 pub(crate) enum Error {
     /// The connection failed or broke.
     Dial(DialError),
-    /// A TLS setting is invalid.
+    /// A setting is invalid.
     Settings(Problem),
     /// The server returned an error.
     Server { sqlstate: String, message: String },
+    /// The setting `query` has a mistake.
+    Query(String),
     /// The server violated the protocol.
     Protocol(&'static str),
     /// The settings do not allow the login that the server requires.
@@ -31,18 +33,34 @@ impl Error {
         matches!(self, Self::Server { sqlstate, .. } if sqlstate == "42501" || UNSUPPORTED.contains(&&**sqlstate))
     }
 
+    /// Blames the setting `query` for the errors that a mistake in it causes. They would otherwise fail all
+    /// servers at once.
+    pub(crate) fn into_query_error(self) -> Self {
+        // Unsupported feature, invalid data, unknown schema, and syntax error or access rule violation.
+        const CLASSES: [&str; 4] = ["0A", "22", "3F", "42"];
+        match self {
+            Self::Server { sqlstate, message } if CLASSES.iter().any(|class| sqlstate.starts_with(class)) => {
+                Self::Query(format!("error {sqlstate}: {message}"))
+            }
+            // The server has just answered another query, so it does speak the protocol.
+            Self::Protocol(_) => Self::Query("the query's result is too large; select one value".to_owned()),
+            other => other,
+        }
+    }
+
     /// Returns the verdict. An error that says nothing about the server's health, such as a wrong password,
     /// is inconclusive.
     pub(crate) fn into_verdict(self, password: &str) -> Result<Verdict, Fault> {
+        // A server that received the password as it is could echo it.
+        let redact = |text: String| if password.is_empty() { text } else { text.replace(password, "***") };
         Ok(match self {
+            Self::Query(message) => Verdict::inconclusive("postgres.bad-query", redact(message)),
             Self::Dial(error) => error.verdict("postgres"),
             Self::Settings(problem) => return Err(problem.into()),
             Self::Protocol(reason) => Verdict::failed("postgres.protocol", reason),
             Self::Login { code, message } => Verdict::inconclusive(code, message),
             Self::Server { sqlstate, message } => {
-                // A server that received the password as it is could echo it.
-                let text = format!("error {sqlstate}: {message}");
-                let text = if password.is_empty() { text } else { text.replace(password, "***") };
+                let text = redact(format!("error {sqlstate}: {message}"));
                 server_verdict(original_sqlstate(&sqlstate, &message), text)
             }
         })

@@ -2,10 +2,13 @@
 //!
 //! `host/docs/reference/check-codes.md` lists the verdicts.
 
+#[path = "../../mysql-check/src/comparison.rs"]
+mod comparison;
 mod error;
 mod session;
 mod status;
 
+use comparison::Comparison;
 use error::Error;
 use muster_sdk::health_check::*;
 use session::{Login, Session};
@@ -25,6 +28,8 @@ impl HealthCheck for Postgres {
                     .default("any"),
             )
             .setting(Setting::integer("max-lag", 0, i32::MAX, "seconds that a replica may lag"))
+            .setting(comparison::query_setting())
+            .setting(comparison::expect_setting())
             .with_tls()
     }
 
@@ -34,7 +39,7 @@ impl HealthCheck for Postgres {
             name.is_empty() || name.contains(char::is_control)
         });
         let problems = names.map(|key| Problem::new(key, "must be a name without control characters"));
-        problems.chain(Tls::of(settings).err()).collect()
+        problems.chain(comparison::validate(settings)).chain(Tls::of(settings).err()).collect()
     }
 
     /// Reuses the connection of the previous check, because a login starts a server process and costs both
@@ -46,23 +51,37 @@ impl HealthCheck for Postgres {
             database: settings.text("database"),
             tls: Tls::of(settings)?,
         };
-        let pooled = net.kept().and_then(|connection| query_status(Session::new(connection), net).ok());
-        let status = match pooled {
-            Some(status) => Ok(status),
-            None => Session::open(net, &login).and_then(|session| query_status(session, net)),
-        };
-        match status {
-            Ok(status) => Ok(status.verdict(settings.text("role"), settings.number("max-lag")?)),
-            Err(error) => error.into_verdict(login.password),
+        let pooled = net.kept().and_then(|connection| probe(Session::new(connection), settings, net).ok());
+        if let Some(verdict) = pooled {
+            return Ok(verdict);
         }
+        let result = Session::open(net, &login).and_then(|session| probe(session, settings, net));
+        result.or_else(|error| error.into_verdict(login.password))
     }
 }
 
-/// Queries the status, and keeps the connection for the next check.
-fn query_status<N: Net>(mut session: Session<N::Connection>, net: &N) -> Result<Status, Error> {
-    let status = Status::query(&mut session)?;
-    net.keep(session.into_connection(), session::TERMINATE);
-    Ok(status)
+/// Returns the verdict, and keeps the connection for the next check.
+fn probe<N: Net>(
+    mut session: Session<N::Connection>,
+    settings: &Settings,
+    net: &N,
+) -> Result<Verdict, Error> {
+    let required_role = settings.text("role");
+    let max_lag = settings.number("max-lag").map_err(Error::Settings)?;
+    let mut verdict = Status::query(&mut session)?.verdict(required_role, max_lag);
+    let is_required_primary = required_role == "primary" && verdict.outcome == Outcome::Passed;
+    if is_required_primary && let Some(warning) = status::write_problem(&mut session)? {
+        verdict = Verdict { facts: verdict.facts, ..warning };
+    }
+    // On the wrong server, the query's result would hide the role.
+    if let Some(comparison) = Comparison::of(settings).filter(|_| verdict.outcome != Outcome::Failed) {
+        let row = session.first_row(comparison.query).map_err(Error::into_query_error)?;
+        verdict = comparison.mismatch("postgres.mismatch", row.as_deref()).unwrap_or(verdict);
+    }
+    if !session.is_in_transaction() {
+        net.keep(session.into_connection(), session::TERMINATE);
+    }
+    Ok(verdict)
 }
 
 muster_sdk::export_health_check!(Postgres);

@@ -19,6 +19,9 @@ const MAX_SESSION_BYTES: usize = 64 << 10;
 
 const MALFORMED: Error = Error::Protocol("the response is not the PostgreSQL protocol");
 
+/// The columns of a row, with `None` for `NULL`.
+type Row = Vec<Option<Vec<u8>>>;
+
 /// How to log in. Does not implement `Debug` because it holds the password.
 pub(crate) struct Login<'a> {
     pub(crate) user: &'a str,
@@ -32,12 +35,18 @@ pub(crate) struct Session<C> {
     connection: C,
     buffer: BytesMut,
     received_bytes: usize,
+    is_in_transaction: bool,
 }
 
 impl<C: Connection> Session<C> {
     /// Wraps a connection that is ready for a query.
     pub(crate) fn new(connection: C) -> Self {
-        Self { connection, buffer: BytesMut::new(), received_bytes: 0 }
+        Self { connection, buffer: BytesMut::new(), received_bytes: 0, is_in_transaction: false }
+    }
+
+    /// Returns whether the last query left a transaction open, which would hold its locks between checks.
+    pub(crate) const fn is_in_transaction(&self) -> bool {
+        self.is_in_transaction
     }
 
     pub(crate) fn into_connection(self) -> C {
@@ -58,19 +67,36 @@ impl<C: Connection> Session<C> {
     }
 
     /// Skips the messages that follow a login or a failed query.
-    pub(crate) fn wait_until_ready(&mut self) -> Result<(), Error> {
+    fn wait_until_ready(&mut self) -> Result<(), Error> {
         while !matches!(self.receive()?, Message::ReadyForQuery(_)) {}
         Ok(())
     }
 
-    /// Runs a query and returns its last row as text.
+    /// Runs a query and returns its first row as text, which is empty for `NULL`.
     pub(crate) fn query_row(&mut self, sql: &str) -> Result<Vec<String>, Error> {
+        let columns = self.first_row(sql)?.into_iter().flatten();
+        Ok(columns.map(|column| String::from_utf8_lossy(&column.unwrap_or_default()).into_owned()).collect())
+    }
+
+    /// Like [`Self::query_row`], but returns `None` if the server lacks or denies something that the query uses.
+    pub(crate) fn query_row_if_allowed(&mut self, sql: &str) -> Result<Option<Vec<String>>, Error> {
+        match self.query_row(sql) {
+            Err(error) if error.is_query_refused() => self.wait_until_ready().map(|()| None),
+            result => result.map(Some),
+        }
+    }
+
+    /// Runs a query and returns its first row, if it has one.
+    pub(crate) fn first_row(&mut self, sql: &str) -> Result<Option<Row>, Error> {
         self.send(|out| frontend::query(sql, out))?;
-        let mut row = Vec::new();
+        let mut row = None;
         loop {
             match self.receive()? {
-                Message::DataRow(body) => row = columns(&body).map_err(|_| MALFORMED)?,
-                Message::ReadyForQuery(_) => return Ok(row),
+                Message::DataRow(body) if row.is_none() => row = Some(columns(&body).map_err(|_| MALFORMED)?),
+                Message::ReadyForQuery(body) => {
+                    self.is_in_transaction = body.status() != b'I';
+                    return Ok(row);
+                }
                 _ => {}
             }
         }
@@ -163,10 +189,9 @@ impl<C: Connection> Session<C> {
     }
 }
 
-/// Returns the columns of a row, with an empty text for `NULL`.
-fn columns(row: &DataRowBody) -> io::Result<Vec<String>> {
-    let text = |range| String::from_utf8_lossy(row.buffer().get(range).unwrap_or_default()).into_owned();
-    row.ranges().map(|range| Ok(range.map(text).unwrap_or_default())).collect()
+fn columns(row: &DataRowBody) -> io::Result<Row> {
+    let bytes = |range: std::ops::Range<usize>| row.buffer().get(range).unwrap_or_default().to_vec();
+    row.ranges().map(|range| Ok(range.map(bytes))).collect()
 }
 
 fn server_error(body: &ErrorResponseBody) -> Option<Error> {

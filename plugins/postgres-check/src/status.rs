@@ -19,6 +19,15 @@ const REPLICATION_QUERY: &str = "\
     END::bigint \
     FROM (SELECT EXISTS (SELECT FROM pg_stat_wal_receiver) AS streaming) s";
 
+/// Returns whether transactions are read-only, other than by a setting of the check's own account; and whether
+/// commits wait for a replica while none is connected. Only a privileged account could tell which ones are.
+const WRITE_QUERY: &str = "\
+    SELECT current_setting('default_transaction_read_only')::bool AND EXISTS (SELECT FROM pg_settings \
+        WHERE name = 'default_transaction_read_only' AND source NOT IN ('user', 'database user')), \
+      current_setting('synchronous_standby_names') <> '' \
+        AND current_setting('synchronous_commit') NOT IN ('off', 'local') \
+        AND NOT EXISTS (SELECT FROM pg_stat_replication)";
+
 const UNEXPECTED_ROW: Error = Error::Protocol("the status query returned an unexpected row");
 
 /// The role of a server.
@@ -49,11 +58,8 @@ impl Status {
     }
 
     fn query_replication(session: &mut Session<impl Connection>) -> Result<Self, Error> {
-        let row = match session.query_row(REPLICATION_QUERY) {
-            Err(error) if error.is_query_refused() => {
-                return session.wait_until_ready().map(|()| Self::Replica(None));
-            }
-            result => result?,
+        let Some(row) = session.query_row_if_allowed(REPLICATION_QUERY)? else {
+            return Ok(Self::Replica(None));
         };
         let [replica, streaming, lag] = &row[..] else { return Err(UNEXPECTED_ROW) };
         let lag_seconds = lag.parse().map_err(|_| UNEXPECTED_ROW)?;
@@ -86,6 +92,19 @@ impl Status {
                 .fact("lag-seconds", lag_seconds.to_string()),
         }
     }
+}
+
+/// Finds out whether a primary refuses writes, without sending one. That is only a warning: a session can
+/// override both settings, and no other server can take the writes.
+pub(crate) fn write_problem(session: &mut Session<impl Connection>) -> Result<Option<Verdict>, Error> {
+    let Some(row) = session.query_row_if_allowed(WRITE_QUERY)? else { return Ok(None) };
+    let [is_read_only, lacks_replicas] = &row[..] else { return Err(UNEXPECTED_ROW) };
+    if boolean(is_read_only)? {
+        let message = "the primary refuses writes: default_transaction_read_only is on";
+        return Ok(Some(Verdict::warning("postgres.read-only", message)));
+    }
+    let message = "commits wait: synchronous_standby_names is set, and no replica is connected";
+    Ok(boolean(lacks_replicas)?.then(|| Verdict::warning("postgres.no-replicas", message)))
 }
 
 fn boolean(column: &str) -> Result<bool, Error> {

@@ -137,3 +137,14 @@ fn damaged_responses_give_a_verdict() {
         }
     }
 }
+
+#[test]
+fn connection_is_not_kept_in_a_transaction() {
+    for (state, is_kept) in [(b'I', true), (b'T', false)] {
+        let mut responses = [logged_in(), row(["f", "f"]), row(["1"])].concat();
+        *responses.last_mut().unwrap() = state;
+        let net = server(responses);
+        assert_eq!(check(&[("query", "select 1"), ("expect", "1")], &net).outcome, Outcome::Passed);
+        assert_eq!(net.kept_with().is_some(), is_kept);
+    }
+}

@@ -16,6 +16,8 @@ fn privileged_checkers() -> Vec<Value> {
         json!({"type": "DNS", "name": "db.test"}),
         json!({"type": "REDIS", "user": "flush_all"}),
         json!({"type": "POSTGRES", "database": "shop"}),
+        json!({"type": "POSTGRES", "query": "select 1", "expect": "1"}),
+        json!({"type": "MYSQL", "query": "select 1", "expect": "1"}),
         json!({"type": "SCRIPT", "script": "true"}),
     ]
 }

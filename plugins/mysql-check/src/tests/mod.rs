@@ -200,8 +200,8 @@ fn account_errors_are_inconclusive_in_master_mode() {
         (1045, (Outcome::Inconclusive, "mysql.access-denied")),
         (3118, (Outcome::Inconclusive, "mysql.access-denied")),
         // Blocked after too many wrong passwords (MySQL, MariaDB).
-        (3955, (Outcome::Inconclusive, "mysql.access-denied")),
-        (4150, (Outcome::Inconclusive, "mysql.access-denied")),
+        (3955, (Outcome::Inconclusive, "mysql.blocked")),
+        (4150, (Outcome::Inconclusive, "mysql.blocked")),
         // A code that a future release may add.
         (4999, (Outcome::Inconclusive, "mysql.access-denied")),
         (1043, (Outcome::Inconclusive, "mysql.unknown-auth")),
@@ -529,6 +529,9 @@ fn conflicting_settings_are_rejected() {
         MySql::validate(&settings).into_iter().map(|problem| problem.key).collect::<Vec<_>>()
     };
     assert_eq!(problems(&[("mode", "nacos")]), ["cmd"]);
+    assert_eq!(problems(&[("query", "select 1")]), ["query"]);
+    assert_eq!(problems(&[("expect", "1")]), ["expect"]);
+    assert_eq!(problems(&[("cmd", "do 1"), ("query", "select 1"), ("expect", "1")]), ["query"]);
     assert_eq!(problems(&[("max-lag", "5")]), ["max-lag"]);
     assert_eq!(problems(&[("cmd", "do 1"), ("writable-replica", "primary")]), ["writable-replica"]);
     assert_eq!(problems(&[("tls-verify", "true")]), ["tls-verify"]);
@@ -536,4 +539,23 @@ fn conflicting_settings_are_rejected() {
     assert!(problems(&[("cmd", READ_ONLY)]).is_empty());
     let secrets = MySql::describe().settings.into_iter().filter(|s| matches!(s.kind, Kind::Secret));
     assert_eq!(secrets.map(|s| s.key).collect::<Vec<_>>(), ["pwd"]);
+}
+
+#[test]
+fn block_is_named_with_its_cure() {
+    for (code, cure) in [(1129, "flush-hosts"), (3955, "FLUSH PRIVILEGES"), (4150, "FLUSH PRIVILEGES")] {
+        let master = check(&[], &rejecting_login(code, "no"));
+        let nacos = check(&[("cmd", "do 1")], &rejecting_login(code, "no"));
+        assert_eq!(outcome_and_code(&master), (Outcome::Inconclusive, "mysql.blocked"));
+        assert_eq!(outcome_and_code(&nacos), (Outcome::FailedNow, "mysql.access-denied"));
+        assert!(master.message.contains(cure) && nacos.message.contains(cure));
+    }
+}
+
+#[test]
+fn galera_is_ignored_unless_it_runs() {
+    for (is_on, provider) in [("ON", "none"), ("OFF", "libgalera_smm.so")] {
+        let variables = [["read_only", "OFF"], ["wsrep_on", is_on], ["wsrep_provider", provider]];
+        assert_eq!(check(&[], &server_with_variables(&variables)).outcome, Outcome::Passed);
+    }
 }
