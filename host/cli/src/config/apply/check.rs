@@ -39,17 +39,7 @@ pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -
         let (part, after) = std::mem::take(&mut rest).split_at_mut(count);
         rest = after;
         let check = CheckChange(request(arguments, part));
-        let review = match arguments.scope.server.send(&check, |request| request.read_only()).await {
-            Err(failure) if failure.error.is_unknown_route() => {
-                warn("this node's release checks each change only when it is made");
-                return refuse(
-                    rest.iter().chain(&*part).filter(|change| lacks_data_key(change)).count(),
-                    total,
-                )
-                .map(|()| false);
-            }
-            result => result?.data,
-        };
+        let review = arguments.scope.server.send(&check, |request| request.read_only()).await?.data;
         let is_too_large =
             review.refusal.as_ref().is_some_and(|why| why.code == Some(CHANGE_TOO_LARGE.number));
         is_atomic &= count == total && !is_too_large;
@@ -113,9 +103,7 @@ pub(super) fn proposed(proposal: &ConfigRelease) -> Vec<((String, String), Optio
         let md5 = if is_plain { edit.md5.clone() } else { Some(String::new()) };
         ((edit.target.group_name.clone(), edit.target.data_id.clone()), md5)
     });
-    let ConfigRelease { group_name, data_id, md5, .. } = proposal.clone();
-    // An older node describes its one edit at the top.
-    edits.chain(proposal.edits.is_empty().then_some(((group_name, data_id), Some(md5)))).collect()
+    edits.collect()
 }
 
 /// Returns the proposals that wait in the namespace.
