@@ -29,7 +29,7 @@ use std::time::Duration;
 use writes::Writes;
 
 /// The seeds that run by default. `healthy` has no faults.
-const SEEDS: &str = "healthy,0..7,17,19,20";
+const SEEDS: &str = "healthy,0..7,17,20,40";
 /// Longer than a member must lag or differ to be reported.
 const HEALTHY_DURATION: Duration = Duration::from_secs(20);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(400);

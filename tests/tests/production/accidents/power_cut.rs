@@ -3,10 +3,10 @@
 use super::applications::{Applications, LISTENED};
 use super::oracle::BOUND;
 use super::progress::SETTLING_TIME;
-use super::site::{Site, others};
+use super::site::{Site, call, others};
 use muster_tests::eventually;
 use muster_tests::production::MEMBERS;
-use muster_tests::wait::pause;
+use muster_tests::wait::{ensure, pause};
 use std::time::Duration;
 
 /// How long the first member runs alone. The SDKs find it in this time.
@@ -28,15 +28,24 @@ pub(super) fn cut_power(site: &Site, applications: &Applications<'_>, first: usi
         LastWrite::MissedPublish => site.deployment.kill(MEMBERS[first]),
         LastWrite::Publish | LastWrite::KeyRemoval => running.push(first),
     }
-    // The verdicts of new instances are writes too.
-    pause(SETTLING_TIME);
-    eventually(BOUND, || match last_write {
-        LastWrite::KeyRemoval => applications.revoke_key(running[0]),
-        LastWrite::Publish | LastWrite::MissedPublish => applications.publish(running[0], LISTENED[0]),
+    // A later write, such as the verdict of a new instance, would store the commit index of this one.
+    eventually(BOUND, || {
+        match last_write {
+            LastWrite::KeyRemoval => applications.revoke_key(running[0])?,
+            LastWrite::Publish | LastWrite::MissedPublish => applications.publish(running[0], LISTENED[0])?,
+        }
+        let written = last_log_index(site, running[0])?;
+        pause(SETTLING_TIME * 2);
+        ensure(last_log_index(site, running[0])? == written, || "the log is not idle".to_owned())
     });
-    pause(SETTLING_TIME * 2);
     running.iter().for_each(|member| site.deployment.kill(MEMBERS[*member]));
     site.start_member(first);
     pause(HEAD_START);
     others(first).into_iter().for_each(|member| site.start_member(member));
+}
+
+fn last_log_index(site: &Site, member: usize) -> Result<String, String> {
+    let metrics = call(&site.administrator, &site.members[member], "GET", "/metrics")?;
+    let index = metrics.lines().find_map(|line| line.strip_prefix("muster_raft_last_log_index "));
+    Ok(index.expect("the metric").to_owned())
 }
