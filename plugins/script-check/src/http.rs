@@ -2,7 +2,7 @@
 
 use crate::secrets::{reveal, reveal_text};
 use crate::text::{self, lossy};
-use crate::{PROBE, ScriptResult, limits, verdicts};
+use crate::{PROBE, ScriptResult, verdicts};
 use muster_sdk::health_check::{FetchError, HostNet, Net, Request, Response};
 use rhai::{Dynamic, Engine, Map};
 use std::rc::Rc;
@@ -37,7 +37,7 @@ pub(crate) fn register(engine: &mut Engine) {
 
 /// Returns the body if it is complete: a part could match differently.
 fn body(response: &Response) -> ScriptResult<&[u8]> {
-    const TOO_LARGE: &str = "the response body is larger than 64 KiB";
+    const TOO_LARGE: &str = "the response body is larger than 1 MiB";
     match response.status {
         _ if !response.cut => Ok(&response.body),
         status @ 400.. => Err(verdicts::bad_response(format!("status {status}, and {TOO_LARGE}"))),
@@ -62,10 +62,10 @@ fn send(method: &str, path: &str, body: Dynamic, headers: Map) -> ScriptResult<S
     } else if !body.is_unit() {
         request.body = reveal(&text::bytes(body)?);
     }
-    let result = limits::waiting(|| match PROBE.with_borrow(|probe| probe.tls.clone()) {
+    let result = match PROBE.with_borrow(|probe| probe.tls.clone()) {
         None => Ok(HostNet.fetch(&request)),
         Some(tls) => HostNet.fetch_tls(&tls, &request),
-    });
+    };
     match result.map_err(verdicts::bad_setting)? {
         Ok(response) => Ok(Rc::new(response)),
         Err(FetchError::Other(reason)) if MALFORMED_REQUEST.iter().any(|start| reason.starts_with(start)) => {

@@ -1,11 +1,17 @@
 //! `SCRIPT`: a Rhai script in the settings talks to the instance and returns the verdict.
 #![cfg(target_family = "wasm")]
 
+mod binary;
+mod calls;
+mod guards;
 mod http;
 mod limits;
+mod rewrite;
 mod secrets;
 mod sockets;
+mod state;
 mod text;
+mod tree;
 mod verdicts;
 
 use muster_sdk::health_check::*;
@@ -26,6 +32,13 @@ struct Probe {
     tls: Option<Tls>,
     secrets: Secrets,
     facts: BTreeMap<String, String>,
+    state: Option<state::State>,
+    /// The verdict of a statement that ended the script.
+    decision: Option<Verdict>,
+    /// Describes the first comparison that keeps the probe from passing.
+    invalid_comparison: Option<String>,
+    /// The text of the script's latest `throw`.
+    thrown: Option<String>,
 }
 
 thread_local! {
@@ -42,11 +55,21 @@ impl HealthCheck for Script {
         Descriptor::new("SCRIPT", env!("CARGO_PKG_VERSION"), "a script passes")
             .setting(Setting::text("script", "Rhai script that returns the verdict").required())
             .setting(Setting::secret("secret", "secret that the script sends with `secret()`"))
+            .setting(Setting::text(
+                "ports",
+                "other ports that `use_port()` may select, such as 8081, 9000-9010",
+            ))
             .with_tls()
     }
 
     fn validate(settings: &Settings) -> Vec<Problem> {
-        parse(settings.text("script")).err().into_iter().chain(Tls::of(settings).err()).collect()
+        let problem = match parse(settings.text("script")) {
+            // A stored script keeps running, even if one of its branches cannot.
+            Ok(_) if !validation::is_new("script") => None,
+            Ok(script) => ENGINE.with(|engine| calls::first_problem(engine, &script)),
+            Err(problem) => Some(problem),
+        };
+        problem.into_iter().chain(Tls::of(settings).err()).collect()
     }
 
     fn check(target: &Target, settings: &Settings, _: &impl Net) -> Result<Verdict, Fault> {
@@ -56,13 +79,17 @@ impl HealthCheck for Script {
                 if parsed.len() >= MAX_PARSED_SCRIPTS {
                     parsed.clear();
                 }
-                parsed.insert(script.to_owned(), parse(script)?);
+                let tree = parse(script)?;
+                parsed.insert(script.to_owned(), ENGINE.with(|engine| rewrite::insert_guards(engine, &tree)));
             }
             let secrets = Secrets::new(settings.text("secret"));
-            PROBE.set(Probe { target: Some(target.clone()), tls, secrets, facts: BTreeMap::new() });
-            limits::reset();
+            PROBE.set(Probe { target: Some(target.clone()), tls, secrets, ..Probe::default() });
             let result = ENGINE.with(|engine| engine.eval_ast(&parsed[script]));
-            Ok(verdicts::conclude(result, PROBE.take()))
+            let probe = PROBE.take();
+            if let Some(state) = &probe.state {
+                state.save();
+            }
+            Ok(verdicts::conclude(result, probe))
         })
     }
 }
@@ -83,8 +110,16 @@ fn engine() -> Engine {
     engine.set_strict_variables(true).disable_symbol("eval");
     let print = |text: &str| log::debug(&PROBE.with_borrow(|probe| probe.secrets.redact_text(text)));
     engine.on_print(print).on_debug(move |text, _, _| print(text)).register_fn("target", target);
-    for register in [limits::register, verdicts::register, http::register, sockets::register, text::register]
-    {
+    for register in [
+        limits::register,
+        verdicts::register,
+        http::register,
+        sockets::register,
+        text::register,
+        binary::register,
+        state::register,
+        guards::register,
+    ] {
         register(&mut engine);
     }
     engine

@@ -4,10 +4,13 @@
 //! received is not: a weak password may be an ordinary word of the response.
 
 use crate::{PROBE, ScriptResult};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD_NO_PAD;
 use regex_lite::Regex;
+use rhai::Dynamic;
 
-/// Maximum number of secrets per probe: the setting, and encodings of texts that contain it.
-const MAX_SECRETS: usize = 32;
+/// Maximum number of secrets per probe: the setting, and encodings and digests of texts that contain it.
+const MAX_SECRETS: usize = 128;
 const MASK: &str = "******";
 
 /// The values behind the placeholders. The first is the setting.
@@ -59,6 +62,13 @@ pub(crate) fn conceal(value: String) -> ScriptResult<String> {
         secrets.push(value);
         Ok(placeholder(secrets.len() - 1))
     })
+}
+
+/// Masks the usual spellings of a digest of the secret, from which a weak one could be guessed.
+pub(crate) fn mask_digest(digest: &[u8]) -> ScriptResult<()> {
+    let as_blob = Dynamic::from_blob(digest.to_vec()).to_string();
+    let spellings = [hex::encode(digest), hex::encode_upper(digest), STANDARD_NO_PAD.encode(digest), as_blob];
+    spellings.into_iter().try_for_each(|spelling| conceal(spelling).map(drop))
 }
 
 /// Replaces the placeholders with their values.

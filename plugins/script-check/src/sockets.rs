@@ -1,15 +1,15 @@
 //! TCP, TLS and UDP dialogues with the target.
 
+use crate::limits::MAX_RESPONSE_BYTES;
 use crate::secrets::{find, reveal};
 use crate::text::{self, lossy};
-use crate::{PROBE, ScriptResult, limits, verdicts};
-use muster_sdk::health_check::{Connection, Datagrams, DialError, Duration, HostNet, Net, Read, Write};
+use crate::{PROBE, ScriptResult, verdicts};
+use muster_sdk::health_check::{
+    Certificate, Connection, Datagrams, DialError, Duration, HostNet, Net, Read, Write,
+};
 use rhai::{Blob, Dynamic, Engine};
 use std::cell::RefCell;
 use std::rc::Rc;
-
-/// Maximum number of bytes that one call returns, as for the body of an HTTP response.
-const MAX_READ_BYTES: usize = 64 << 10;
 
 struct Stream {
     connection: <HostNet as Net>::Connection,
@@ -22,6 +22,10 @@ type Udp = Rc<RefCell<Box<dyn Datagrams>>>;
 
 pub(crate) fn register(engine: &mut Engine) {
     engine
+        .register_fn("use_port", || network(|| HostNet.select_port(None)))
+        .register_fn("use_port", use_port)
+        .register_fn("certificate_days", || days_left(HostNet.peer_certificate()))
+        .register_fn("certificate_days", |tcp: Tcp| days_left(tcp.borrow().connection.peer_certificate()))
         .register_type_with_name::<Tcp>("connection")
         .register_fn("connect", || connect(PROBE.with_borrow(|probe| probe.tls.is_some())))
         .register_fn("connect_plain", || connect(false))
@@ -50,7 +54,25 @@ pub(crate) fn register(engine: &mut Engine) {
 }
 
 fn network<T>(call: impl FnOnce() -> Result<T, DialError>) -> ScriptResult<T> {
-    limits::waiting(call).map_err(|error| verdicts::throw(error.verdict("script")))
+    call().map_err(|error| verdicts::throw(error.verdict("script")))
+}
+
+/// Selects the port of later connections and requests. It may be a text, as metadata is.
+fn use_port(port: Dynamic) -> ScriptResult<()> {
+    let number =
+        port.to_string().trim().parse().map_err(|_| format!("use_port needs a port, found {port:?}"))?;
+    network(|| HostNet.select_port(Some(number)))
+}
+
+fn days_left(certificate: Option<Certificate>) -> ScriptResult<i64> {
+    match certificate {
+        None => Err("certificate_days needs the setting tls, and a request or handshake before it".into()),
+        // The host leaves the dates at zero then.
+        Some(certificate) if certificate.not_after_ms == 0.0 => {
+            Err("the certificate cannot be parsed".into())
+        }
+        Some(certificate) => Ok(certificate.days_left.into()),
+    }
 }
 
 fn connect(uses_tls: bool) -> ScriptResult<Tcp> {
@@ -72,8 +94,9 @@ impl Stream {
 
     /// Receives more. Returns `false` at the end of the stream.
     fn fill(&mut self) -> ScriptResult<bool> {
-        if self.buffer.len() > MAX_READ_BYTES {
-            return Err(verdicts::bad_response("the response is larger than 64 KiB"));
+        if self.buffer.len() > MAX_RESPONSE_BYTES {
+            // The limit is not the target's fault.
+            return Err("the response is larger than 1 MiB".into());
         }
         let mut chunk = [0; 8 << 10];
         let length = network(|| Ok(self.connection.read(&mut chunk)?))?;
@@ -82,7 +105,7 @@ impl Stream {
     }
 
     /// Receives until `length_of` finds the length of a message in the buffer, and returns the message.
-    fn read(&mut self, length_of: impl Fn(&[u8]) -> Option<usize>) -> ScriptResult<Blob> {
+    fn read(&mut self, mut length_of: impl FnMut(&[u8]) -> Option<usize>) -> ScriptResult<Blob> {
         loop {
             if let Some(length) = length_of(&self.buffer) {
                 return Ok(self.buffer.drain(..length).collect());
@@ -97,15 +120,19 @@ impl Stream {
         if end.is_empty() {
             return Err("read_until needs a text to wait for".into());
         }
-        let bytes = self.read(|buffer| Some(find(buffer, end.as_bytes())? + end.len()))?;
+        let mut searched = 0;
+        let bytes = self.read(|buffer| {
+            let start = std::mem::replace(&mut searched, buffer.len().saturating_sub(end.len()));
+            Some(start + find(&buffer[start..], end.as_bytes())? + end.len())
+        })?;
         Ok(lossy(&bytes[..bytes.len() - end.len()]))
     }
 
     /// The count usually comes from the target, which has failed if it is absurd.
     fn read_bytes(&mut self, count: i64) -> ScriptResult<Blob> {
         match usize::try_from(count) {
-            Ok(count @ ..=MAX_READ_BYTES) => self.read(|buffer| (buffer.len() >= count).then_some(count)),
-            _ => Err(verdicts::bad_response(format!("cannot read {count} bytes; the limit is 64 KiB"))),
+            Ok(count @ ..=MAX_RESPONSE_BYTES) => self.read(|buffer| (buffer.len() >= count).then_some(count)),
+            _ => Err(verdicts::bad_response(format!("cannot read {count} bytes; the limit is 1 MiB"))),
         }
     }
 

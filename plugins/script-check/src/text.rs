@@ -5,7 +5,7 @@ use crate::{ScriptResult, verdicts};
 use base64::Engine as _;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use regex_lite::Regex;
-use rhai::{Array, Blob, Dynamic, Engine, Map};
+use rhai::{Array, Blob, Dynamic, Engine, FuncRegistration, ImmutableString, Map};
 use serde_json::Value;
 
 pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
@@ -24,10 +24,18 @@ pub(crate) fn register(engine: &mut Engine) {
         .register_fn("url_encode", |data: Dynamic| {
             encode(data, |bytes| percent_encode(bytes, NON_ALPHANUMERIC).to_string())
         })
+        .register_fn("hex", |data: Dynamic| encode(data, |bytes| hex::encode(bytes)))
         .register_fn("from_hex", |text: &str| -> ScriptResult<Blob> {
             hex::decode(text.split_whitespace().collect::<String>())
                 .map_err(|error| format!("from_hex: {error}").into())
         });
+    FuncRegistration::new("trim").with_purity(false).register_into_engine(engine, trim);
+}
+
+/// Trims in place, as Rhai does, and also returns the text: `body.trim() != "DOWN"` would always be true.
+fn trim(text: &mut ImmutableString) -> ImmutableString {
+    *text = text.trim().into();
+    text.clone()
 }
 
 /// Returns the bytes of a string or blob.
@@ -65,7 +73,7 @@ pub(crate) fn parse_json(bytes: &[u8]) -> ScriptResult<Dynamic> {
         .map_err(invalid)
 }
 
-fn from_value(value: Value) -> Dynamic {
+pub(crate) fn from_value(value: Value) -> Dynamic {
     match value {
         Value::Null => Dynamic::UNIT,
         Value::Bool(value) => value.into(),
@@ -86,7 +94,7 @@ pub(crate) fn to_json(value: &Dynamic) -> ScriptResult<String> {
     if plain == revealed { Ok(plain.to_string()) } else { conceal(revealed.to_string()) }
 }
 
-fn to_value(value: &Dynamic, text: fn(&str) -> String) -> Value {
+pub(crate) fn to_value(value: &Dynamic, text: fn(&str) -> String) -> Value {
     if let Ok(map) = value.as_map_ref() {
         return map.iter().map(|(key, value)| (key.to_string(), to_value(value, text))).collect();
     }

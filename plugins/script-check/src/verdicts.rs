@@ -1,12 +1,13 @@
 //! The verdicts and facts of a script. A failure of the target is thrown as a verdict, so a script can catch it.
 
+use crate::state::State;
 use crate::{PROBE, Probe, ScriptResult};
 use muster_sdk::health_check::{Outcome, Problem, Verdict};
-use rhai::{Dynamic, Engine, EvalAltResult, Position};
+use rhai::{Dynamic, Engine, EvalAltResult, NativeCallContext, Position};
 
 /// Source: the host's limit.
 const MAX_FACTS: usize = 16;
-/// Code of a script that could not finish. The node reports it like a plugin's fault.
+/// Code of a script that could not finish.
 const ERROR: &str = "script.error";
 const UNHEALTHY: &str = "script.unhealthy";
 
@@ -27,7 +28,30 @@ pub(crate) fn register(engine: &mut Engine) {
             outcome,
             ..Verdict::failed(code, display(&message))
         });
+        if outcome != Outcome::Passed {
+            engine.register_fn(name, move |context: NativeCallContext| Verdict {
+                outcome,
+                ..Verdict::failed(code, at_line(context.call_position(), "no reason given"))
+            });
+        }
     }
+}
+
+pub(crate) fn is_failure(verdict: &Verdict) -> bool {
+    matches!(verdict.outcome, Outcome::Failed | Outcome::FailedNow)
+}
+
+fn is_pass(verdict: &Verdict) -> bool {
+    matches!(verdict.outcome, Outcome::Passed | Outcome::Warning)
+}
+
+/// Returns the verdict for a mistake in the script.
+pub(crate) fn error(message: String) -> Verdict {
+    Verdict::inconclusive(ERROR, message)
+}
+
+pub(crate) fn at_line(position: Position, message: &str) -> String {
+    position.line().map_or_else(|| message.to_owned(), |line| format!("line {line}: {message}"))
 }
 
 /// Formats a value, which may be an error that the script has caught.
@@ -62,25 +86,49 @@ pub(crate) fn bad_setting(Problem { key, message }: Problem) -> Box<EvalAltResul
 }
 
 /// Turns the script's value or error into the probe's verdict.
-pub(crate) fn conclude(result: ScriptResult<Dynamic>, Probe { secrets, facts, .. }: Probe) -> Verdict {
-    let mut verdict = match result {
-        Ok(value) => match value.as_bool() {
-            Ok(true) => Verdict::passed(),
-            Ok(false) => Verdict::failed(UNHEALTHY, "the script returned false"),
-            Err(found) => value.try_cast().unwrap_or_else(|| {
-                let hint = "end it with true, false or a verdict such as passed()";
-                Verdict::inconclusive(ERROR, format!("the script returned {found}; {hint}"))
-            }),
-        },
+pub(crate) fn conclude(result: ScriptResult<Dynamic>, probe: Probe) -> Verdict {
+    let Probe { secrets, facts, state, decision, invalid_comparison, .. } = probe;
+    let mut verdict = decision.unwrap_or_else(|| match result {
+        Ok(value) => value_verdict(value),
         Err(error) => error_verdict(*error, Position::NONE),
-    };
+    });
+    if let Some(message) = invalid_comparison
+        && is_pass(&verdict)
+    {
+        verdict = error(message);
+    }
+    let is_complete = verdict.code != ERROR;
+    if let Some(message) = state.and_then(|state| lack_of_state(state, &verdict)) {
+        verdict = Verdict::inconclusive("script.no-state", message);
+    }
     verdict.message = secrets.redact_text(&verdict.message);
-    if verdict.code != ERROR {
+    if is_complete {
         let redact =
             |(name, value): (&String, &String)| (secrets.redact_text(name), secrets.redact_text(value));
         verdict.facts = facts.iter().map(redact).collect();
     }
     verdict
+}
+
+/// Tells why the verdict cannot stand. A member that takes over has no state, which must neither fail an
+/// instance nor revive a stalled one.
+fn lack_of_state(state: State, verdict: &Verdict) -> Option<String> {
+    if is_pass(verdict) {
+        return state.undecided.map(|name| format!("{name} has not been seen to change yet"));
+    }
+    let name = state.missing.filter(|_| [UNHEALTHY, ERROR].contains(&verdict.code.as_str()))?;
+    Some(format!("{name} has no previous value yet ({})", verdict.message))
+}
+
+fn value_verdict(value: Dynamic) -> Verdict {
+    match value.as_bool() {
+        Ok(true) => Verdict::passed(),
+        Ok(false) => Verdict::failed(UNHEALTHY, "the script returned false"),
+        Err(found) => value.try_cast().unwrap_or_else(|| {
+            let hint = "end it with true, false or a verdict such as passed(), and use `return` in a `catch`";
+            error(format!("the script returned {found}; {hint}"))
+        }),
+    }
 }
 
 /// Describes the innermost error. `caller` stands in if it has no position.
@@ -93,8 +141,6 @@ fn error_verdict(mut error: EvalAltResult, caller: Position) -> Verdict {
         }
         error => Verdict::inconclusive(ERROR, error.to_string()),
     };
-    if let Some(line) = position.line() {
-        verdict.message = format!("line {line}: {}", verdict.message);
-    }
+    verdict.message = at_line(position, &verdict.message);
     verdict
 }

@@ -71,6 +71,8 @@ mod relaxed_names;
 mod reload;
 mod route_permissions;
 mod script_checks;
+mod script_language;
+mod script_recipes;
 mod service;
 mod sessions;
 mod targets;

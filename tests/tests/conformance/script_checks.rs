@@ -11,32 +11,35 @@ use std::net::UdpSocket;
 use std::process::Command;
 use std::time::Duration;
 
-const SECRET: &str = "Marked-Secret \"quoted\"";
+pub(crate) const SECRET: &str = "Marked-Secret \"quoted\"";
 const TEST_CHECK: &str = "/nacos/v3/admin/muster/services/test-check";
-const DEADLINE: Duration = Duration::from_secs(120);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(120);
 
-fn config() -> Config {
+pub(crate) fn config() -> Config {
     let config = Config::new().text("secrets", "password", SECRET).text("health", "timeout", "10s");
     config.set("plugins.grants.SCRIPT", "secrets", r#"["password"]"#)
 }
 
 /// Registers the instance `127.0.0.1:port` of the service `s`, and returns the query that names it.
-fn register(node: &Node, port: u16) -> String {
+pub(crate) fn register(node: &Node, port: u16) -> String {
     let instance = format!("serviceName=s&ip=127.0.0.1&port={port}");
     node.post(format!("/nacos/v1/ns/instance?{instance}&ephemeral=false")).ok();
     instance
 }
 
 /// Runs a script once.
-fn probe(node: &Node, instance: &str, script: &str) -> Value {
-    let checker = json!({"type": "SCRIPT", "script": script, "secret": "secret:password"});
+pub(crate) fn probe(node: &Node, instance: &str, script: &str) -> Value {
+    test_check(node, instance, &json!({"type": "SCRIPT", "script": script, "secret": "secret:password"}))
+}
+
+pub(crate) fn test_check(node: &Node, instance: &str, checker: &Value) -> Value {
     let form = format!("{instance}&healthChecker={}", encode(&checker.to_string()));
     node.send(&Request::new("POST", TEST_CHECK).form(form).timeout(DEADLINE)).data()
 }
 
 /// Asserts that `OUTCOME CODE MESSAGE` of each script begins as expected.
 #[track_caller]
-fn assert_verdicts(node: &Node, instance: &str, cases: &[(&str, &str)]) {
+pub(crate) fn assert_verdicts(node: &Node, instance: &str, cases: &[(&str, &str)]) {
     for (script, expected) in cases {
         let test = probe(node, instance, script);
         let parts =

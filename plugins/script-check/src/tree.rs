@@ -1,0 +1,154 @@
+//! Visits the expressions of a parsed script, and tells what becomes of each value.
+//!
+//! Rhai's own walk cannot change the tree, and does not tell a value that is used from one that is dropped.
+
+use rhai::{AST, ASTFlags, Expr, FlowControl, Module, ScriptFuncDef, ScriptFuncPayload, Stmt};
+
+/// What becomes of a value.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Usage {
+    /// It is computed with, or stored.
+    Operand,
+    /// A function returns it.
+    Returned,
+    Thrown,
+    /// It is the value of the script.
+    Verdict,
+    Dropped,
+    /// It is dropped where even `false` can only be meant as a verdict: in an `if` without `else`, and at the
+    /// end of the `catch` that ends the script.
+    DroppedVerdict,
+}
+
+impl Usage {
+    pub(crate) fn is_dropped(self) -> bool {
+        matches!(self, Self::Dropped | Self::DroppedVerdict)
+    }
+}
+
+/// Where an expression stands.
+#[derive(Clone, Copy)]
+pub(crate) struct Place {
+    pub(crate) usage: Usage,
+    pub(crate) in_catch: bool,
+    pub(crate) in_function: bool,
+    /// Whether it continues a chain such as `a.b[0].c()`, and so cannot be evaluated alone.
+    pub(crate) in_chain: bool,
+}
+
+impl Place {
+    fn with(self, usage: Usage) -> Self {
+        Self { usage, in_chain: false, ..self }
+    }
+}
+
+/// Is called for each node after its children.
+pub(crate) trait Visitor {
+    fn expression(&mut self, expression: &mut Expr, place: Place);
+
+    fn statement(&mut self, _: &mut Stmt, _: Place) {}
+}
+
+/// Visits a copy of the script with its functions and closures, and returns the copy.
+pub(crate) fn visit(script: &AST, visitor: &mut dyn Visitor) -> AST {
+    let mut walk = Walk(visitor);
+    let top = Place { usage: Usage::Verdict, in_catch: false, in_function: false, in_chain: false };
+    let mut statements = script.statements().to_vec();
+    walk.block(&mut statements, top);
+    let mut functions = Module::new();
+    for function in script.iter_fn_def() {
+        let mut function = ScriptFuncDef::clone(function);
+        let ScriptFuncPayload::Statements(body) = &mut function.body;
+        walk.block(body.as_mut(), Place { usage: Usage::Returned, in_function: true, ..top });
+        functions.set_script_fn(function);
+    }
+    AST::new(statements, functions)
+}
+
+struct Walk<'a>(&'a mut dyn Visitor);
+
+impl Walk<'_> {
+    fn block(&mut self, statements: &mut [Stmt], place: Place) {
+        let Some((last, others)) = statements.split_last_mut() else { return };
+        for statement in others {
+            self.statement(statement, place.with(Usage::Dropped));
+        }
+        self.statement(last, place.with(place.usage));
+    }
+
+    fn operands<'e>(&mut self, operands: impl IntoIterator<Item = &'e mut Expr>, place: Place) {
+        for operand in operands {
+            self.expression(operand, place.with(Usage::Operand));
+        }
+    }
+
+    fn repetition(&mut self, flow: &mut FlowControl, place: Place) {
+        self.operands([&mut flow.expr], place);
+        self.block(flow.body.as_mut(), place.with(Usage::Dropped));
+    }
+
+    fn statement(&mut self, statement: &mut Stmt, place: Place) {
+        match statement {
+            Stmt::If(flow, _) => {
+                self.operands([&mut flow.expr], place);
+                let is_guard = place.usage.is_dropped() && flow.branch.is_empty() && !place.in_function;
+                let usage = if is_guard { Usage::DroppedVerdict } else { place.usage };
+                self.block(flow.body.as_mut(), place.with(usage));
+                self.block(flow.branch.as_mut(), place);
+            }
+            Stmt::Switch(switch, _) => {
+                self.operands([&mut switch.0], place);
+                for case in &mut switch.1.expressions {
+                    self.operands([&mut case.lhs], place);
+                    self.expression(&mut case.rhs, place);
+                }
+            }
+            Stmt::While(flow, _) | Stmt::Do(flow, ..) => self.repetition(flow, place),
+            Stmt::For(each, _) => self.repetition(&mut each.2, place),
+            Stmt::Var(variable, ..) => self.operands([&mut variable.1], place),
+            Stmt::Assignment(sides) => self.operands([&mut sides.1.lhs, &mut sides.1.rhs], place),
+            Stmt::Block(block) => self.block(block.statements_mut(), place),
+            Stmt::TryCatch(flow, _) => {
+                self.block(flow.body.as_mut(), place);
+                // Rhai keeps the value of a `try` block, and drops that of a `catch` block.
+                let ends_script = place.usage == Usage::Verdict;
+                let usage = if ends_script { Usage::DroppedVerdict } else { Usage::Dropped };
+                self.block(flow.branch.as_mut(), Place { usage, in_catch: true, ..place });
+            }
+            Stmt::Expr(value) => self.expression(value, place),
+            Stmt::Return(Some(value), flags, _) if flags.contains(ASTFlags::BREAK) => {
+                self.expression(value, place.with(Usage::Thrown));
+            }
+            Stmt::Return(Some(value), ..) | Stmt::BreakLoop(Some(value), ..) => {
+                self.expression(value, place.with(Usage::Returned));
+            }
+            // Only the optimiser, which is not compiled in, creates `Stmt::FnCall`.
+            _ => {}
+        }
+        self.0.statement(statement, place);
+    }
+
+    fn expression(&mut self, expression: &mut Expr, place: Place) {
+        match expression {
+            Expr::Stmt(block) => self.block(block.statements_mut(), place),
+            Expr::InterpolatedString(items, _) | Expr::Array(items, _) => self.operands(items, place),
+            Expr::Map(map, _) => self.operands(map.0.iter_mut().map(|(_, value)| value), place),
+            Expr::FnCall(call, _) | Expr::MethodCall(call, _) => self.operands(&mut call.args, place),
+            Expr::And(items, _) | Expr::Or(items, _) => self.operands(items.iter_mut(), place),
+            Expr::Coalesce(items, _) => {
+                if let Some((last, others)) = items.split_last_mut() {
+                    self.operands(others, place);
+                    self.expression(last, place);
+                }
+            }
+            Expr::Dot(chain, ..) | Expr::Index(chain, ..) => {
+                self.operands([&mut chain.lhs], place);
+                let continues = matches!(chain.rhs, Expr::Dot(..) | Expr::Index(..) | Expr::MethodCall(..));
+                let usage = if continues { place.usage } else { Usage::Operand };
+                self.expression(&mut chain.rhs, Place { usage, in_chain: true, ..place });
+            }
+            _ => {}
+        }
+        self.0.expression(expression, place);
+    }
+}
