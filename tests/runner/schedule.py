@@ -121,7 +121,7 @@ def run_suite(suite: Suite, built: Sequence[Program]) -> SuiteResult:
             return Totals()
         label = f"{suite.name} {program.name}" + ("" if load is Load.LIGHT else f" ({load.name.lower()})")
         with MACHINE.occupy(shares if load is Load.LIGHT else Machine.SHARES):
-            return programs.run_tests(program, tests, suites.threads(program, load), label)
+            return programs.run_tests(program, tests, suites.threads(suite, program, load), label)
 
     def run_steps(steps: Sequence[Step]) -> None:
         for step in steps:

@@ -47,6 +47,10 @@ class Suite:
     tools: tuple[str, ...] = ()
     # end-to-end tests
     tests: tuple[str, ...] = ()
+    # those of them that it leaves to another suite
+    excluded_tests: tuple[str, ...] = ()
+    # how many run at once, instead of THREADS
+    threads: int | None = None
     # also the end-to-end tests that no extended suite names
     runs_remaining_tests: bool = False
     # the tests of all other packages
@@ -69,6 +73,11 @@ SHARED_SDK_MODULES = (
 SDK_TOOLS = (*SDKS, "java-2.3", "java-maintainer")
 # Scenarios that need neither other SDKs nor Nacos's default timers.
 QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", "persistent", "namespaces", "configure", "listen")
+# Sections of the manual's "Server states" that take too long to install or to run in CI.
+SLOW_SERVERS = tuple(
+    f"servers::states::{name}"
+    for name in ("mysql", "group_replication_*", "patroni", "rabbitmq", "kafka", "rocketmq", "elasticsearch", "dubbo", "php_fpm")
+)
 
 
 def sdk_tests(*sdks: str) -> tuple[str, ...]:
@@ -208,9 +217,19 @@ EXTENDED = [
         tools=(
             *("mariadb", "postgresql", "pgbouncer", "redis", "twemproxy", "ldap"),
             *("dns", "dnsmasq", "haproxy", "unbound", "nginx", "python-3", "kubernetes", "prometheus"),
-            "recipes",
         ),
         tests=("servers::*",),
+        excluded_tests=("servers::states::*",),
+    ),
+    Suite(
+        "states",
+        "checks and recipes against real servers in their bad states",
+        Lane.COMPUTING,
+        tools=("mariadb", "postgresql", "redis", "dns", "dnsmasq", "unbound", "nginx", "recipes", "states"),
+        tests=("servers::states::*",),
+        excluded_tests=SLOW_SERVERS,
+        # They mostly wait for timeouts.
+        threads=10,
     ),
     Suite(
         "console",
@@ -260,6 +279,13 @@ FULL = DEFAULT + [COMPLETE.get(suite.name, suite) for suite in EXTENDED]
 
 ON_REQUEST = [
     *COMPLETE.values(),
+    Suite(
+        "slow-states",
+        "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
+        Lane.COMPUTING,
+        tools=("postgresql", "dubbo", "states", "slow-servers"),
+        tests=SLOW_SERVERS,
+    ),
     Suite(
         "upgrade",
         f"a rolling upgrade under load from {scenarios.LAST_RELEASE}, which it builds first",
@@ -332,15 +358,17 @@ def needs_program(suite: Suite, name: str) -> bool:
 def select(suite: Suite, program: Program, load: Load) -> list[str]:
     """Returns the tests of `program` with this load that `suite` runs."""
     tests = set(program.tests if suite.runs_crate_tests else program.matching(suite.tests))
+    tests -= set(program.matching(suite.excluded_tests))
     if suite.runs_remaining_tests:
         tests |= set(program.tests) - set(program.matching(EXTENDED_TESTS))
     loads = dict.fromkeys(program.matching(CPU_HEAVY), Load.HEAVY) | dict.fromkeys(program.matching(EXCLUSIVE), Load.EXCLUSIVE)
     return sorted(test for test in tests if loads.get(test, Load.LIGHT) is load)
 
 
-def threads(program: Program, load: Load) -> int:
+def threads(suite: Suite, program: Program, load: Load) -> int:
     """Returns how many of these tests run at once."""
-    return {Load.LIGHT: THREADS.get(program.name, DEFAULT_THREADS), Load.HEAVY: HEAVY_THREADS, Load.EXCLUSIVE: 1}[load]
+    light = suite.threads or THREADS.get(program.name, DEFAULT_THREADS)
+    return {Load.LIGHT: light, Load.HEAVY: HEAVY_THREADS, Load.EXCLUSIVE: 1}[load]
 
 
 def all_patterns() -> list[str]:

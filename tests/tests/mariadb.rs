@@ -1,5 +1,5 @@
 //! The MYSQL check against real MariaDB servers: a primary and its replica, wrong passwords, and compatibility
-//! with Nacos's SQL statement. The failover is in `servers/failover.rs`.
+//! with Nacos's SQL statement. Bad states are in `servers/states`, and the failover in `servers/failover.rs`.
 
 use muster_tests::maria::MariaDb;
 use muster_tests::wait::ensure;
@@ -31,13 +31,7 @@ fn server(id: u32, options: &[&str]) -> MariaDb {
 /// The node that all tests share; each has its own service.
 fn node() -> &'static Node {
     static NODE: OnceLock<Node> = OnceLock::new();
-    NODE.get_or_init(|| {
-        Node::with(Config::new().text("secrets", "probe", PASSWORD).set(
-            "plugins.grants.MYSQL",
-            "secrets",
-            "[\"probe\"]",
-        ))
-    })
+    NODE.get_or_init(Node::start)
 }
 
 /// Returns the server shared by tests that do not modify it.
@@ -141,16 +135,6 @@ fn replication_is_reported_to_an_account_that_may_see_it() {
 }
 
 #[test]
-fn running_server_is_healthy_and_killed_server_is_unhealthy() {
-    let mut server = server(21, &[]);
-    service("mortal-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "cmd": ""}));
-    register("mortal-db", server.port, false);
-    wait_health("mortal-db", server.port, true, secs(25));
-    server.kill();
-    wait_health("mortal-db", server.port, false, secs(25));
-}
-
-#[test]
 fn a_wrong_password_is_inconclusive() {
     let server = server(31, &[]);
     for (name, healthy) in [("locked-well", true), ("locked-ill", false)] {
@@ -176,18 +160,6 @@ fn a_wrong_password_is_inconclusive() {
     wait_health("locked-ill", server.port, true, secs(25));
 }
 
-/// `max_password_errors` blocks the account. The error number then differs, even for the correct password.
-#[test]
-fn blocked_account_is_inconclusive() {
-    let server = server(32, &["--max-password-errors=2"]);
-    service("blocked-db", &json!({"type": "MYSQL", "user": "probe", "pwd": "wrong-password-f00"}));
-    register("blocked-db", server.port, true);
-    let message = || last_probe("blocked-db", server.port)["message"].to_string();
-    eventually(secs(60), || ensure(message().contains("error 4150"), message));
-    assert_eq!(last_probe("blocked-db", server.port)["outcome"], "inconclusive");
-    assert_health_stays("blocked-db", server.port, true, secs(6));
-}
-
 /// `openssl x509 -req` writes certificates of version 1, which rustls does not read.
 #[test]
 fn any_certificate_is_accepted_without_verification() {
@@ -204,28 +176,6 @@ fn any_certificate_is_accepted_without_verification() {
 fn update_checker(name: &str, checker: &Value) {
     let query = format!("serviceName={name}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={}", encode(&checker.to_string()))).ok();
-}
-
-#[test]
-fn too_many_connections_are_inconclusive() {
-    let server = server(41, &["--max-connections=10"]);
-    service("early-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD}));
-    // Use different settings, because checks with the same settings would share a connection.
-    service("late-db", &json!({"type": "MYSQL", "user": "probe", "pwd": PASSWORD, "connect-timeout": 400}));
-    register("early-db", server.port, false);
-    wait_health("early-db", server.port, true, secs(25));
-    // Connections that have not logged in also count against the limit.
-    let idle_connections: Vec<_> =
-        (0..11).map(|_| std::net::TcpStream::connect(("127.0.0.1", server.port))).collect();
-    register("late-db", server.port, true);
-    eventually(secs(60), || {
-        let last = last_probe("late-db", server.port);
-        ensure(last["outcome"] == "inconclusive", || last.to_string())
-    });
-    assert_health_stays("late-db", server.port, true, secs(8));
-    assert!(healthy("early-db", server.port));
-    drop(idle_connections);
-    assert_health_stays("late-db", server.port, true, secs(4));
 }
 
 #[test]
@@ -324,14 +274,6 @@ fn n297_the_instance_port_is_used_whatever_the_check_port() {
     node().put(format!("/nacos/v1/ns/cluster?{query}&healthChecker={checker}")).ok();
     register(name, shared_server().port, false);
     wait_health(name, shared_server().port, true, secs(25));
-}
-
-/// The password may refer to a secret in the node's settings, so that the stored checker does not contain it.
-#[test]
-fn password_can_be_a_secret_reference() {
-    service("handle-db", &json!({"type": "MYSQL", "user": "probe", "pwd": "secret:probe"}));
-    register("handle-db", shared_server().port, false);
-    wait_health("handle-db", shared_server().port, true, secs(25));
 }
 
 #[test]

@@ -1,16 +1,29 @@
 //! A node that runs health checks against the servers.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use muster_tests::process::{Process, run};
 use muster_tests::tls::TlsFiles;
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, encode, eventually, name, postgres, redis};
 use serde_json::Value;
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::OnceLock;
 use std::time::Duration;
 use tempfile::TempDir;
+
+/// The node's secret `probe`. Its secret `basic` is the same login for HTTP.
+pub(crate) const PROBE_PASSWORD: &str = "Marked-Secret-probe";
+
+const IMPATIENT_RULE: &str = r#"
+    [[health.rule]]
+    service = "impatient-*"
+    first-delay = "0s"
+    first-spread = "0s"
+    timeout = "2s"
+    rise = 1
+    "#;
 
 /// Returns the certificates of all servers. The node has their CA as the secret `ca`.
 pub(crate) fn tls_files() -> &'static TlsFiles {
@@ -19,27 +32,30 @@ pub(crate) fn tls_files() -> &'static TlsFiles {
 }
 
 /// Returns the node that all tests share.
-fn node() -> &'static Node {
+pub(crate) fn node() -> &'static Node {
     static NODE: OnceLock<Node> = OnceLock::new();
     NODE.get_or_init(|| {
         let mut config = Config::new()
             .text("secrets", "postgres", postgres::PASSWORD)
             .text("secrets", "redis", redis::PASSWORD)
+            .text("secrets", "probe", PROBE_PASSWORD)
+            .text("secrets", "basic", &BASE64_STANDARD.encode(format!("probe:{PROBE_PASSWORD}")))
             .text("secrets", "wrong", "Marked-Secret-wrong")
             .set("secrets", "ca", &format!("{{ file = {:?} }}", tls_files().path("ca.pem")));
-        for plugin in ["POSTGRES", "REDIS", "HTTP", "TCP", "SCRIPT"] {
-            let secrets = r#"["postgres", "redis", "wrong", "ca"]"#;
+        for plugin in ["MYSQL", "GRPC", "POSTGRES", "REDIS", "HTTP", "TCP", "SCRIPT"] {
+            let secrets = r#"["postgres", "redis", "probe", "basic", "wrong", "ca"]"#;
             config = config.set(&format!("plugins.grants.{plugin}"), "secrets", secrets);
         }
         for key in ["first-delay", "first-spread", "min-interval", "max-interval"] {
             config = config.text("health", key, "500ms");
         }
-        Node::with(config.text("health", "timeout", "10s"))
+        Node::with(config.text("health", "timeout", "10s").append(IMPATIENT_RULE))
     })
 }
 
 /// A persistent instance in a service of its own, which is deregistered on drop.
 pub(crate) struct CheckedInstance {
+    pub(crate) service: String,
     query: String,
 }
 
@@ -52,7 +68,18 @@ impl CheckedInstance {
 
     #[track_caller]
     pub(crate) fn at(ip: &str, port: u16, checker: &Value) -> Self {
-        let service = format!("serviceName={}", name("checked"));
+        Self::register(name("checked"), ip, port, checker)
+    }
+
+    /// Registers an instance whose probes time out soon, for a server that will hang.
+    #[track_caller]
+    pub(crate) fn impatient(address: SocketAddr, checker: &Value) -> Self {
+        Self::register(name("impatient"), &address.ip().to_string(), address.port(), checker)
+    }
+
+    #[track_caller]
+    fn register(name: String, ip: &str, port: u16, checker: &Value) -> Self {
+        let service = format!("serviceName={name}");
         node().post(format!("/nacos/v1/ns/service?{service}")).ok();
         let cluster = format!("{service}&clusterName=DEFAULT&checkPort=1&useInstancePort4Check=true");
         node()
@@ -60,7 +87,12 @@ impl CheckedInstance {
             .ok();
         let query = format!("{service}&ip={}&port={port}&ephemeral=false", encode(ip));
         node().post(format!("/nacos/v1/ns/instance?{query}")).ok();
-        Self { query }
+        Self { service: name, query }
+    }
+
+    /// Returns the health and the probes of the instance.
+    pub(crate) fn explain(&self) -> Value {
+        node().get(format!("/nacos/v3/admin/muster/explain?{}", self.query)).data()
     }
 
     /// Waits for a verdict with this outcome and code, and returns its facts.
@@ -73,7 +105,7 @@ impl CheckedInstance {
     #[track_caller]
     pub(crate) fn wait_until(&self, condition: impl Fn(&Value) -> bool) -> Value {
         eventually(Duration::from_secs(60), || {
-            let explanation = node().get(format!("/nacos/v3/admin/muster/explain?{}", self.query)).data();
+            let explanation = self.explain();
             let verdict = &explanation["probe"]["last"];
             ensure(condition(verdict), || verdict.to_string()).map(|()| verdict.clone())
         })
@@ -99,7 +131,7 @@ pub(crate) fn with(mut checker: Value, settings: &Value) -> Value {
 /// A server that is started from a configuration file.
 pub(crate) struct ConfiguredServer {
     _process: Process,
-    pub(crate) directory: TempDir,
+    _directory: TempDir,
 }
 
 impl ConfiguredServer {
@@ -116,7 +148,7 @@ impl ConfiguredServer {
         eventually(Duration::from_secs(60), || {
             TcpStream::connect(("127.0.0.1", port)).map(drop).map_err(|_| process.log.text())
         });
-        Self { _process: process, directory }
+        Self { _process: process, _directory: directory }
     }
 }
 
@@ -143,8 +175,9 @@ pub(crate) fn ran_in_network_namespace(setup: &str) -> bool {
         .env(IN_NAMESPACE, "1")
         .env("PATH", path);
     command.arg(std::env::current_exe().expect("the test program"));
-    command.args(["--exact", std::thread::current().name().expect("the test's name")]);
+    command.args(["--nocapture", "--exact", std::thread::current().name().expect("the test's name")]);
     let output = run(&mut command, Duration::from_secs(900));
+    eprintln!("{output}");
     assert!(output.contains("1 passed"), "{output}");
     true
 }

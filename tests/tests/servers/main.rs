@@ -12,6 +12,6 @@ mod nginx;
 mod pgbouncer;
 mod postgres;
 mod prometheus;
-mod recipes;
 mod redis;
 mod redis_frontends;
+mod states;

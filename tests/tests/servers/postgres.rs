@@ -1,6 +1,6 @@
-//! The `POSTGRES` check against real servers. The failover is in `failover.rs`.
+//! The `POSTGRES` check against real servers. Bad states are in `states`, and the failover in `failover.rs`.
 
-use crate::fixture::{CheckedInstance, tls_files, with};
+use crate::fixture::{CheckedInstance, assert_verdicts, tls_files, with};
 use muster_tests::postgres::{PASSWORD, Postgres, USER};
 use serde_json::{Value, json};
 use std::io::{Read, Write};
@@ -13,25 +13,21 @@ fn check(server: &Postgres, settings: &Value) -> CheckedInstance {
 }
 
 #[test]
-fn role_link_and_lag_are_reported() {
-    let mut primary = Postgres::primary();
-    let replica = primary.replica();
-    let (first, second) = (check(&primary, &json!({})), check(&replica, &json!({"max-lag": 1})));
-    let writer = check(&replica, &json!({"role": "primary"}));
-    assert_eq!(first.wait_for("passed", ""), json!({"role": "primary"}));
-    assert_eq!(second.wait_for("passed", ""), json!({"role": "replica", "link": "up", "lag-seconds": "0"}));
-    writer.wait_for("failed", "postgres.role");
-
-    replica.query("select pg_wal_replay_pause()");
-    primary.query("create table t (a int)");
-    assert_ne!(second.wait_for("failed", "postgres.lag")["lag-seconds"], "0");
-    replica.query("select pg_wal_replay_resume()");
-    second.wait_for("passed", "");
-
-    let reader = check(&replica, &json!({}));
-    primary.kill();
-    first.wait_for("failed-now", "postgres.refused");
-    assert_eq!(reader.wait_for("warning", "postgres.link-down")["link"], "down");
+fn query_is_compared_and_its_mistakes_are_inconclusive() {
+    let server = Postgres::primary();
+    let cases = [
+        ("values (0, 1), (0, 2)", "passed", ""),
+        ("select 2", "failed", "postgres.mismatch"),
+        ("select null", "failed", "postgres.mismatch"),
+        ("select 1 where false", "failed", "postgres.mismatch"),
+        ("selekt 1", "inconclusive", "postgres.bad-query"),
+        ("select 1 from pg_authid", "inconclusive", "postgres.bad-query"),
+        ("select generate_series(1, 10000)", "inconclusive", "postgres.bad-query"),
+        ("do 'begin raise disk_full; end'", "failed", "postgres.error"),
+    ];
+    assert_verdicts(cases.map(|(query, outcome, code)| {
+        (check(&server, &json!({"query": query, "expect": 1})), outcome, code)
+    }));
 }
 
 #[test]

@@ -1,0 +1,32 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>muster.tests</groupId>
+  <artifactId>rocketmq</artifactId>
+  <version>0</version>
+  <packaging>pom</packaging>
+  <description>The jars of a RocketMQ server, for the manual's recipe</description>
+  <properties>
+    <muster.built>${project.basedir}/../../../target/clients/${project.artifactId}</muster.built>
+  </properties>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.rocketmq</groupId>
+      <artifactId>rocketmq-broker</artifactId>
+      <version>4.9.7</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.rocketmq</groupId>
+      <artifactId>rocketmq-namesrv</artifactId>
+      <version>4.9.7</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.rocketmq</groupId>
+      <artifactId>rocketmq-tools</artifactId>
+      <version>4.9.7</version>
+    </dependency>
+  </dependencies>
+  <build>
+    <directory>${muster.built}</directory>
+  </build>
+</project>
