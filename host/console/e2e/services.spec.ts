@@ -1,8 +1,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { typeContent } from './support/configs';
-import { confirm, expect, expectAccessible, MARKUP, open, row, screenshot, test, unique } from './support/fixtures';
+import { confirm, expect, expectAccessible, MARKUP, open, row, test, unique } from './support/fixtures';
 
 const view = (name: string, rest = ''): string =>
   `services/detail?ns=public&group=DEFAULT_GROUP&name=${encodeURIComponent(name)}${rest}`;
@@ -104,17 +103,6 @@ test('a check is tested before it is saved, and its result arrives without a rel
   await page.getByLabel('Path', { exact: true }).fill('/broken');
   await testNow();
   await expect(result).toContainText(/1 of 1 verdicts would change.*Now.*Passed.*Would be.*Failed.*500/);
-
-  await page.getByLabel('Check', { exact: true }).selectOption('SCRIPT');
-  const script = page.getByRole('group', { name: 'Script' });
-  await typeContent(page, 'let page = http_get("/broken");\npage.status ==');
-  await testNow();
-  await expect(script.locator('.problem')).toContainText('incomplete', { timeout: 60_000 });
-  await typeContent(page, 'let page = http_get("/broken");\nwarning(page.status)');
-  await testNow();
-  await expect(result).toContainText(/Would be.*script.warning 500/);
-  await screenshot(page, 'script-check');
-  await page.getByLabel('Check', { exact: true }).selectOption('HTTP');
 
   await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
   await expect(page.getByText('Saved', { exact: true })).toBeVisible();

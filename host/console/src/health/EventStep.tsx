@@ -8,8 +8,8 @@ import { eventDetail, eventHref, eventTitle, type NodeEvent } from './events';
 
 function appearance(kind: NodeEvent['kind']): [Tone, LucideIcon?] {
   if (/\.(unhealthy|down|rolled-back)$/.test(kind)) return ['bad'];
-  if (/\.(healthy|up|single-primary)$/.test(kind)) return ['good'];
-  if (/\.(paused|proposed|no-primary|multiple-primaries)$/.test(kind)) return ['warning'];
+  if (/\.(healthy|up|single-primary|checked)$/.test(kind)) return ['good'];
+  if (/\.(paused|proposed|no-primary|multiple-primaries|unchecked)$/.test(kind)) return ['warning'];
   if (/^(config|release)\./.test(kind)) return ['accent', FileCode];
   const icons: Record<string, LucideIcon> = { rollout: Puzzle, plugin: Puzzle, access: KeyRound, namespace: Layers };
   return ['muted', icons[kind.split('.')[0] ?? ''] ?? SlidersHorizontal];

@@ -49,6 +49,14 @@ export const eventTitles: Record<Schemas['EventKind'], Title> = {
     (s: string) => `${s} has one primary again`,
     (s) => `${s} 已恢复为单个主实例`,
   ),
+  'service.unchecked': tr(
+    (s: string) => `The check of ${s} gives no results`,
+    (s) => `${s} 的健康检查无法得出结果`,
+  ),
+  'service.checked': tr(
+    (s: string) => `${s} no longer lacks check results`,
+    (s) => `${s} 不再缺少检查结果`,
+  ),
   'service.changed': tr(
     (s: string) => `Settings of ${s} changed`,
     (s) => `${s} 的设置已变更`,

@@ -2,15 +2,15 @@ import { type EditorState, type StateEffect, Transaction } from '@codemirror/sta
 import type { EditorView, ViewUpdate } from '@codemirror/view';
 import type { JSX, RefObject } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { ConfigType } from '../model';
 import type { Problem } from '../problems';
+import type { Syntax } from './languages';
 import { endingOf, type LineEnding, withEnding } from './lines';
 import { type Layout, mount } from './mount';
 import { setProblems } from './problem';
 
 interface Props {
   layout: Layout;
-  type: ConfigType;
+  type: Syntax;
   value: string;
   /** What `value` is compared with, unless the layout is `edit`. */
   original?: string;

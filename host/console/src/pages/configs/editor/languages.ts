@@ -5,12 +5,16 @@ import { type Language, StreamLanguage } from '@codemirror/language';
 import { properties } from '@codemirror/legacy-modes/mode/properties';
 import { toml } from '@codemirror/legacy-modes/mode/toml';
 import type { ConfigType } from '../model';
+import { rhai } from './rhai';
 
-export const LANGUAGES: Partial<Record<ConfigType, Language>> = {
+export type Syntax = ConfigType | 'rhai';
+
+export const LANGUAGES: Partial<Record<Syntax, Language>> = {
   json: jsonLanguage,
   yaml: yamlLanguage,
   xml: xmlLanguage,
   html: xmlLanguage,
   properties: StreamLanguage.define(properties),
   toml: StreamLanguage.define(toml),
+  rhai,
 };

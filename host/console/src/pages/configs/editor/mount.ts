@@ -10,9 +10,8 @@ import {
   lineNumbers,
   type ViewUpdate,
 } from '@codemirror/view';
-import type { ConfigType } from '../model';
 import { editorPhrases, text } from '../text';
-import { LANGUAGES } from './languages';
+import { LANGUAGES, type Syntax } from './languages';
 import { withEnding } from './lines';
 import { DIFF_LIMITS } from './merge';
 import { problemDisplay } from './problem';
@@ -22,7 +21,7 @@ export type Layout = 'edit' | 'split' | 'unified';
 
 export interface Setup {
   layout: Layout;
-  type: ConfigType;
+  type: Syntax;
   value: string;
   original: string;
   readOnly: boolean;
@@ -48,7 +47,7 @@ const replaceSelection = EditorView.domEventHandlers({
   },
 });
 
-function basics(type: ConfigType, label: string, readOnly: boolean): Extension {
+function basics(type: Syntax, label: string, readOnly: boolean): Extension {
   return [
     theme,
     LANGUAGES[type] ?? [],

@@ -14,6 +14,7 @@ const highlighting = HighlightStyle.define([
     tag: [tags.number, tags.bool, tags.null, tags.atom, tags.attributeName, tags.labelName],
     color: 'var(--code-number)',
   },
+  { tag: tags.controlKeyword, fontWeight: '700' },
   { tag: [tags.comment, tags.meta], color: 'var(--text-3)' },
 ]);
 

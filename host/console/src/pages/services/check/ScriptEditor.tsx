@@ -16,5 +16,5 @@ export function ScriptEditor({ value, error, onInput }: Props): JSX.Element {
     const line = Number(error?.match(/^line (\d+): /)?.[1] ?? 1);
     return error ? [{ tone: 'bad', message: error.replace(/^line \d+: /, ''), line }] : [];
   }, [error]);
-  return <Editor layout="edit" type="text" value={value} problems={problems} onChange={onInput} />;
+  return <Editor layout="edit" type="rhai" value={value} problems={problems} onChange={onInput} />;
 }

@@ -13,6 +13,7 @@ import { Notice } from '../../../ui/Notice';
 import { Properties } from '../../../ui/Properties';
 import { Status, Tags } from '../../../ui/Status';
 import type { Instance } from '../service';
+import { Faults } from './Faults';
 import { t } from './text';
 
 const ROUTE = '/v3/admin/muster/services/test-check';
@@ -88,10 +89,14 @@ export function TestCheck({ check, instances, missing, onErrors }: Props): JSX.E
         <p class="muted">{t.noInstance}</p>
       </Card>
     );
-  const probe = async ({ ip, port }: Instance): Promise<Test> => ({
-    ...(await call('post', ROUTE, { ...check, ip, port, compare: true })),
-    address: address(ip, port),
-  });
+  // Faults are injected into one dialogue, and only that with a healthy instance reaches the end of the check.
+  const sample = instances.slice(0, MAX_INSTANCES).find(({ healthy }) => healthy) ?? instances[0];
+  const faults = tests?.find((test) => test.faults?.length)?.faults;
+  const probe = async (instance: Instance): Promise<Test> => {
+    const { ip, port } = instance;
+    const test = await call('post', ROUTE, { ...check, ip, port, compare: true, faults: instance === sample });
+    return { ...test, address: address(ip, port) };
+  };
   const run = async (): Promise<void> => {
     setTests(undefined);
     const waiting = instances.slice(0, MAX_INSTANCES);
@@ -103,15 +108,18 @@ export function TestCheck({ check, instances, missing, onErrors }: Props): JSX.E
     onErrors(done[0]?.errors ?? []);
   };
   return (
-    <Card title={t.test}>
-      <p class="secondary">{t.testText}</p>
-      <div class="row">
-        <Button icon={Play} missing={missing} disabled={action.isPending} onClick={() => void action.run(run)}>
-          {t.test}
-        </Button>
-      </div>
-      <ErrorNotice error={action.error} />
-      {tests && <Results tests={tests} total={instances.length} />}
-    </Card>
+    <div class="stack">
+      <Card title={t.test}>
+        <p class="secondary">{t.testText}</p>
+        <div class="row">
+          <Button icon={Play} missing={missing} disabled={action.isPending} onClick={() => void action.run(run)}>
+            {t.test}
+          </Button>
+        </div>
+        <ErrorNotice error={action.error} />
+        {tests && <Results tests={tests} total={instances.length} />}
+      </Card>
+      {faults && <Faults faults={faults} />}
+    </div>
   );
 }

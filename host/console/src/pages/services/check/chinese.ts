@@ -16,6 +16,10 @@ export const SUMMARIES: Record<string, string> = {
 export const SETTINGS: Record<string, [label: string, hint?: string]> = {
   'Rhai script that returns the verdict': ['脚本'],
   'secret that the script sends with `secret()`': ['密钥', '脚本通过 `secret()` 发送'],
+  'other ports that `use_port()` may select, such as 8081, 9000-9010': [
+    '其他端口',
+    '`use_port()` 可以选择的端口，如 8081, 9000-9010',
+  ],
   'name to query': ['查询的域名'],
   'record type to query': ['记录类型'],
   'address, name or text that one of the records must have': ['预期记录', '某条记录必须具有的地址、域名或文本'],
@@ -66,6 +70,8 @@ export const SETTINGS: Record<string, [label: string, hint?: string]> = {
   'TCP connect timeout in milliseconds': ['连接超时', '单位为毫秒'],
   'seconds that a replica may lag': ['从库允许的延迟', '单位为秒'],
   'how to treat a server that replicates and accepts writes': ['可写的从库', '如何对待既在复制又可写的服务器'],
+  'query whose result must equal expect': ['查询语句', '其结果须等于预期结果'],
+  "text in the last column of the query's first row": ['预期结果', '查询结果第一行最后一列的文本'],
   'database to connect to': ['数据库'],
   'the role that the server must have': ['要求的角色'],
   'text to send after connecting': ['连接后发送的文本'],

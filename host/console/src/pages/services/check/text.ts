@@ -1,5 +1,13 @@
 import { tr } from '../../../lib/i18n';
 
+export const faultNames: Partial<Record<string, string>> = {
+  'closed-port': tr('Closed port', '端口关闭'),
+  silence: tr('Silence', '无响应'),
+  'status-500': tr('Status 500', '状态码 500'),
+  'empty-body': tr('Empty body', '响应体为空'),
+  'cut-off': tr('Cut-off response', '响应被截断'),
+};
+
 export const t = {
   cluster: tr('Cluster', '集群'),
   type: tr('Check', '检查类型'),
@@ -39,6 +47,11 @@ export const t = {
   notProbed: tr(
     (count: number) => `${count} more instances were not probed.`,
     (count) => `另有 ${count} 个实例未检查。`,
+  ),
+  faults: tr('If the instance breaks', '实例故障时的结果'),
+  faultsText: tr(
+    'The results for simulated faults. Only a failure makes an instance unhealthy.',
+    '以下是模拟故障时的检查结果。只有失败才会使实例变为不健康。',
   ),
   now: tr('Now', '当前'),
   wouldBe: tr('Would be', '保存后'),

@@ -1,0 +1,89 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { typeContent } from './support/configs';
+import { expect, expectAccessible, open, screenshot, test, unique } from './support/fixtures';
+
+/** The first use of the plugin compiles it. */
+const SLOW = { timeout: 60_000 };
+
+const script = (verdict: string): string => `// Replication must keep up.
+let page = http_get("/status");
+if page.status == 500 { return warning(\`status \${page.status}\`); }
+if page.json.lag > 30 { ${verdict}("it lags") }
+passed()`;
+
+test('the editor highlights a script, and shows its results under faults', async ({ page, api }) => {
+  const server = createServer((_, response) => response.end('{"lag": 3}'));
+  await once(server.listen(0, '127.0.0.1').unref(), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const instance = { serviceName: unique('scripted'), ip: '127.0.0.1', port, ephemeral: false };
+  await api('POST', '/v3/admin/ns/instance', instance);
+  await open(page, `services/detail?ns=public&group=DEFAULT_GROUP&name=${instance.serviceName}&tab=check`);
+  await page.getByLabel('Check', { exact: true }).selectOption('SCRIPT');
+  await page.getByLabel('Timeout (ms)').fill('3000');
+  await typeContent(page, script('fail'));
+  const editor = page.getByRole('group', { name: 'Script' });
+  await expect(editor.locator('.cm-line').nth(2).locator('span')).toHaveText([
+    'if',
+    '500',
+    'return',
+    'warning',
+    '`status',
+    '`',
+  ]);
+  await page.getByRole('button', { name: 'Test now' }).click();
+  await expect(editor.locator('.problem')).toContainText('unknown function fail()', SLOW);
+
+  await typeContent(page, script('failed'));
+  await page.getByRole('button', { name: 'Test now' }).click();
+  await expect(page.getByRole('table', { name: 'If the instance breaks' }).getByRole('row')).toHaveText(
+    [
+      /Closed port.*Failed.*line 2: connection refused/,
+      /Silence.*Failed/,
+      /Status 500.*script.warning status 500/,
+      /Empty body.*Failed.*line 4: the response is not JSON/,
+      /Cut-off response.*Failed/,
+    ],
+    SLOW,
+  );
+  await expectAccessible(page);
+  await screenshot(page, 'script-check');
+
+  await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
+  await expect(page.getByText('Saved', { exact: true })).toBeVisible();
+  await page.getByRole('button', { name: 'English' }).click();
+  await page.getByRole('button', { name: '立即测试' }).click();
+  await expect(page.getByRole('rowheader')).toHaveText(
+    ['端口关闭', '无响应', '状态码 500', '响应体为空', '响应被截断'],
+    SLOW,
+  );
+  await screenshot(page, 'script-check-zh');
+  await api('DELETE', '/v3/admin/ns/instance', instance);
+  server.close();
+});
+
+test('the overview reports a check that gives no results', async ({ page, api }) => {
+  const serviceName = unique('blind');
+  // The events and problems of other tests would displace these.
+  const namespaceId = serviceName;
+  await api('POST', '/v3/admin/core/namespace', { namespaceId, namespaceName: namespaceId });
+  const instance = { namespaceId, serviceName, ip: '127.9.0.8', port: 9, ephemeral: false };
+  await api('POST', '/v3/admin/ns/service', { namespaceId, serviceName, ephemeral: false });
+  await api('PUT', '/v3/admin/ns/cluster', {
+    namespaceId,
+    serviceName,
+    clusterName: 'DEFAULT',
+    checkPort: 80,
+    useInstancePort4Check: true,
+    healthChecker: JSON.stringify({ type: 'SCRIPT', script: 'inconclusive("the login is refused")' }),
+  });
+  await api('POST', '/v3/admin/ns/instance', instance);
+  await open(page, `?ns=${namespaceId}`);
+  const overview = page.getByRole('main');
+  await expect(overview).toContainText(`The check of ${serviceName} gives no results`, SLOW);
+  await expect(overview).toContainText(/Plugin SCRIPT.*the login is refused/, SLOW);
+  await screenshot(page, 'check-without-results');
+  await api('DELETE', '/v3/admin/ns/instance', instance);
+  await expect(overview).not.toContainText('Plugin SCRIPT', SLOW);
+});
