@@ -1,4 +1,4 @@
-//! The manual's recipes for which `tests/servers` has no real server, against mocks.
+//! The manual's recipes whose real servers do not run in every test run, against mocks.
 
 use crate::script_checks::{DEADLINE, SECRET, assert_verdicts, config, register, test_check};
 use muster_tests::ports::free_port;
