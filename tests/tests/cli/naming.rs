@@ -328,9 +328,9 @@ fn persistent_instance_keeps_its_health_until_a_command_sets_it() {
         &node,
         1,
         "instance set-health db 127.0.0.5:80 healthy",
-        "muster service check --cluster DEFAULT db NONE",
+        "muster service check --cluster DEFAULT -n public db NONE",
     );
-    exits(&node, 0, "service check --cluster DEFAULT db NONE");
+    exits(&node, 0, "service check --cluster DEFAULT -n public db NONE");
     let text = exits(&node, 0, "explain instance db 127.0.0.5:80");
     assert!(
         text.contains("health unhealthy") && text.contains("set-health") && !text.contains("passes"),

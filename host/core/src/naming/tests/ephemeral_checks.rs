@@ -135,8 +135,9 @@ fn member_withdraws_a_failure_only_once_the_instance_is_its_own() {
     let mut node = TestNode::new(NamingOptions::default());
     node.naming.join(NodeId(1));
     let view = |is_serving| MemberView { others: [(NodeId(2), is_serving)].into() };
-    node.step(|naming, now| naming.set_view(now, view(true)));
+    node.step(|naming, now| naming.set_view(now, MemberView { others: [].into() }));
     node.run_to(120_000);
+    node.step(|naming, now| naming.set_view(now, view(true)));
     assert!(node.naming.is_loaded());
     let port = (80..999).find(|port| !node.naming.owns(&ClientId::address(IP, *port, true))).unwrap();
     node.register(at(port));
