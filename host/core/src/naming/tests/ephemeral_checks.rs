@@ -135,7 +135,7 @@ fn member_withdraws_a_failure_only_once_the_instance_is_its_own() {
     let mut node = TestNode::new(NamingOptions::default());
     node.naming.join(NodeId(1));
     let view = |is_serving| MemberView { others: [(NodeId(2), is_serving)].into() };
-    node.step(|naming, now| naming.set_view(now, MemberView { others: [].into() }));
+    node.step(Naming::load);
     node.run_to(120_000);
     node.step(|naming, now| naming.set_view(now, view(true)));
     assert!(node.naming.is_loaded());
