@@ -227,7 +227,10 @@ impl Authenticator for AccessControl {
     }
 
     fn report_lockout(&self, address: IpAddr, agent: &str, reason: &Lockout) {
-        self.0.monitor.report(self.0.clock.now(), address, agent, reason);
+        // A member that has not received its data yet takes every token for invalid.
+        if *reason != Lockout::InvalidToken || self.0.store.check_loaded().is_ok() {
+            self.0.monitor.report(self.0.clock.now(), address, agent, reason);
+        }
     }
 
     fn anonymous_denial(&self, requirement: AccessRequirement) -> AccessDenied {

@@ -93,7 +93,10 @@ pub(super) fn describe_keys(keys: &BTreeSet<String>) -> String {
         return String::new();
     }
     let keys: Vec<_> = keys.iter().map(String::as_str).collect();
-    format!("\nThe backup has no keys; its secrets need these in config.encryption.keys: {}", keys.join(", "))
+    format!(
+        "\nThe backup has no encryption keys; its secrets need these in config.encryption.keys: {}",
+        keys.join(", ")
+    )
 }
 
 #[cfg(test)]

@@ -112,20 +112,19 @@ impl ConfigIndex {
 
 impl ConfigService {
     /// Returns the indices of the entries of `watched` that the client should read again. A member that may be
-    /// behind the client reports only those of which the client has no content.
+    /// behind the client reports them only to a new client, which has no content at all.
     pub(crate) async fn changes(
         &self,
         arrival: Arrival,
         client: &PollClient,
         watched: &[WatchedConfig],
     ) -> Vec<usize> {
-        let mut outdated = self.index.outdated(client, watched);
-        let has_no_content = |at: &usize| watched[*at].md5.is_empty();
-        if !outdated.iter().all(has_no_content) && self.catch_up.confirm_for_request(arrival).await {
-            return self.index.outdated(client, watched);
+        let outdated = self.index.outdated(client, watched);
+        if outdated.is_empty() || watched.iter().all(|watched| watched.md5.is_empty()) {
+            return outdated;
         }
-        outdated.retain(has_no_content);
-        outdated
+        let has_caught_up = self.catch_up.confirm_for_request(arrival).await;
+        if has_caught_up { self.index.outdated(client, watched) } else { Vec::new() }
     }
 
     /// Waits until any entry of `watched` has changed, and returns their indices. The result is empty after

@@ -65,6 +65,11 @@ impl ConfigService {
         self.store.read_barrier().await
     }
 
+    /// Returns within a second whether a read barrier has passed. Concurrent callers share one barrier.
+    pub async fn confirm_current(&self) -> bool {
+        self.catch_up.confirm_for_request(self.catch_up.arrival()).await
+    }
+
     /// Like `read_barrier`, but waits for an election, as the write that follows would.
     pub(crate) async fn read_barrier_before_write(&self) -> Result<(), ProposeError> {
         let wait = async {

@@ -7,6 +7,7 @@ use muster_tests::{Cluster, Grpc, Node, Request, eventually};
 use serde_json::json;
 
 const CONFIG: &str = "/nacos/v1/cs/configs?dataId=app&group=G";
+const CURRENT: &str = "/nacos/actuator/health/readiness?current=true";
 const QUERY: &str = r#"{"dataId":"app","group":"G"}"#;
 const NOTIFICATION: &str = "ConfigChangeNotifyRequest";
 const MD5_OF_TWO: &str = "b8a9f715dbb64fd5c56e7783c6820a61";
@@ -39,12 +40,18 @@ fn member_that_is_behind_withholds_changes_until_it_has_caught_up() {
     cluster.isolate(behind);
     publish(cluster.node(leader), "two");
 
-    let [running, new] =
-        [(); 2].map(|()| Grpc::connect(node.grpc()).set_up(&SETUP.replace("naming", "config")));
+    let [running, without_content, new] =
+        [(); 3].map(|()| Grpc::connect(node.grpc()).set_up(&SETUP.replace("naming", "config")));
     assert!(!listen(&running, MD5_OF_TWO));
     let refresh = || running.call_with_header(("notify", "true"), "ConfigQueryRequest", QUERY);
     assert!(refresh().text.contains("may have older configurations"));
     assert_eq!(node.send(&poll(MD5_OF_TWO)).body, "");
+
+    // A running client without this content may have seen its deletion.
+    let contexts = json!([{"dataId": "app", "group": "G", "md5": ""}, {"dataId": "other", "group": "G", "md5": MD5_OF_TWO}]);
+    let request = json!({"configListenContexts": contexts}).to_string();
+    assert_eq!(without_content.call("ConfigBatchListenRequest", &request).json["changedConfigs"], json!([]));
+    assert_eq!(node.get(CURRENT).status, 503);
 
     assert!(listen(&new, ""));
     assert_eq!(new.call("ConfigQueryRequest", QUERY).json["content"], "one");
@@ -58,9 +65,10 @@ fn member_that_is_behind_withholds_changes_until_it_has_caught_up() {
     publish(cluster.node(leader), "three");
     assert!(running.received_of(NOTIFICATION).is_empty());
     cluster.heal(behind);
-    for client in [&running, &new] {
+    for client in [&running, &without_content, &new] {
         client.wait_for(ELECTION_TIMEOUT, |message| message.kind == NOTIFICATION);
     }
     assert_eq!(refresh().json["content"], "three");
     assert_eq!(long_poll.join().unwrap(), ["app%02G%01\n", "three"]);
+    eventually(ELECTION_TIMEOUT, || ensure(node.get(CURRENT).status == 200, || node.log()));
 }

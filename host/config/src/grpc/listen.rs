@@ -116,7 +116,9 @@ pub(super) async fn listen(
         ctx.authorize(first)?;
     }
     let (connection, index) = (ctx.connection, ctx.app.configs.index());
-    let new = || ConnectionListener::new(ctx.app, connection);
+    // A client that reconnects lists all its contents in its first request.
+    let has_content = || contexts.iter().any(|context| !context.md5.is_empty());
+    let new = || ConnectionListener::new(ctx.app, connection, has_content());
     let listener = ctx.app.listeners.entry(connection.id.clone()).or_insert_with(new).clone();
     if listen
         && listener.may_be_ahead()

@@ -70,7 +70,11 @@ impl ListenerRegistration {
 }
 
 impl ConnectionListener {
-    pub(super) fn new(service: &ConfigGrpcService, connection: &Arc<Connection>) -> Arc<Self> {
+    pub(super) fn new(
+        service: &ConfigGrpcService,
+        connection: &Arc<Connection>,
+        has_listened_before: bool,
+    ) -> Arc<Self> {
         let index = service.configs.index();
         let connection = Arc::downgrade(connection);
         Arc::new(Self {
@@ -79,7 +83,7 @@ impl ConnectionListener {
             clock: service.clock.clone(),
             arrival: service.configs.catch_up.arrival(),
             may_be_ahead: true.into(),
-            has_listened_before: false.into(),
+            has_listened_before: has_listened_before.into(),
             registrations: Mutex::default(),
             leases: Mutex::default(),
             unconfirmed: Mutex::default(),

@@ -2,6 +2,7 @@
 
 use super::core::{self, CoreApi};
 use http::StatusCode;
+use muster_protocols::fast_path_handler;
 use muster_protocols::http::error::ErrorFormat;
 use muster_protocols::http::reply;
 use muster_protocols::http::router::{
@@ -43,12 +44,7 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, CoreApi>) {
         RouteHandler::Immediate(|call| reply::json(&core::state(call))),
     );
     for path in ["/actuator/health", "/actuator/health/readiness"] {
-        table.public(
-            OPEN,
-            GET,
-            path,
-            RouteHandler::Immediate(|call| health(call.app.status.readiness_error().is_none())),
-        );
+        table.public(OPEN, GET, path, fast_path_handler!(local_health, confirmed_health));
     }
     table.public(OPEN, GET, "/actuator/health/liveness", RouteHandler::Immediate(|_| health(true)));
 }
@@ -58,6 +54,17 @@ fn readiness(call: &HttpCall<'_, CoreApi>) -> HttpResult {
         None => reply::text(StatusCode::OK, "OK"),
         Some(reason) => reply::text(StatusCode::INTERNAL_SERVER_ERROR, reason),
     })
+}
+
+fn local_health(call: &HttpCall<'_, CoreApi>) -> Option<HttpResult> {
+    call.params.raw("current").is_none().then(|| health(call.app.status.readiness_error().is_none()))
+}
+
+/// With `current=true`, a ready member is up only if it has every write that was acknowledged before the request.
+async fn confirmed_health(call: &HttpCall<'_, CoreApi>) -> HttpResult {
+    let must_be_current = call.params.flag("current", call.bool_syntax())?.unwrap_or(false);
+    let is_ready = call.app.status.readiness_error().is_none();
+    health(is_ready && (!must_be_current || call.app.configs.confirm_current().await))
 }
 
 /// Responds like Spring Boot's health endpoint.

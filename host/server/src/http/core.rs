@@ -10,6 +10,7 @@ use muster_api::members::{
 use muster_base::status::NodeStatus;
 use muster_cluster::MemberRoster;
 use muster_cluster::member::{Member, MemberState};
+use muster_config::ConfigService;
 use muster_protocols::http::codes;
 use muster_protocols::http::error::ApiError;
 use muster_protocols::http::reply;
@@ -26,6 +27,7 @@ pub(crate) struct CoreApi {
     /// The advertised HTTP port.
     pub(crate) port: u16,
     pub(crate) access: AccessControl,
+    pub(crate) configs: ConfigService,
     /// Retention of the configuration history.
     pub(crate) history_days: u64,
 }

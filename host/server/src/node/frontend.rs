@@ -78,6 +78,7 @@ fn route_states(
             status: status.clone(),
             port: *port,
             access: access.clone(),
+            configs: configs.clone(),
             history_days: context.settings.config.history.as_secs() / (24 * 3600),
         }),
         loader: registry.loader.clone(),
