@@ -19,6 +19,6 @@ start() {
 
 can_write() { prints SEND_OK admin sendMessage -t orders -p a; }
 
-permit() { prints success admin updateBrokerConfig -b "$(address)" -k brokerPermission -v "$1"; }
+permit() { await prints success admin updateBrokerConfig -b "$(address)" -k brokerPermission -v "$1"; }
 enter_read_only() { permit 4; }
 leave_read_only() { permit 6; }
