@@ -33,13 +33,16 @@ impl Secrets {
     }
 }
 
-/// Returns a pattern for `secret` in either case, with any character escaped as in JSON, HTML or a URL.
+/// Returns a pattern for `secret` in either case, in hexadecimal or with
+/// any character escaped as in JSON, HTML or a URL.
 fn any_spelling(secret: &str) -> String {
     let spell = |letter: char| match regex_lite::escape(&letter.to_string()) {
         plain if letter.is_ascii_alphanumeric() => plain,
         plain => format!(r"(?:\\*{plain}|(?:\\+u[0-9a-f]{{4}})+|\\+[nrt]|&#?\w+;|(?:%[0-9a-f]{{2}})+|\+)"),
     };
-    format!("(?i){}", secret.chars().map(spell).collect::<String>())
+    // Rhai prints a blob in groups of hexadecimal digits.
+    let in_hex: Vec<_> = secret.bytes().map(|byte| format!("{byte:02x}")).collect();
+    format!("(?i){}|{}", secret.chars().map(spell).collect::<String>(), in_hex.join(" ?"))
 }
 
 fn placeholder(index: usize) -> String {
@@ -67,7 +70,9 @@ pub(crate) fn conceal(value: String) -> ScriptResult<String> {
 /// Masks the usual spellings of a digest of the secret, from which a weak one could be guessed.
 pub(crate) fn mask_digest(digest: &[u8]) -> ScriptResult<()> {
     let as_blob = Dynamic::from_blob(digest.to_vec()).to_string();
-    let spellings = [hex::encode(digest), hex::encode_upper(digest), STANDARD_NO_PAD.encode(digest), as_blob];
+    let in_base64 = STANDARD_NO_PAD.encode(digest);
+    let in_url = in_base64.replace('+', "%2B").replace('/', "%2F");
+    let spellings = [hex::encode(digest), hex::encode_upper(digest), in_base64, in_url, as_blob];
     spellings.into_iter().try_for_each(|spelling| conceal(spelling).map(drop))
 }
 

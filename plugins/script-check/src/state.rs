@@ -51,6 +51,10 @@ fn previous(name: &str, value: Dynamic) -> ScriptResult<Dynamic> {
 
 /// Returns whether the probes have seen the same value for `seconds`.
 fn stalled(name: &str, value: Dynamic, seconds: i64) -> ScriptResult<bool> {
+    // An error page would count as a change, and a misspelt field as a stall.
+    if value.is_unit() {
+        return Err(format!("stalled() got no value for {name}").into());
+    }
     let now = now_ms();
     let value = to_value(&value, str::to_owned);
     with_state(|state| {

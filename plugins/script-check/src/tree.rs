@@ -15,8 +15,8 @@ pub(crate) enum Usage {
     /// It is the value of the script.
     Verdict,
     Dropped,
-    /// It is dropped where even `false` can only be meant as a verdict: in an `if` without `else`, and at the
-    /// end of the `catch` that ends the script.
+    /// It is dropped where even `false` can only be meant as a verdict: in an `if` without a final `else`, at
+    /// the end of the `catch` that ends the script, and in any branch of a script that ends with a plain pass.
     DroppedVerdict,
 }
 
@@ -51,7 +51,21 @@ pub(crate) trait Visitor {
 
 /// Visits a copy of the script with its functions and closures, and returns the copy.
 pub(crate) fn visit(script: &AST, visitor: &mut dyn Visitor) -> AST {
-    let mut walk = Walk(visitor);
+    // A script that also drops `true` computes booleans that it ignores on purpose.
+    let mut drops_true = DropsTrue(false);
+    walk_script(script, Walk { visitor: &mut drops_true, false_decides: false });
+    walk_script(script, Walk { visitor, false_decides: ends_with_pass(script) && !drops_true.0 })
+}
+
+struct DropsTrue(bool);
+
+impl Visitor for DropsTrue {
+    fn expression(&mut self, expression: &mut Expr, place: Place) {
+        self.0 |= place.usage.is_dropped() && matches!(expression, Expr::BoolConstant(true, _));
+    }
+}
+
+fn walk_script(script: &AST, mut walk: Walk<'_>) -> AST {
     let top = Place { usage: Usage::Verdict, in_catch: false, in_function: false, in_chain: false };
     let mut statements = script.statements().to_vec();
     walk.block(&mut statements, top);
@@ -65,7 +79,31 @@ pub(crate) fn visit(script: &AST, visitor: &mut dyn Visitor) -> AST {
     AST::new(statements, functions)
 }
 
-struct Walk<'a>(&'a mut dyn Visitor);
+/// Returns whether the last statement is `true` or `passed()`, so that only earlier ones can report a failure.
+fn ends_with_pass(script: &AST) -> bool {
+    let Some(Stmt::Expr(last) | Stmt::Return(Some(last), ..)) = script.statements().last() else {
+        return false;
+    };
+    match &**last {
+        Expr::BoolConstant(value, _) => *value,
+        Expr::FnCall(call, _) => call.name == "passed",
+        _ => false,
+    }
+}
+
+fn has_final_else(flow: &FlowControl) -> bool {
+    match flow.branch.statements() {
+        [] => false,
+        [Stmt::If(next, _)] => has_final_else(next),
+        _ => true,
+    }
+}
+
+struct Walk<'a> {
+    visitor: &'a mut dyn Visitor,
+    /// Whether `false` at the end of any branch is meant as a verdict.
+    false_decides: bool,
+}
 
 impl Walk<'_> {
     fn block(&mut self, statements: &mut [Stmt], place: Place) {
@@ -82,6 +120,16 @@ impl Walk<'_> {
         }
     }
 
+    /// Returns the place of a branch of the `if` or `switch` at `place`.
+    fn branch(&self, place: Place, is_guard: bool) -> Place {
+        let is_meant_as_verdict = (is_guard || self.false_decides) && !place.in_function;
+        if place.usage.is_dropped() && is_meant_as_verdict {
+            place.with(Usage::DroppedVerdict)
+        } else {
+            place
+        }
+    }
+
     fn repetition(&mut self, flow: &mut FlowControl, place: Place) {
         self.operands([&mut flow.expr], place);
         self.block(flow.body.as_mut(), place.with(Usage::Dropped));
@@ -91,16 +139,15 @@ impl Walk<'_> {
         match statement {
             Stmt::If(flow, _) => {
                 self.operands([&mut flow.expr], place);
-                let is_guard = place.usage.is_dropped() && flow.branch.is_empty() && !place.in_function;
-                let usage = if is_guard { Usage::DroppedVerdict } else { place.usage };
-                self.block(flow.body.as_mut(), place.with(usage));
-                self.block(flow.branch.as_mut(), place);
+                let branch = self.branch(place, !has_final_else(flow));
+                self.block(flow.body.as_mut(), branch);
+                self.block(flow.branch.as_mut(), branch);
             }
             Stmt::Switch(switch, _) => {
                 self.operands([&mut switch.0], place);
                 for case in &mut switch.1.expressions {
                     self.operands([&mut case.lhs], place);
-                    self.expression(&mut case.rhs, place);
+                    self.expression(&mut case.rhs, self.branch(place, false));
                 }
             }
             Stmt::While(flow, _) | Stmt::Do(flow, ..) => self.repetition(flow, place),
@@ -112,8 +159,8 @@ impl Walk<'_> {
                 self.block(flow.body.as_mut(), place);
                 // Rhai keeps the value of a `try` block, and drops that of a `catch` block.
                 let ends_script = place.usage == Usage::Verdict;
-                let usage = if ends_script { Usage::DroppedVerdict } else { Usage::Dropped };
-                self.block(flow.branch.as_mut(), Place { usage, in_catch: true, ..place });
+                let branch = self.branch(place.with(Usage::Dropped), ends_script);
+                self.block(flow.branch.as_mut(), Place { in_catch: true, ..branch });
             }
             Stmt::Expr(value) => self.expression(value, place),
             Stmt::Return(Some(value), flags, _) if flags.contains(ASTFlags::BREAK) => {
@@ -125,7 +172,7 @@ impl Walk<'_> {
             // Only the optimiser, which is not compiled in, creates `Stmt::FnCall`.
             _ => {}
         }
-        self.0.statement(statement, place);
+        self.visitor.statement(statement, place);
     }
 
     fn expression(&mut self, expression: &mut Expr, place: Place) {
@@ -149,6 +196,6 @@ impl Walk<'_> {
             }
             _ => {}
         }
-        self.0.expression(expression, place);
+        self.visitor.expression(expression, place);
     }
 }
