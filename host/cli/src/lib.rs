@@ -292,7 +292,7 @@ mod tests {
         const ACTIONS: &str = "serve init completion man login logout backup restore create update delete \
             service/check register deregister enable disable drain reset set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
-            accept rollout quarantine bind unbind label unlabel rebuild recover encrypt \
+            accept rollout quarantine bind unbind label unlabel rebuild recover encrypt set-health \
             proposal/approve proposal/reject migration/switch migration/overwrite migration/end";
         fn visit(command: &clap::Command, parent: &str) {
             let name = command.get_name();
