@@ -76,7 +76,10 @@ QUICK_SCENARIOS = ("*register", "*_filter", "paging", "*subscribe", "metadata", 
 # Sections of the manual's "Server states" that take too long to install or to run in CI.
 SLOW_SERVERS = tuple(
     f"servers::states::{name}"
-    for name in ("mysql", "group_replication_*", "patroni", "rabbitmq", "kafka", "rocketmq", "elasticsearch", "dubbo", "php_fpm")
+    for name in (
+        *("mysql", "group_replication_*", "patroni", "mongodb", "elasticsearch", "zookeeper"),
+        *("rabbitmq", "kafka", "rocketmq", "dubbo", "php_fpm", "mcp"),
+    )
 )
 
 
@@ -283,7 +286,7 @@ ON_REQUEST = [
         "slow-states",
         "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
         Lane.COMPUTING,
-        tools=("postgresql", "dubbo", "states", "slow-servers"),
+        tools=("postgresql", "dubbo", "recipes", "states", "slow-servers"),
         tests=SLOW_SERVERS,
     ),
     Suite(
