@@ -21,6 +21,7 @@
 
 use crate::clock_random::wall_time;
 use muster_base::atomic_file::{self, AtomicFile, Fsync, PRIVATE};
+use ring::hmac;
 use rustix::process::geteuid;
 use sha2::{Digest as _, Sha256};
 use std::{
@@ -105,7 +106,7 @@ impl CodeCache {
         let code = component.serialize().map_err(|error| io::Error::other(format!("{error:#}")))?;
         let mac = self.mac(&name, &code);
         let written = AtomicFile::create(&self.dir.join(&name), PRIVATE).and_then(|mut file| {
-            file.write_all(&mac)?;
+            file.write_all(mac.as_ref())?;
             file.write_all(&code)?;
             file.commit(Fsync::FileAndDirectory).map(drop)
         });
@@ -159,19 +160,17 @@ impl CodeCache {
         let (mac, code) = bytes.split_at_checked(MAC_LEN)?;
         let expected = self.mac(name, code);
         // Constant-time comparison.
-        let differs = mac.iter().zip(expected).fold(0, |differs, (a, b)| differs | (a ^ b));
+        let differs = mac.iter().zip(expected.as_ref()).fold(0, |differs, (a, b)| differs | (a ^ b));
         (differs == 0).then_some(code)
     }
 
     /// HMAC-SHA256 (RFC 2104) of the name and the code.
-    fn mac(&self, name: &str, code: &[u8]) -> [u8; MAC_LEN] {
-        let padded = |pad: u8| {
-            let mut block = [pad; 64];
-            block.iter_mut().zip(self.key).for_each(|(byte, key)| *byte ^= key);
-            Sha256::new_with_prefix(block)
-        };
-        let inner = padded(0x36).chain_update(name).chain_update([0]).chain_update(code).finalize();
-        padded(0x5c).chain_update(inner).finalize().into()
+    fn mac(&self, name: &str, code: &[u8]) -> hmac::Tag {
+        let mut context = hmac::Context::with_key(&hmac::Key::new(hmac::HMAC_SHA256, &self.key));
+        context.update(name.as_bytes());
+        context.update(&[0]);
+        context.update(code);
+        context.sign()
     }
 }
 

@@ -2,8 +2,8 @@
 
 use crate::LoadError;
 use muster_core::plugin::PluginKind;
+use ring::digest::{SHA256, digest};
 use serde::Serialize;
-use sha2::{Digest as _, Sha256};
 use wasmparser::{BinaryReaderError, Chunk, Parser, Payload};
 
 /// Maximum size of a component.
@@ -64,7 +64,7 @@ pub fn inspect(wasm: &[u8]) -> Result<ComponentInfo, LoadError> {
         return Err(LoadError::NoWorld { known: known.join(", "), found });
     };
     let world = format!("muster:plugin/{world}@{api}");
-    let sha256 = hex::encode(Sha256::digest(wasm));
+    let sha256 = hex::encode(digest(&SHA256, wasm));
     Ok(ComponentInfo { kind, world, api, imports, exports, size: wasm.len(), sha256 })
 }
 
