@@ -21,9 +21,13 @@ def clippy() -> None:
     run("cargo", "clippy", "--quiet", "-p", "muster-script-check", "--target", "wasm32-wasip2", "--", "-D", "warnings")
 
 
-def rustdoc() -> None:
-    flags = {"RUSTDOCFLAGS": "-D warnings"}
-    run("cargo", "doc", "--quiet", "--workspace", "--no-deps", "--lib", "--locked", env=flags)
+def rustdoc(selection: str = "--workspace") -> None:
+    run("cargo", "doc", "--quiet", selection, "--no-deps", "--lib", "--locked", env={"RUSTDOCFLAGS": "-D warnings"})
+
+
+def sdk_rustdoc() -> None:
+    """Checks the one crate whose documentation users read."""
+    rustdoc("--package=muster-sdk")
 
 
 def core_without_io() -> None:

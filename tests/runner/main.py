@@ -14,7 +14,7 @@ Installs what the chosen suites need, builds, and runs them. Each test runs once
 
   tests/run             the default suites
   tests/run extended    the extended suites
-  tests/run full        both, with all SDKs and plugin languages
+  tests/run full        both, with all SDKs and plugin languages, and the long suites
   tests/run SUITE...    only these"""
 
 

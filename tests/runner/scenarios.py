@@ -24,8 +24,18 @@ def example_probes() -> None:
     run("examples/probes/build", env={"CARGO_TARGET_DIR": str(TARGET)})
 
 
+@functools.cache
+def tour_program() -> Program:
+    return programs.build_end_to_end(["readme"])[0]
+
+
+def build_tour() -> None:
+    """Builds it before the suites start. Later, Cargo would wait for clippy, which holds its lock for minutes."""
+    tour_program()
+
+
 def deployment() -> None:
-    run("tests/deploy/run")
+    run("tests/deploy/run", env={"README_TEST": str(tour_program().executable)})
 
 
 def drill_table() -> None:
@@ -37,8 +47,16 @@ def simulation_seeds() -> Totals:
     return programs.run_logged(command, ROOT, {"SEEDS": "200"}, "seeds", expected=None)
 
 
+def accident_seeds() -> Totals:
+    command = ["cargo", "test", "--locked", "--package=muster-tests", "--test=production", "accidents"]
+    return programs.run_logged(command, ROOT, {"SEEDS": "healthy,0,1,3,4,5,20"}, "accidents", expected=None)
+
+
 def build_benchmarks() -> None:
     run("cargo", "build", "--quiet", "--locked", "--workspace", "--bin", "muster-bench")
+
+
+def build_benchmark_tests() -> None:
     benchmark_programs()
 
 

@@ -129,6 +129,7 @@ def run_suite(suite: Suite, built: Sequence[Program]) -> SuiteResult:
                 totals.add(run_step(step))
 
     run_steps(suite.before)
+    built = sorted(built, key=lambda program: program.name != suites.LONGEST_PROGRAM)
     with ThreadPoolExecutor(suites.CRATE_PROGRAMS if suite.runs_crate_tests else 1) as pool:
         for ran in [pool.submit(run_tests, program, load) for load in Load for program in built]:
             totals.add(ran.result())

@@ -81,6 +81,16 @@ SLOW_SERVERS = tuple(
         *("rabbitmq", "kafka", "rocketmq", "dubbo", "php_fpm", "mcp"),
     )
 )
+# Scenarios that start every SDK.
+EVERY_SDK = ("clients::*::is_seen_by_all", "clients::*::hears_all", "clients::*::every_sdk_*", "clients::redo::*")
+# Tests that compile a long series of plugins. Other tests of their modules cover the same code with one plugin.
+PLUGIN_SERIES = (
+    "cluster::mutations::wrong_*",
+    "cluster::mutations::*_in_a_hundred_*",
+    "cluster::rollouts::wrong_checks_*",
+    "plugin_check::each_rule_*",
+    "plugin_check::the_bundled_plugins_conform",
+)
 
 
 def sdk_tests(*sdks: str) -> tuple[str, ...]:
@@ -118,12 +128,12 @@ DEFAULT = [
 EXTENDED = [
     Suite(
         "checks",
-        "clippy, rustdoc, core without I/O, licences of crates, linters for other languages, alert rules, links in the docs",
+        "clippy, the SDK's rustdoc, core without I/O, licences, linters for other languages, alert rules, links in the docs",
         Lane.BACKGROUND,
         tools=("linters",),
         steps=(
             checks.clippy,
-            checks.rustdoc,
+            checks.sdk_rustdoc,
             checks.core_without_io,
             checks.dependencies,
             checks.python,
@@ -133,7 +143,6 @@ EXTENDED = [
             checks.links,
         ),
     ),
-    Suite("seeds", "more seeds of the cluster simulation", Lane.BACKGROUND, steps=(scenarios.simulation_seeds,)),
     Suite(
         "realtime",
         "Nacos's default timers, of up to three minutes, in real time",
@@ -153,26 +162,32 @@ EXTENDED = [
     # The SDKs mostly wait, beside the next four suites. The heavy tests of `cli` start once the SDKs are done.
     Suite(
         "sdks",
-        "every feature of the Java 1.4, Java 2 and Go SDKs; logins, TLS and secrets with the others too; the admin SDK",
+        "every feature of the Java 1.4, Java 2 and Go SDKs; logins and TLS; the admin SDK",
         Lane.WAITING,
-        tools=SDK_TOOLS,
+        tools=tuple(tool for tool in SDK_TOOLS if tool not in ("rust-grpc", "node-http")),
         tests=sdk_tests("java-http", "java-2", "go-grpc"),
+        excluded_tests=EVERY_SDK,
     ),
     Suite(
-        "authoring", "the plugin tutorial, templates and conformance", Lane.COMPUTING, tests=("tutorial::*", "plugin_check::*")
+        "authoring",
+        "the plugin tutorial, templates and conformance",
+        Lane.COMPUTING,
+        tests=("tutorial::*", "plugin_check::*"),
+        excluded_tests=PLUGIN_SERIES,
     ),
     Suite(
         "languages",
-        "plugins in C, and one that misbehaves at random",
+        "a plugin in C, and one that misbehaves at random",
         Lane.COMPUTING,
         tools=("toolchains",),
-        tests=("probes::projects::*_in_c", "probes::projects::*_in_c_*", "probes::chaos::*"),
+        tests=("probes::projects::*_in_c_*", "probes::chaos::*"),
     ),
     Suite(
         "deploy",
         "the tarball, the Debian package, the image, the Compose file and the Helm chart",
         Lane.COMPUTING,
         tools=("kubernetes", "packaging"),
+        build=(scenarios.build_tour,),
         steps=(scenarios.deployment,),
     ),
     Suite(
@@ -197,6 +212,7 @@ EXTENDED = [
         Lane.COMPUTING,
         tools=("faketime",),
         tests=("cluster::*",),
+        excluded_tests=PLUGIN_SERIES,
     ),
     Suite(
         "drills",
@@ -251,10 +267,10 @@ EXTENDED = [
     Suite("dubbo", "Dubbo 3 providers and consumers", Lane.COMPUTING, tools=("dubbo",), tests=("dubbo::*",)),
     Suite(
         "bench",
-        "the benchmarks' own tests, and their short form, which shows that they run",
+        "the benchmarks' own tests",
         Lane.COMPUTING,
-        build=(scenarios.build_benchmarks,),
-        steps=(scenarios.benchmark_tests, scenarios.short_benchmarks),
+        build=(scenarios.build_benchmark_tests,),
+        steps=(scenarios.benchmark_tests,),
     ),
 ]
 
@@ -278,10 +294,37 @@ COMPLETE = {
         before=(scenarios.example_probes,),
     ),
 }
-FULL = DEFAULT + [COMPLETE.get(suite.name, suite) for suite in EXTENDED]
+# Neither do these, which `tests/run full` adds.
+LONG = [
+    Suite("rustdoc", "the documentation of all crates", Lane.BACKGROUND, steps=(checks.rustdoc,)),
+    Suite("seeds", "more seeds of the cluster simulation", Lane.BACKGROUND, steps=(scenarios.simulation_seeds,)),
+    Suite(
+        "plugin-series",
+        "rollouts of generated wrong plugins; `plugin check` with every rule, and on all bundled plugins",
+        Lane.COMPUTING,
+        tests=PLUGIN_SERIES,
+    ),
+    Suite(
+        "accidents",
+        "more seeds of the accident drill",
+        Lane.COMPUTING,
+        tools=("production", "java-2", "go-grpc"),
+        steps=(scenarios.accident_seeds,),
+    ),
+    Suite(
+        "short-bench",
+        "the short form of the benchmarks, which shows that they run",
+        Lane.COMPUTING,
+        tools=("nftables",),
+        build=(scenarios.build_benchmarks,),
+        steps=(scenarios.short_benchmarks,),
+    ),
+]
+FULL = DEFAULT + [COMPLETE.get(suite.name, suite) for suite in EXTENDED] + LONG
 
 ON_REQUEST = [
     *COMPLETE.values(),
+    *LONG,
     Suite(
         "slow-states",
         "checks and recipes against the bad states of MySQL, Kafka and other slow servers",
@@ -319,6 +362,8 @@ THREADS = {"conformance": 24, "clients": 20, "mariadb": 12, "cluster": 4, "probe
 DEFAULT_THREADS = 2
 # Test programs of the crates that run at once. Those of the store mostly wait for timers and the disk.
 CRATE_PROGRAMS = 2
+# It takes as long as half of the others together, so it starts first.
+LONGEST_PROGRAM = "muster-raft/lib"
 
 # Tests that need the cores, or would delay timers that others observe. They run after the rest of their suite, and the
 # other lane pauses meanwhile.
@@ -375,4 +420,5 @@ def threads(suite: Suite, program: Program, load: Load) -> int:
 
 
 def all_patterns() -> list[str]:
-    return [*CPU_HEAVY, *EXCLUSIVE, *(pattern for suite in DEFAULT + EXTENDED + ON_REQUEST for pattern in suite.tests)]
+    selections = (suite.tests + suite.excluded_tests for suite in DEFAULT + EXTENDED + ON_REQUEST)
+    return [*CPU_HEAVY, *EXCLUSIVE, *(pattern for patterns in selections for pattern in patterns)]
