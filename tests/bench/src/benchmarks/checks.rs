@@ -2,6 +2,7 @@
 
 use crate::check_target::{self, Protocol};
 use crate::context::Context;
+use crate::node::temp_dir;
 use crate::process::{CpuTime, Server};
 use crate::report::Series;
 use crate::stats::{Round, alternate};
@@ -27,6 +28,17 @@ struct Case {
     settings: &'static [(&'static str, &'static str)],
 }
 
+impl Case {
+    /// Returns for each row whether the verdict cache is on, and the end of the row's name.
+    fn rows(&self) -> &'static [(bool, &'static str)] {
+        match self.plugin {
+            // A script fetches the whole response, so its verdict is never cached.
+            "SCRIPT" => &[(true, "")],
+            _ => &[(true, " with the verdict cache"), (false, " without the verdict cache")],
+        }
+    }
+}
+
 const CASES: [Case; 10] = [
     Case { plugin: "TCP", target: Protocol::Tcp, settings: &[] },
     Case { plugin: "HTTP", target: Protocol::Http, settings: &[] },
@@ -49,23 +61,26 @@ const CASES: [Case; 10] = [
 ];
 
 pub(super) fn run(context: &mut Context) -> anyhow::Result<()> {
-    // A host has one version of a plugin, so each setting needs its own. Hosts cannot be dropped in async code.
-    let host = || PluginHost::new(PluginHostOptions { guest_threads: 1, ..PluginHostOptions::default() });
-    let (cached, uncached, runtime) = (host()?, host()?, Runtime::new()?);
+    let runtime = Runtime::new()?;
+    let dir = temp_dir()?;
+    let host = || {
+        let cache_dir = Some(dir.path().join("compiled"));
+        PluginHost::new(PluginHostOptions { cache_dir, guest_threads: 1, ..PluginHostOptions::default() })
+    };
     for case in &CASES {
-        runtime.block_on(compare(context, case, &cached, &uncached))?;
+        // Each row has a new host, because idle instances of earlier plugins would fill the pool, and every
+        // check would then pay for a new instance. Hosts cannot be dropped in async code.
+        let hosts = case.rows().iter().map(|_| host()).collect::<Result<Vec<_>, _>>()?;
+        runtime.block_on(compare(context, case, &hosts))?;
     }
     Ok(())
 }
 
-async fn compare(
-    context: &mut Context,
-    case: &Case,
-    cached: &PluginHost,
-    uncached: &PluginHost,
-) -> anyhow::Result<()> {
-    let mut checkers =
-        vec![Checker::load(cached, case, true).await?, Checker::load(uncached, case, false).await?];
+async fn compare(context: &mut Context, case: &Case, hosts: &[PluginHost]) -> anyhow::Result<()> {
+    let mut checkers = Vec::new();
+    for (host, &(cache, _)) in hosts.iter().zip(case.rows()) {
+        checkers.push(Checker::load(host, case, cache).await?);
+    }
     if case.settings.is_empty() && matches!(case.target, Protocol::Tcp | Protocol::Http | Protocol::Grpc) {
         checkers.push(Checker { plugin: None, ..checkers[0].clone() });
     }
@@ -75,10 +90,10 @@ async fn compare(
     let samples =
         alternate(&mut checkers, slices, async |checker| checker.cpu_us(target.http.port()).await).await?;
     let series = |side: usize| Series::new(samples[side].clone(), "µs CPU");
-    let native: Vec<_> = (2..samples.len()).map(|side| ("native code", series(side))).collect();
+    let native: Vec<_> = (hosts.len()..samples.len()).map(|side| ("native code", series(side))).collect();
     let variant = case.settings.last().map(|(key, _)| format!(" (`{key}`)")).unwrap_or_default();
-    for (side, cache) in [(0, "with"), (1, "without")] {
-        let row = format!("`{}` check{variant} {cache} the verdict cache", case.plugin);
+    for (side, (_, cache)) in case.rows().iter().enumerate() {
+        let row = format!("`{}` check{variant}{cache}", case.plugin);
         context.report.compare(&row, &series(side), &native)?;
     }
     Ok(())
@@ -94,7 +109,7 @@ struct Checker {
 }
 
 impl Checker {
-    /// Loads a bundled plugin unless it is loaded, and without `pure` unless `cache` is set.
+    /// Loads a bundled plugin, without `pure` unless `cache` is set.
     async fn load(host: &PluginHost, case: &Case, cache: bool) -> anyhow::Result<Self> {
         let name = case.plugin;
         let bundled = muster_plugins_bundle::plugins().iter().find(|plugin| plugin.name == name);
@@ -103,9 +118,7 @@ impl Checker {
         manifest.instances.pure &= cache;
         // On a busy machine, time spent descheduled would count against the default limit.
         manifest.limits.cpu = Some(CHECK_TIMEOUT);
-        if host.health_check(name).is_none() {
-            host.load(Bytes::from_static(bundled.wasm), manifest).await?;
-        }
+        host.load(Bytes::from_static(bundled.wasm), manifest).await?;
         let plugin = host.health_check(name).with_context(|| format!("{name} is not loaded"))?;
         let settings =
             Arc::new(case.settings.iter().map(|&(key, value)| (key.into(), value.into())).collect());
