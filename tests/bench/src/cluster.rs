@@ -10,19 +10,27 @@ use muster_tests::ports::free_port;
 use tempfile::TempDir;
 
 pub(crate) const MEMBERS: usize = 3;
+/// The gauge that is 1 on the leader.
+pub(crate) const LEADER: &str = r#"muster_raft_role{role="leader"}"#;
 
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) members: Vec<Server>,
     /// The HTTP port and the directory of each member.
     places: Vec<(u16, TempDir)>,
+    settings: String,
 }
 
 impl Cluster {
     /// Starts the members, and waits until all are ready and vote.
     pub(crate) async fn start(nodes: &Nodes) -> anyhow::Result<Self> {
+        Self::start_with(nodes, "").await
+    }
+
+    /// Like [`Cluster::start`], with additional `settings`.
+    pub(crate) async fn start_with(nodes: &Nodes, settings: &str) -> anyhow::Result<Self> {
         let places = (0..MEMBERS).map(|_| Ok((free_port(), temp_dir()?))).collect::<anyhow::Result<_>>()?;
-        let mut cluster = Self { members: Vec::new(), places };
+        let mut cluster = Self { members: Vec::new(), places, settings: settings.into() };
         for index in 0..MEMBERS {
             cluster.start_member(nodes, index)?;
         }
@@ -57,7 +65,7 @@ impl Cluster {
             "[cluster]\nsecret = 'only-for-this-benchmark'\n[lookup]\ntype = 'file'\nsettings.file = '{}'\n",
             list.display()
         );
-        self.members.insert(index, nodes.start_on(*port, dir, &settings)?);
+        self.members.insert(index, nodes.start_on(*port, dir, &(settings + &self.settings))?);
         Ok(())
     }
 }

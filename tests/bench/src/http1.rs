@@ -16,13 +16,19 @@ pub(crate) struct Connection {
     stream: TcpStream,
     buffer: Vec<u8>,
     body: Vec<u8>,
+    is_reusable: bool,
 }
 
 impl Connection {
     pub(crate) async fn open(address: SocketAddr) -> anyhow::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        Ok(Self { stream, buffer: vec![0; BUFFER_SIZE], body: Vec::new() })
+        Ok(Self { stream, buffer: vec![0; BUFFER_SIZE], body: Vec::new(), is_reusable: true })
+    }
+
+    /// Returns false if the last response announced that the server closes the connection.
+    pub(crate) fn is_reusable(&self) -> bool {
+        self.is_reusable
     }
 
     /// Sends `request`, reads the whole response and returns at most `limit` bytes of its body.
@@ -44,6 +50,7 @@ impl Connection {
             "{}",
             String::from_utf8_lossy(&self.buffer[..filled])
         );
+        self.is_reusable = !head.lines().any(|line| line.eq_ignore_ascii_case("connection: close"));
         let Some(mut remaining) = content_length(head)? else {
             return self.read_chunked(head_length..filled, limit).await;
         };

@@ -11,6 +11,8 @@ mod grpc;
 mod http1;
 mod load;
 mod metrics;
+mod nacos;
+mod network;
 mod node;
 mod page;
 mod peers;
@@ -20,10 +22,11 @@ mod requests;
 mod stats;
 mod wait;
 
-use benchmarks::Benchmark;
+use benchmarks::{Benchmark, OutageOptions};
 use clap::{Parser, Subcommand, ValueEnum};
 use context::Context;
 use cores::Cores;
+use network::PrivateNetwork;
 use node::Nodes;
 use page::Page;
 use peers::Peers;
@@ -51,6 +54,9 @@ struct Arguments {
     /// Measure this binary instead of building the node with the dist profile
     #[arg(long, value_name = "PATH")]
     muster: Option<PathBuf>,
+    /// Compare with the unpacked distribution of Nacos 2 in this directory
+    #[arg(long, value_name = "DIR")]
+    nacos: Option<PathBuf>,
     /// Compare with this r-nacos binary
     #[arg(long, value_name = "PATH")]
     r_nacos: Option<PathBuf>,
@@ -63,6 +69,8 @@ struct Arguments {
     /// Replace the results in host/docs/reference/performance.md
     #[arg(long, conflicts_with_all = ["quick", "only"])]
     update_page: bool,
+    #[command(flatten)]
+    outage: OutageOptions,
     #[command(subcommand)]
     role: Option<Role>,
 }
@@ -86,20 +94,31 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn measure(arguments: Arguments) -> anyhow::Result<()> {
-    let Arguments { quick, only, rounds, muster, r_nacos, etcd, consul, update_page, role: _ } = arguments;
+    let Arguments { quick, only, rounds, muster, nacos, r_nacos, etcd, consul, update_page, outage, .. } =
+        arguments;
+    let selected = if only.is_empty() { Benchmark::value_variants() } else { &only };
+    let runs_outage = selected.contains(&Benchmark::Outage);
+    let runs_nacos = selected.contains(&Benchmark::Nacos) && nacos.is_some();
+    outage.ensure_used(runs_outage, runs_nacos)?;
     let page = update_page.then(Page::open).transpose()?;
-    let peers = Peers::new(r_nacos, etcd, consul)?;
-    let binary = muster.map_or_else(node::build, |path| process::locate(&path))?;
+    let peers = Peers::new(nacos, r_nacos, etcd, consul)?;
+    let binary = muster.as_deref().map_or_else(node::build, process::locate)?;
+    for benchmark in selected {
+        benchmark.build();
+    }
+    // After the builds, which may download crates.
+    let built = muster.is_none().then_some(binary.as_path());
+    let network = (runs_outage || runs_nacos).then(|| PrivateNetwork::enter(built)).transpose()?;
     let rounds = usize::from(rounds.unwrap_or(if quick { 1 } else { 5 }));
     let report = Report::new(&environment::describe(&binary, &peers, rounds, quick)?)?;
     let open_files = process::raise_open_file_limit()?;
     let cores = Cores::split()?;
     let nodes = Nodes::new(binary, cores)?;
-    let mut context = Context { nodes, peers, cores, open_files, quick, rounds, report };
+    let mut context = Context { nodes, peers, cores, network, open_files, quick, rounds, report };
     let mut failed = Vec::new();
-    for benchmark in if only.is_empty() { Benchmark::value_variants() } else { &only } {
+    for benchmark in selected {
         context.report.section(&benchmark.title())?;
-        if let Err(error) = benchmark.run(&mut context) {
+        if let Err(error) = benchmark.run(&mut context, &outage) {
             context.report.failure(&error)?;
             failed.push(benchmark);
         }

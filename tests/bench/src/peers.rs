@@ -3,17 +3,19 @@
 use crate::cluster::MEMBERS;
 use crate::cores::Cores;
 use crate::grpc::etcd;
+use crate::nacos::Nacos;
 use crate::process::{Process, Server, locate, output};
 use crate::wait::eventually;
 use crate::{http1, requests};
 use anyhow::Context;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 use tempfile::TempDir;
 
+pub(crate) const CONSUL: &str = "Consul";
 const R_NACOS_STARTS: usize = 8;
 /// r-nacos may acknowledge a write before it can be read.
 const R_NACOS_APPLY_TIME: Duration = Duration::from_millis(500);
@@ -21,6 +23,7 @@ const R_NACOS_APPLY_TIME: Duration = Duration::from_millis(500);
 /// The binaries of the peers that the user gave.
 #[derive(Debug)]
 pub(crate) struct Peers {
+    pub(crate) nacos: Option<Nacos>,
     r_nacos: Option<PathBuf>,
     etcd: Option<PathBuf>,
     consul: Option<PathBuf>,
@@ -28,12 +31,14 @@ pub(crate) struct Peers {
 
 impl Peers {
     pub(crate) fn new(
+        nacos: Option<PathBuf>,
         r_nacos: Option<PathBuf>,
         etcd: Option<PathBuf>,
         consul: Option<PathBuf>,
     ) -> anyhow::Result<Self> {
         let locate = |path: Option<PathBuf>| path.as_deref().map(locate).transpose();
-        Ok(Self { r_nacos: locate(r_nacos)?, etcd: locate(etcd)?, consul: locate(consul)? })
+        let nacos = nacos.as_deref().map(Nacos::locate).transpose()?;
+        Ok(Self { nacos, r_nacos: locate(r_nacos)?, etcd: locate(etcd)?, consul: locate(consul)? })
     }
 
     /// Returns the version of each peer, or says that it is left out.
@@ -45,9 +50,12 @@ impl Peers {
             anyhow::Ok(format!("{name} {}", version.with_context(|| format!("{name} prints no version"))?))
         };
         let peers = [("r-nacos", &self.r_nacos), ("etcd", &self.etcd), ("consul", &self.consul)];
+        let nacos =
+            self.nacos.as_ref().map_or_else(|| Ok("Nacos left out (no `--nacos`)".into()), Nacos::describe);
         Ok(peers
             .iter()
             .map(|(name, binary)| describe(name, binary))
+            .chain([nacos])
             .collect::<anyhow::Result<Vec<_>>>()?
             .join(", "))
     }
@@ -132,18 +140,17 @@ impl Peers {
         Ok(members)
     }
 
-    /// Starts a Consul agent, if given, that checks each of `urls` every `seconds`. It keeps its state in memory,
-    /// and has update checks and its DNS, gRPC and WAN listeners turned off.
+    /// Starts a Consul agent, if given, with `definitions` of `kind` (`checks`, or `services` with one).
+    /// It keeps its state in memory, and has update checks and its DNS, gRPC and WAN listeners turned off.
     pub(crate) async fn consul(
         &self,
         cores: Cores,
         dir: &TempDir,
-        urls: &[String],
-        seconds: u64,
+        kind: &str,
+        definitions: &[Value],
     ) -> anyhow::Result<Option<Server>> {
         let Some(binary) = &self.consul else { return Ok(None) };
         let [http, server, serf] = free_addresses()?;
-        let check = |(index, url)| json!({"name": format!("check-{index}"), "http": url, "interval": format!("{seconds}s")});
         let config = json!({
             "bind_addr": "127.0.0.1", "client_addr": "127.0.0.1", "log_level": "error",
             "disable_update_check": true, "disable_anonymous_signature": true,
@@ -152,7 +159,7 @@ impl Peers {
                 "http": http.port(), "server": server.port(), "serf_lan": serf.port(),
                 "serf_wan": -1, "dns": -1, "grpc": -1,
             },
-            "checks": urls.iter().enumerate().map(check).collect::<Vec<_>>(),
+            kind: definitions,
         });
         let file = dir.path().join("consul.json");
         std::fs::write(&file, config.to_string())?;
@@ -164,11 +171,11 @@ impl Peers {
         eventually("all checks to pass", async || {
             process.ensure_running()?;
             let body = http1::fetch(http, &passing).await.unwrap_or_default();
-            Ok(memchr::memmem::find_iter(&body, b"\"CheckID\"").count() > urls.len())
+            Ok(memchr::memmem::find_iter(&body, b"\"CheckID\"").count() > definitions.len())
         })
         .await
         .context("cannot start Consul")?;
-        Ok(Some(Server { name: "Consul", process, http, grpc: http }))
+        Ok(Some(Server { name: CONSUL, process, http, grpc: http }))
     }
 }
 

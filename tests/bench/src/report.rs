@@ -64,10 +64,8 @@ impl Report {
             return self.print(&format!("| {name} | {} | | | |", muster.summary));
         }
         for (other, series) in others {
-            let ratios = muster.values.iter().zip(&series.values).map(|(ours, theirs)| ours / theirs);
-            let [low, ratio, high] = quartiles(ratios).map(number);
             let (ours, theirs) = (&muster.summary, &series.summary);
-            self.print(&format!("| {name} | {ours} | {other} | {theirs} | **{ratio}** ({low}–{high}) |"))?;
+            self.print(&format!("| {name} | {ours} | {other} | {theirs} | {} |", ratio(muster, series)))?;
         }
         Ok(())
     }
@@ -90,6 +88,20 @@ impl Report {
         self.markdown.extend([line, "\n"]);
         Ok(writeln!(io::stdout(), "{line}")?)
     }
+}
+
+/// Formats the median of the rounds' ratios, and their quartiles if there are several. Zero gives no ratio.
+fn ratio(ours: &Series, theirs: &Series) -> String {
+    if theirs.values.contains(&0.0) {
+        return String::new();
+    }
+    let ratios = ours.values.iter().zip(&theirs.values).map(|(ours, theirs)| ours / theirs);
+    let [low, ratio, high] = quartiles(ratios).map(number);
+    if ours.values.len() == 1 { format!("**{ratio}**") } else { format!("**{ratio}** ({low}–{high})") }
+}
+
+pub(crate) fn mib(bytes: u64) -> f64 {
+    bytes as f64 / f64::from(1 << 20)
 }
 
 /// Formats a count with thousands separators.
@@ -126,6 +138,12 @@ mod tests {
         let expected =
             "| push | 16.0 ms | peer | 20.0 ms | **0.80** (0.65–0.85) |\n| heap | 23,600 bytes | | | |\n";
         assert_eq!(report.markdown(), expected);
+    }
+
+    #[test]
+    fn one_round_has_no_quartiles_and_zero_no_ratio() {
+        let [zero, one, two] = [0.0, 1.0, 2.0].map(|value| Series::new(vec![value], "times"));
+        assert_eq!([ratio(&one, &two), ratio(&one, &zero)], ["**0.50**", ""]);
     }
 
     #[test]

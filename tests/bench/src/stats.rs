@@ -1,5 +1,28 @@
 //! Alternating rounds and their statistics.
 
+/// A rate is level once this many windows in a row bring no gain. A JVM on one core improves in steps.
+const LEVEL_WINDOWS: usize = 3;
+/// The factor by which a rate must exceed that of the last gain to be another.
+const MIN_GAIN: f64 = 1.05;
+
+/// Repeats `window`, which returns a rate, until that rate no longer rises.
+pub(crate) async fn warm_until_level(
+    mut window: impl AsyncFnMut() -> anyhow::Result<f64>,
+) -> anyhow::Result<()> {
+    let mut reached = 0.0;
+    let mut level_windows = 0;
+    while level_windows < LEVEL_WINDOWS {
+        let rate = window().await?;
+        if rate > reached * MIN_GAIN {
+            reached = rate;
+            level_windows = 0;
+        } else {
+            level_windows += 1;
+        }
+    }
+    Ok(())
+}
+
 /// Measures every side in turn, `rounds` times after one warm-up round, and returns the samples of each side.
 pub(crate) async fn alternate<S, T>(
     sides: &mut [S],
@@ -60,6 +83,13 @@ mod tests {
         assert_eq!(median([4.0, 1.0, 2.0, 3.0]), 2.5);
         assert_eq!(quartiles([7.0]), [7.0; 3]);
         assert!(median([]).is_nan());
+    }
+
+    #[tokio::test]
+    async fn warming_outlasts_a_plateau_and_a_slow_rise() {
+        let mut rates = [10.0, 10.0, 9.0, 100.0, 103.0, 106.0, 107.0, 90.0, 108.0, 500.0].into_iter();
+        warm_until_level(async || Ok(rates.next().unwrap())).await.unwrap();
+        assert_eq!(rates.next(), Some(500.0));
     }
 
     #[tokio::test]

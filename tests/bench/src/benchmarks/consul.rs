@@ -9,6 +9,7 @@ use crate::report::{Series, grouped};
 use crate::stats::Round;
 use crate::wait::eventually;
 use anyhow::Context as _;
+use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::{Duration, Instant, sleep};
 
@@ -27,11 +28,14 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let mut sides = vec![(node, listener)];
 
     let listener = check_target::listen(Protocol::Http, &mut tasks).await?;
-    let url =
-        |index| format!("http://127.0.0.{}:{}/", index % usize::from(ADDRESSES) + 1, listener.address.port());
-    let urls: Vec<String> = (0..targets).map(url).collect();
+    let url = |index: usize| {
+        format!("http://127.0.0.{}:{}/", index % usize::from(ADDRESSES) + 1, listener.address.port())
+    };
+    let interval = format!("{seconds}s");
+    let check = |index| json!({"name": format!("check-{index}"), "http": url(index), "interval": interval});
+    let checks: Vec<_> = (0..targets).map(check).collect();
     sides.extend(
-        context.peers.consul(context.cores, &dir, &urls, seconds).await?.map(|agent| (agent, listener)),
+        context.peers.consul(context.cores, &dir, "checks", &checks).await?.map(|agent| (agent, listener)),
     );
 
     // The first checks also record each instance's health.

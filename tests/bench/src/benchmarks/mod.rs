@@ -6,18 +6,26 @@ mod guest;
 mod http;
 mod lists;
 mod memory;
+mod nacos;
 mod notify;
+mod outage;
 mod publish;
 mod restart;
 mod scale;
 mod targets;
 
+pub(crate) use outage::OutageOptions;
+
 use crate::context::Context;
 use clap::ValueEnum;
 use tokio::runtime::{Builder, Runtime};
 
-#[derive(Clone, Copy, Debug, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Benchmark {
+    /// One node against Nacos, over gRPC
+    Nacos,
+    /// Time until lists are right when half of the instances go dark
+    Outage,
     /// Lists, configuration reads, heartbeats and registrations
     Http,
     /// Durable publishes at one node
@@ -49,8 +57,17 @@ impl Benchmark {
         format!("{} (`{}`)", value.get_help().unwrap_or_default(), value.get_name())
     }
 
-    pub(crate) fn run(self, context: &mut Context) -> anyhow::Result<()> {
+    /// Builds what it needs besides the node.
+    pub(crate) fn build(self) {
+        if self == Self::Targets {
+            muster_test_guests::component(targets::GUEST);
+        }
+    }
+
+    pub(crate) fn run(self, context: &mut Context, options: &OutageOptions) -> anyhow::Result<()> {
         match self {
+            Self::Nacos => nacos::run(context, options),
+            Self::Outage => Runtime::new()?.block_on(outage::run(context, options)),
             Self::Http => Runtime::new()?.block_on(http::run(context)),
             Self::Publish => Runtime::new()?.block_on(publish::run(context)),
             Self::Replicated => Runtime::new()?.block_on(publish::run_replicated(context)),

@@ -3,11 +3,12 @@
 use crate::context::Context;
 use crate::grpc::{Client, payload};
 use crate::http1::{self, fetch};
+use crate::nacos;
 use crate::node::temp_dir;
 use crate::process::Server;
 use crate::report::{Series, grouped};
 use crate::requests::{self, count_instances, lasting_metadata};
-use crate::stats::alternate;
+use crate::stats::{alternate, median, warm_until_level};
 use crate::wait::with_timeout;
 use anyhow::Context as _;
 use std::time::Duration;
@@ -28,15 +29,23 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let dir = temp_dir()?;
     let mut servers = vec![context.nodes.start(&dir, "")?];
     servers.extend(context.peers.r_nacos(context.cores, &dir).await?);
+    compare(context, &servers).await
+}
+
+/// Compares the first of `servers` with the others.
+pub(super) async fn compare(context: &mut Context, servers: &[Server]) -> anyhow::Result<()> {
     let (subscribers, listeners) = context.size((1_000, 200), (50, 20));
     for (topic, count, changes_per_round, name) in [
         (Topic::Service, subscribers, 2, format!("one change to {} subscribers", grouped(subscribers))),
         (Topic::Configuration, listeners, 8, format!("one publish to {listeners} listeners")),
     ] {
         let mut audiences = Vec::new();
-        for server in &servers {
+        for server in servers {
             audiences
                 .push(with_timeout("clients to connect", Audience::connect(server, topic, count)).await?);
+        }
+        for audience in audiences.iter_mut().filter(|audience| audience.server.name == nacos::NAME) {
+            warm_until_level(async || audience.speed(context.warm_up_window()).await).await?;
         }
         let times = alternate(&mut audiences, context.rounds * changes_per_round, async |audience| {
             let server = audience.server.name;
@@ -83,6 +92,16 @@ impl<'a> Audience<'a> {
             waiting.spawn(notified(client, topic, marker(1)));
         }
         Ok(Self { server, topic, waiting, changes: 0 })
+    }
+
+    /// Makes changes for `window`, and returns the reciprocal of their median time.
+    async fn speed(&mut self, window: Duration) -> anyhow::Result<f64> {
+        let start = Instant::now();
+        let mut times = Vec::new();
+        while times.is_empty() || start.elapsed() < window {
+            times.push(with_timeout("notifications", self.change()).await?);
+        }
+        Ok(median(times).recip())
     }
 
     /// Makes one change and returns the milliseconds from before its request until the last notification.

@@ -1,6 +1,6 @@
 //! Durable publishes, against etcd and r-nacos.
 
-use crate::cluster::{Cluster, MEMBERS, leader_and_follower};
+use crate::cluster::{Cluster, LEADER, MEMBERS, leader_and_follower};
 use crate::context::Context;
 use crate::grpc::{etcd, payload};
 use crate::http1::fetch;
@@ -23,7 +23,6 @@ const KEYS: usize = WRITERS * 64;
 const CONTENT_BYTES: usize = 256;
 /// Pause before a publish that was refused is repeated.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-const LEADER: &str = r#"muster_raft_role{role="leader"}"#;
 const FSYNCS: &str = "muster_raft_fsyncs_total";
 
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
@@ -162,7 +161,7 @@ fn contents() -> [String; 2] {
     ["a", "b"].map(|letter| letter.repeat(CONTENT_BYTES))
 }
 
-fn load(server: &Server, protocol: Protocol, writers: usize) -> Load {
+pub(super) fn load(server: &Server, protocol: Protocol, writers: usize) -> Load {
     let (encode, expected): (fn(&str, &str) -> _, _) = match protocol {
         Protocol::Http => (requests::publish, "true"),
         Protocol::NacosGrpc => (payload::publish, "ConfigPublishResponse"),
@@ -175,7 +174,7 @@ fn load(server: &Server, protocol: Protocol, writers: usize) -> Load {
 }
 
 /// Checks the first key of every writer.
-async fn read_back(server: &Server, protocol: Protocol, writers: usize) -> anyhow::Result<()> {
+pub(super) async fn read_back(server: &Server, protocol: Protocol, writers: usize) -> anyhow::Result<()> {
     for key in (0..writers).map(|index| key(protocol, writers, index)) {
         let stored = match protocol {
             Protocol::EtcdPut => etcd::get(server.grpc, &key).await?.unwrap_or_default(),

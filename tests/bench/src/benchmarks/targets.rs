@@ -7,13 +7,14 @@ use crate::report::grouped;
 use crate::wait::eventually;
 use tokio::time::{Instant, sleep};
 
+pub(super) const GUEST: &str = "does_nothing";
 const INSTANCES_PER_SERVICE: usize = 100;
 /// Never connected to.
 const CHECK_PORT: u16 = 1;
 
 pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     let targets = context.size(100_000, 500);
-    let node = GuestNode::start(context, "does_nothing")?;
+    let node = GuestNode::start(context, GUEST)?;
     node.register(targets / INSTANCES_PER_SERVICE, INSTANCES_PER_SERVICE, CHECK_PORT).await?;
     // Every target has its first check within one interval.
     sleep(node.interval).await;

@@ -135,7 +135,7 @@ async fn accept(listener: TcpListener, protocol: Protocol, accepted: Arc<AtomicU
     }
 }
 
-async fn respond_http(stream: TcpStream) -> std::io::Result<()> {
+pub(crate) async fn respond_http(stream: TcpStream) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();
     while stream.read_line(&mut line).await? > 2 {

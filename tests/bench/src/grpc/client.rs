@@ -27,7 +27,11 @@ pub(crate) struct Client {
 impl Client {
     /// Connects and waits until the server accepts calls. Not every server acknowledges the setup, so this polls.
     pub(crate) async fn connect(address: SocketAddr) -> anyhow::Result<Self> {
-        let mut transport = Transport::connect(address).await?;
+        Self::set_up(Transport::connect(address).await?).await
+    }
+
+    /// Like [`Client::connect`], on a new `transport`.
+    pub(crate) async fn set_up(mut transport: Transport) -> anyhow::Result<Self> {
         let stream = transport.open(STREAM, &payload::setup(), false);
         let mut client = Self { transport, stream, pushes: Messages::default() };
         let (probe, start) = (payload::query("none"), Instant::now());

@@ -71,6 +71,11 @@ pub(super) fn setup() -> Bytes {
     encode("ConnectionSetupRequest", &body)
 }
 
+/// The keep-alive of an idle client.
+pub(crate) fn health_check() -> Bytes {
+    encode("HealthCheckRequest", &json!({"headers": {}, "module": "internal"}))
+}
+
 fn naming(kind: &str, service: &str, mut body: Value) -> Bytes {
     let common = [("module", "naming"), ("namespace", "public"), ("groupName", "DEFAULT_GROUP")];
     for (key, value) in common.into_iter().chain([("serviceName", service)]) {
@@ -92,8 +97,12 @@ pub(crate) fn subscribe(service: &str) -> Bytes {
 pub(crate) const INSTANCE_VERSION: &str = "2.5.1-grpc";
 
 pub(crate) fn register(service: &str, index: usize) -> Bytes {
+    register_at(service, &address(index))
+}
+
+pub(crate) fn register_at(service: &str, ip: &str) -> Bytes {
     let instance = json!({
-        "ip": address(index), "port": 8080, "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true,
+        "ip": ip, "port": 8080, "weight": 1.0, "healthy": true, "enabled": true, "ephemeral": true,
         "clusterName": "DEFAULT", "metadata": {"version": INSTANCE_VERSION, "zone": "az-1"},
     });
     naming("InstanceRequest", service, json!({"type": "registerInstance", "instance": instance}))

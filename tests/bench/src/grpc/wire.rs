@@ -4,9 +4,9 @@
 
 use anyhow::Context;
 use bytes::{Buf, Bytes, BytesMut};
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 
 /// Number of received bytes after which a connection-level `WINDOW_UPDATE` is sent.
 const WINDOW_UPDATE_THRESHOLD: u32 = 1 << 30;
@@ -53,7 +53,17 @@ pub(crate) enum Frame {
 impl Transport {
     /// Connects. The preface is sent with the first request.
     pub(crate) async fn connect(address: SocketAddr) -> anyhow::Result<Self> {
-        let socket = TcpStream::connect(address).await?;
+        Self::new(TcpStream::connect(address).await?)
+    }
+
+    /// Like [`Transport::connect`], from the address `source`.
+    pub(crate) async fn connect_from(source: Ipv4Addr, address: SocketAddr) -> anyhow::Result<Self> {
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((source, 0).into())?;
+        Self::new(socket.connect(address).await?)
+    }
+
+    fn new(socket: TcpStream) -> anyhow::Result<Self> {
         socket.set_nodelay(true)?;
         let mut out = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
         let mut settings = vec![0, 2, 0, 0, 0, 0, 0, 4];

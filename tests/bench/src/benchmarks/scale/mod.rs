@@ -8,7 +8,7 @@ use crate::grpc::{Client, payload};
 use crate::http1::{Connection, fetch};
 use crate::metrics::Metrics;
 use crate::process::{CpuTime, Server};
-use crate::report::{Series, grouped};
+use crate::report::{Series, grouped, mib};
 use crate::requests::{self, METADATA, count_instances, request};
 use crate::wait::{eventually, with_timeout};
 use fleet::{Fleet, ensure_complete, service};
@@ -135,10 +135,6 @@ async fn ensure_all_complete(member: &Server, fleet: &Fleet) -> anyhow::Result<(
         ensure_complete(connection.send(&requests::list(&service(index)), usize::MAX).await?)?;
     }
     Ok(())
-}
-
-fn mib(bytes: u64) -> f64 {
-    bytes as f64 / f64::from(1 << 20)
 }
 
 async fn count_suspicions(member: SocketAddr, count: Arc<AtomicUsize>) -> anyhow::Result<()> {

@@ -1,0 +1,130 @@
+//! The cases of the outage, and their settings.
+
+use super::layout::SERVICE_SIZE;
+use clap::ValueEnum;
+use std::time::Duration;
+
+/// The names of the checked services begin with this.
+pub(super) const PREFIX: &str = "checked";
+/// The default limit of persistent instances in a namespace.
+const MAX_INSTANCES: usize = 200_000;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct OutageOptions {
+    /// Run only this case of `outage`; can be repeated [default: all, with --quick cluster]
+    #[arg(long = "case", value_name = "NAME", conflicts_with = "update_page")]
+    pub(super) cases: Vec<Case>,
+    /// Instances in an outage, a multiple of 100 [default: that of the case]
+    #[arg(long, value_name = "N", value_parser = parse_instances, conflicts_with = "update_page")]
+    pub(super) instances: Option<usize>,
+}
+
+impl OutageOptions {
+    /// Fails for an option that none of the selected benchmarks would use.
+    pub(crate) fn ensure_used(&self, runs_outage: bool, runs_nacos: bool) -> anyhow::Result<()> {
+        anyhow::ensure!(self.cases.is_empty() || runs_outage, "--case needs --only outage");
+        let has_outage = runs_outage || runs_nacos;
+        anyhow::ensure!(
+            self.instances.is_none() || has_outage,
+            "--instances needs --only outage, or --only nacos with --nacos"
+        );
+        Ok(())
+    }
+}
+
+fn parse_instances(text: &str) -> Result<usize, String> {
+    let is_valid = |count: &usize| (1..=MAX_INSTANCES).contains(count) && count.is_multiple_of(SERVICE_SIZE);
+    text.parse()
+        .ok()
+        .filter(is_valid)
+        .ok_or_else(|| format!("give a multiple of {SERVICE_SIZE}, up to {MAX_INSTANCES}"))
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum Case {
+    /// Three members with 2,000 instances, against a Consul agent
+    Small,
+    /// One node
+    Node,
+    /// Three members
+    Cluster,
+    /// Three members with the default intervals, timeout and thresholds
+    Defaults,
+    /// The targets accept connections and never respond
+    Hang,
+    /// The check is a script
+    Script,
+    /// gRPC clients register the instances, and go dark with them
+    Sdk,
+    /// A follower goes dark too
+    Zone,
+    /// Both sdk and zone
+    ZoneSdk,
+}
+
+impl Case {
+    pub(super) fn name(self) -> String {
+        self.to_possible_value().unwrap_or_default().get_name().to_owned()
+    }
+
+    pub(super) fn instances(self) -> usize {
+        if self == Self::Small { 2_000 } else { 10_000 }
+    }
+
+    pub(super) fn has_sdk_clients(self) -> bool {
+        matches!(self, Self::Sdk | Self::ZoneSdk)
+    }
+
+    pub(super) fn loses_member(self) -> bool {
+        matches!(self, Self::Zone | Self::ZoneSdk)
+    }
+
+    /// Returns the time from the first checks until the measurement. Adaptive intervals shrink slowly.
+    pub(super) fn warm_up(self) -> Duration {
+        Duration::from_secs(if self == Self::Defaults { 60 } else { 5 })
+    }
+
+    /// Returns the node's settings. They set no limit, and bind the check by a rule, which a script needs.
+    pub(super) fn settings(self, Timing { interval_ms, timeout_ms }: Timing) -> String {
+        let check = match self {
+            Self::Script => "type = 'SCRIPT'\nsettings.script = 'http_get(\"/\").status == 200'",
+            _ => "type = 'HTTP'",
+        };
+        let rule = format!(
+            "[health.checks.bench]\n{check}\n[[health.rule]]\nservice = '{PREFIX}-*'\ncheck = 'bench'\n"
+        );
+        if self == Self::Defaults {
+            return rule;
+        }
+        let intervals = ["min-interval", "max-interval", "first-spread"]
+            .map(|key| format!("{key} = '{interval_ms}ms'\n"))
+            .concat();
+        format!(
+            "[health]\nrise = 1\nfall = 1\nfirst-delay = '0s'\ntimeout = '{timeout_ms}ms'\n{intervals}{rule}"
+        )
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timing {
+    pub(super) interval_ms: u64,
+    pub(super) timeout_ms: u64,
+}
+
+impl Timing {
+    pub(super) const FULL: Self = Self { interval_ms: 5_000, timeout_ms: 2_000 };
+    pub(super) const QUICK: Self = Self { interval_ms: 500, timeout_ms: 400 };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_services_are_accepted() {
+        assert_eq!(parse_instances("100000"), Ok(100_000));
+        for text in ["0", "150", "200100", "many"] {
+            assert!(parse_instances(text).is_err(), "{text}");
+        }
+    }
+}
