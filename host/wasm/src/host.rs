@@ -98,6 +98,7 @@ impl PluginHost {
             engine,
             compiling: Mutex::new(()),
             in_flight: Semaphore::new(max_in_flight),
+            max_in_flight,
             idle: IdleSlots::new(slots as usize - max_in_flight),
             started: Instant::now(),
             host_grants: HostGrants::new(options.hosts),
@@ -110,7 +111,6 @@ impl PluginHost {
             loading: Semaphore::new(MAX_CONCURRENT_LOADS),
             plugins: PluginRegistry::default(),
             validating: Arc::new(Semaphore::new(options.guest_threads.clamp(2, MAX_BLOCKING_THREADS / 2))),
-            max_in_flight,
             handle,
             runtime: Some(runtime),
         });
@@ -200,7 +200,7 @@ impl PluginHost {
 
     /// Returns whether background calls may start: at least a quarter of the permits are free.
     pub fn has_spare_capacity(&self) -> bool {
-        self.0.shared.in_flight.available_permits() > self.0.max_in_flight / 4
+        self.0.shared.in_flight.available_permits() > self.0.shared.max_in_flight / 4
     }
 
     /// Closes the pooled connections of health checks with their goodbye messages, and pools no more.

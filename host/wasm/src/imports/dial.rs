@@ -127,7 +127,10 @@ pub(crate) async fn connect_target(call: &mut CallState, timeout: Option<Duratio
     let remaining = call.remaining();
     let (stream, peer) = match timeout.filter(|timeout| *timeout < remaining) {
         // The call's deadline is the timeout.
-        None => call.wait(connect_tcp(&addresses, remaining)).await?,
+        None => match call.take_handover() {
+            Some(handover) => call.wait(Box::pin(handover.connect(addresses, call.deadline))).await?,
+            None => call.wait(connect_tcp(&addresses, remaining)).await?,
+        },
         Some(limit) => call.wait(tokio::time::timeout(limit, connect_tcp(&addresses, limit))).await??,
     };
     call.scope.note_reached(peer);

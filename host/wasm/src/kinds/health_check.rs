@@ -5,6 +5,7 @@ use crate::bindings::since_v0_1_7::health_probe::exports::muster::plugin::prober
 use crate::error::PluginError;
 use crate::input::requests::{CheckCall, CheckInput};
 use crate::input::settings_change::SettingsChange;
+use crate::net::handover::Handover;
 use crate::net::route::TargetRoute;
 use crate::policy::call_scope::{CallScope, GrantedEndpoints, endpoints};
 use crate::runtime::call::{
@@ -23,6 +24,8 @@ use futures_util::future::BoxFuture;
 use muster_core::network::parse_ip_literal;
 use muster_core::plugin::{Descriptor, Outcome, SettingError, Settings, Target, Verdict};
 use std::{sync::Arc, time::Duration};
+use tokio::sync::oneshot;
+use tokio::time::Instant;
 use wasmtime::Store;
 
 /// Maximum length in bytes of a verdict's code, and of its message and each fact's key and value.
@@ -180,8 +183,15 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
     } else {
         ProbeReplay::Disabled
     };
+    let connects_in_guest = !has_pooled && !matches!(replay, ProbeReplay::Cached(_));
+    let offers_handover =
+        connects_in_guest && !call.trace && !plugin.limits_own_calls() && plugin.is_short_of_instances();
     let first = CallRequest { replay, pooled, ..request(plugin, &call, is_test) };
-    let mut report = call::call(plugin, first, &call).await;
+    let mut report = if offers_handover {
+        Box::pin(call_with_handover(plugin, first, &call, is_test)).await
+    } else {
+        call::call(plugin, first, &call).await
+    };
     if let (Some(update), Ok(verdict)) = (report.cache_update.take(), &report.result) {
         plugin.replay_cache.update(&call.settings, has_pooled, update, verdict);
     }
@@ -222,6 +232,29 @@ async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test:
         trace: report.trace,
         state: report.saved_state.unwrap_or(call.state),
     }
+}
+
+/// Runs a check that gives up its instance if its target is slow to accept.
+async fn call_with_handover(
+    plugin: &LoadedPlugin,
+    first: CallRequest,
+    call: &CheckCall,
+    is_test: bool,
+) -> CallReport<Verdict> {
+    let started = Instant::now();
+    let (offer, handed_over) = oneshot::channel();
+    let first = CallRequest { handover: Some(Box::new(Handover::Offered(offer))), ..first };
+    let attempt = tokio::select! {
+        report = call::call(plugin, first, call) => return report,
+        Ok(attempt) = handed_over => attempt,
+    };
+    let Some(finished) = attempt.finish().await else {
+        plugin.meter.record_call(started.elapsed());
+        return CallReport::without_guest(Err(CallFailure::IoTimedOut), started.elapsed());
+    };
+    // It gets the full deadline, because the rest may be too short to start an instance.
+    let second = CallRequest { handover: Some(Box::new(finished)), ..request(plugin, call, is_test) };
+    call::call(plugin, second, call).await
 }
 
 /// Runs a recorded or replayed check.

@@ -4,6 +4,7 @@ pub(crate) mod connection;
 pub(crate) mod datagram;
 pub(crate) mod dns;
 pub(crate) mod egress;
+pub(crate) mod handover;
 pub(crate) mod proxy;
 pub(crate) mod resolver;
 pub(crate) mod route;

@@ -45,6 +45,7 @@ pub(crate) struct HostShared {
     pub(crate) ticker: EpochTicker,
     /// Permits for calls across all plugins; fewer than the pool has slots.
     pub(crate) in_flight: Semaphore,
+    pub(crate) max_in_flight: usize,
     pub(crate) idle: IdleSlots,
     pub(crate) started: Instant,
     /// Hosts besides their targets that the operator allows health checks to reach, by plugin name.
@@ -167,6 +168,18 @@ impl LoadedPlugin {
 
     pub(crate) const fn kind(&self) -> PluginKind {
         self.manifest.plugin.kind
+    }
+
+    /// Returns whether the manifest lowers the number of concurrent calls. That may protect the targets, so it also applies
+    /// to calls that wait without an instance.
+    pub(crate) fn limits_own_calls(&self) -> bool {
+        self.manifest.limits.in_flight < ManifestLimits::default().in_flight
+    }
+
+    /// Returns whether half of the instances that its calls may use are taken.
+    pub(crate) fn is_short_of_instances(&self) -> bool {
+        2 * self.shared.in_flight.available_permits() <= self.shared.max_in_flight
+            || 2 * self.permits.available_permits() <= self.manifest.limits.in_flight as usize
     }
 
     /// Returns the settings as the guest sees them.

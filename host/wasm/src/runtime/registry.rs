@@ -23,7 +23,6 @@ pub(crate) struct HostInner {
     pub(crate) plugins: PluginRegistry,
     /// Permits for calls of validators, each of which occupies a blocking thread.
     pub(crate) validating: Arc<Semaphore>,
-    pub(crate) max_in_flight: usize,
     pub(crate) handle: Handle,
     pub(crate) runtime: Option<Runtime>,
 }

@@ -28,7 +28,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// Maximum number of pooled connections per plugin. Further ones are closed.
 const MAX_POOLED: usize = 4_096;
 /// All pools together may use the process's file descriptor limit divided by this.
-const FD_LIMIT_DIVISOR: u64 = 8;
+const FD_LIMIT_DIVISOR: u64 = 16;
 /// One permit for each connection that the pools may still take.
 static FD_BUDGET: LazyLock<Semaphore> = LazyLock::new(|| {
     let budget = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / FD_LIMIT_DIVISOR;

@@ -5,6 +5,7 @@ use crate::input::redaction::SecretRedactor;
 use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::CallSecrets;
 use crate::net::egress::MissingRule;
+use crate::net::handover::Handover;
 use crate::net::route::TargetRoute;
 use crate::policy::call_scope::{CallScope, EgressContext};
 use crate::policy::denial::AccessDenial;
@@ -125,6 +126,7 @@ impl GuestState {
         (call.settings, call.secrets, call.check_input) = (None, None, None);
         (call.connections, call.traffic, call.log_lines, call.ticks) = (0, 0, 0, 0);
         (call.tape, call.peer_certificate) = (None, None);
+        call.handover = None;
         let mut trace = call.trace.take();
         let denial =
             call.denial.take().map(|denial| denial.attribute_limit(&self.plugin, self.egress.capped));
@@ -271,6 +273,8 @@ pub(crate) struct CallState {
     pub(crate) replay: ProbeReplay,
     /// The pooled connection offered to the call, and later the one that it returns.
     pub(crate) pooled: Option<PooledConnection>,
+    /// Applies to the first connection, if nothing precedes it.
+    pub(crate) handover: Option<Box<Handover>>,
     /// An AAAA query failed, so IPv6 addresses may be missing.
     pub(crate) lacks_ipv6: bool,
     /// Certificate of the server that answered the latest HTTP request.
@@ -326,6 +330,7 @@ impl CallState {
             limits: (0, 0),
             replay: ProbeReplay::Disabled,
             pooled: None,
+            handover: None,
             lacks_ipv6: false,
             peer_certificate: None,
         }
@@ -366,6 +371,11 @@ impl CallState {
         }
         self.connections = remaining?;
         Some(())
+    }
+
+    /// Takes the handover, unless the call has used the network before the connection that was just charged.
+    pub(crate) fn take_handover(&mut self) -> Option<Box<Handover>> {
+        self.handover.take().filter(|_| self.connections.saturating_add(1) == self.limits.0)
     }
 
     fn deny_connection(&mut self) {

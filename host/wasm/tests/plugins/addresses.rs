@@ -1,7 +1,8 @@
 //! A target whose name has several addresses, for each way of connecting.
 
 use crate::support::*;
-use muster_wasm::{CheckCall, Outcome};
+use futures_util::future::join_all;
+use muster_wasm::{CheckCall, Outcome, PluginHostOptions};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,4 +75,28 @@ async fn a_failure_names_the_addresses() {
     let _silent = drop_connections(closed.port());
     let timed_out = message(CheckCall { deadline: SHORT_DEADLINE, ..named(closed, "") }).await;
     assert!(timed_out.starts_with("no response within") && timed_out.ends_with(&tried), "{timed_out}");
+}
+
+#[tokio::test]
+async fn checks_that_wait_for_a_connection_give_up_scarce_instances() {
+    let fixture = HostFixture::with(PluginHostOptions { pool: 16, max_in_flight: 4, ..options() }).await;
+    let check = fixture.check("hangs_in_host_call").await;
+    let held = HeldTarget::new().await.hold(&check, 2).await;
+    let _silent = drop_connections(fixture.silent.port());
+
+    // In two instances, all but four of these would miss their deadline.
+    let dark =
+        || CheckCall { deadline: Duration::from_secs(2), ..call((SILENT, fixture.silent.port()).into(), "") };
+    for run in join_all((0..10).map(|_| check.check(dark()))).await {
+        assert_eq!(run.result.unwrap().code, "timed-out");
+    }
+
+    // The first address delays this connection, which is passed to the second run.
+    let slow = HeldTarget::new().await;
+    let _silent = drop_connections(slow.address.port());
+    let respond =
+        async { tokio::io::AsyncWriteExt::write_all(&mut slow.accept().await, b"x").await.unwrap() };
+    let (run, ()) = tokio::join!(check.check(named(slow.address, "")), respond);
+    assert_eq!(verdict_message(run.result), "1 bytes");
+    held.release().await;
 }

@@ -48,7 +48,7 @@ pub(crate) async fn call<E: GuestExport>(
     if request.tape.is_some() {
         // The usual limits apply to a recorded or replayed call, but its outcome is not counted.
         return match acquire_permits(plugin, arrived, request.deadline).await {
-            Ok((_permits, started)) => call_with_limits(plugin, request, started, export).await,
+            Ok((permits, started)) => call_with_limits(plugin, request, Some(permits), started, export).await,
             Err(error) => CallReport::not_started(error),
         };
     }
@@ -56,11 +56,17 @@ pub(crate) async fn call<E: GuestExport>(
         Ok(admitted) => admitted,
         Err(error) => return reject(error, request.pooled),
     };
-    let (_permits, started) = match acquire_permits(plugin, arrived, request.deadline).await {
-        Ok(acquired) => acquired,
-        Err(error) => return reject(error, request.pooled),
+    // A cached prefix needs no instance, so its permits are acquired afterwards.
+    let waits_in_host = matches!(request.replay, ProbeReplay::Cached(_)) && !plugin.limits_own_calls();
+    let (permits, started) = if waits_in_host {
+        (None, arrived)
+    } else {
+        match acquire_permits(plugin, arrived, request.deadline).await {
+            Ok((permits, started)) => (Some(permits), started),
+            Err(error) => return reject(error, request.pooled),
+        }
     };
-    let report = call_with_limits(plugin, request, started, export).await;
+    let report = call_with_limits(plugin, request, permits, started, export).await;
     let ended = started + report.took;
     match &report.result {
         Ok(_) | Err(CallFailure::IoTimedOut) => {
@@ -119,11 +125,12 @@ async fn acquire_permit(semaphore: &Semaphore, expires_at: Instant) -> Option<Se
 async fn call_with_limits<E: GuestExport>(
     plugin: &LoadedPlugin,
     request: CallRequest,
-    started: Instant,
+    permits: Option<[SemaphorePermit<'_>; 2]>,
+    mut started: Instant,
     export: &E,
 ) -> CallReport<E::Output> {
     let deadline = plugin.manifest.limits.deadline.map_or(request.deadline, |max| max.min(request.deadline));
-    let expires_at = started + deadline;
+    let mut expires_at = started + deadline;
     let (tape, reuse) = (request.tape, request.reuse);
     let mut call = CallState::new(&plugin.manifest, request.scope, expires_at, request.trace, tape.clone());
     (call.settings, call.secrets, call.check_input) =
@@ -133,6 +140,7 @@ async fn call_with_limits<E: GuestExport>(
     }
     let may_share = tape.is_none() || reuse;
     (call.replay, call.pooled) = (request.replay, request.pooled);
+    call.handover = request.handover;
     // Whether a slow target left the guest little time.
     let mut target_was_slow = false;
     if matches!(call.replay, ProbeReplay::Cached(_)) {
@@ -149,6 +157,21 @@ async fn call_with_limits<E: GuestExport>(
         }
         target_was_slow = started.elapsed() > deadline / 2;
     }
+    let _permits = match permits {
+        Some(permits) => permits,
+        None => {
+            let arrived = Instant::now();
+            let (permits, acquired) = match acquire_permits(plugin, arrived, deadline).await {
+                Ok(acquired) => acquired,
+                Err(error) => return CallReport::not_started(error),
+            };
+            // The wait for an instance is not the target's fault.
+            started += acquired - arrived;
+            expires_at = started + deadline;
+            call.deadline = expires_at;
+            permits
+        }
+    };
     if plugin.manifest.grants.wasi_sockets
         && call.scope.route().is_some_and(TargetRoute::has_several_addresses)
     {

@@ -52,7 +52,7 @@ pub(crate) struct CallReport<A> {
 
 impl<A> CallReport<A> {
     /// Creates the report of a call that used no instance.
-    pub(super) fn without_guest(result: Result<A, CallFailure>, took: Duration) -> Self {
+    pub(crate) fn without_guest(result: Result<A, CallFailure>, took: Duration) -> Self {
         Self {
             result,
             took,

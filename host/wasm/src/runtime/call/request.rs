@@ -3,6 +3,7 @@
 use crate::bindings::since_v0_1_7::types;
 use crate::input::requests::CheckInput;
 use crate::input::sealed_secrets::CallSecrets;
+use crate::net::handover::Handover;
 use crate::policy::call_scope::CallScope;
 use crate::runtime::circuit_breaker::PluginCaller;
 use crate::runtime::plugin::LoadedPlugin;
@@ -76,6 +77,8 @@ pub(crate) struct CallRequest {
     pub(crate) replay: ProbeReplay,
     /// Connection pooled by an earlier call.
     pub(crate) pooled: Option<PooledConnection>,
+    /// Set if the call may give up its instance while it connects, or has done so.
+    pub(crate) handover: Option<Box<Handover>>,
     /// Input of a health check.
     pub(crate) check_input: Option<CheckInput>,
 }

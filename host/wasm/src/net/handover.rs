@@ -1,0 +1,63 @@
+//! Lets a check give up its instance while it waits for its first connection.
+//!
+//! A check without a cached prefix connects from inside its instance, so a few hundred silent targets would take all
+//! instances. When they are scarce, the attempt is handed over to the caller, which cancels the call. If the attempt ends
+//! before the deadline, the check runs again and gets its result. Nothing has been sent at that point.
+
+use super::connection::connect_tcp;
+use futures_util::future::BoxFuture;
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout, timeout_at};
+
+/// Time for which the instance waits. It exceeds the round trip within a region.
+const PATIENCE: Duration = Duration::from_millis(20);
+
+type Connected = io::Result<(TcpStream, SocketAddr)>;
+
+/// How a call gets its first connection to the target.
+pub(crate) enum Handover {
+    /// A slow attempt is sent here.
+    Offered(oneshot::Sender<ConnectAttempt>),
+    /// An earlier run has tried these addresses.
+    Finished(Vec<SocketAddr>, Connected),
+}
+
+/// An unfinished attempt to connect.
+pub(crate) struct ConnectAttempt {
+    addresses: Vec<SocketAddr>,
+    connecting: BoxFuture<'static, Connected>,
+    deadline: Instant,
+}
+
+impl Handover {
+    /// Connects to one of `addresses`. Never returns if the attempt is handed over.
+    pub(crate) async fn connect(self, addresses: Vec<SocketAddr>, deadline: Instant) -> Connected {
+        let time_left = deadline.saturating_duration_since(Instant::now());
+        let caller = match self {
+            Self::Offered(caller) => caller,
+            Self::Finished(tried, result) if tried == addresses => return result,
+            Self::Finished(..) => return connect_tcp(&addresses, time_left).await,
+        };
+        let peers = addresses.clone();
+        let mut connecting = Box::pin(async move { connect_tcp(&peers, time_left).await });
+        if let Ok(result) = timeout(PATIENCE, &mut connecting).await {
+            return result;
+        }
+        match caller.send(ConnectAttempt { addresses, connecting, deadline }) {
+            Ok(()) => std::future::pending().await,
+            Err(attempt) => attempt.connecting.await,
+        }
+    }
+}
+
+impl ConnectAttempt {
+    /// Waits for the result. Returns `None` at the deadline of the call.
+    pub(crate) async fn finish(self) -> Option<Handover> {
+        let result = timeout_at(self.deadline, self.connecting).await.ok()?;
+        Some(Handover::Finished(self.addresses, result))
+    }
+}
