@@ -40,6 +40,15 @@ types! {
         pub checker: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub check_source: Option<CheckSource>,
+        /// The port that is probed, unless it is that of the instance.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub check_port: Option<u16>,
+        /// Whether its check leaves it out, because it is registered in a batch.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub skipped_batch: bool,
+        /// Whether clients get it as healthy because no instance passes the check of its binding.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub spared: bool,
         #[serde(default)]
         pub published_facts: BTreeMap<String, String>,
         #[serde(default)]

@@ -102,7 +102,9 @@ types! {
     pub enum Problem {
         /// `service-down`: no enabled instance is healthy. `service-protected`: some are, and the protection
         /// threshold is reached. `service-degraded`: some are unhealthy. `service-empty`: it has subscribers
-        /// but no enabled instance. The other codes are for a service that declares a single primary.
+        /// but no enabled instance. `service-spared`: no instance passes the check of a binding, so its failures
+        /// hide none. `batches-skipped`: a check leaves out instances that are registered in a batch.
+        /// The other codes are for a service that declares a single primary.
         Service {
             #[schemars(with = "String", extend("enum" = codes_about(Subject::Service)))]
             code: ProblemCode,
@@ -209,6 +211,7 @@ problem_codes! {
     CertificateExpired: Member,
     EncryptionKeyMissing: Member,
     ServiceDown: Service,
+    ServiceSpared: Service,
     ServiceProtected: Service,
     MemberDown: Member,
     MemberUnknown: Member,
@@ -233,10 +236,13 @@ problem_codes! {
     RolloutPaused: Plugin,
     SettingsDiffer: Member,
     PluginsDiffer: Member,
+    PluginSkipped: Member,
     LastKnownDiffer: Member,
     MemberNotCompared: Member,
     ReloadFailed: Member,
+    ChecksLate: Member,
     CertificateExpiring: Member,
     SecretsExposed: Member,
+    BatchesSkipped: Service,
     ConfigStale: Config,
 }

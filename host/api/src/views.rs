@@ -81,10 +81,16 @@ types! {
     pub struct ServiceCluster {
         pub name: String,
         pub instances: usize,
-        /// Whether its instances are probed. Ephemeral ones are probed only by a saved or named check.
+        /// Whether its instances are probed. Ephemeral ones are probed only by a saved, bound or named check.
         pub checked: bool,
         pub health_checker: HealthChecker,
         pub source: CheckSource,
+        /// Whether the check probes instances that are registered in a batch.
+        #[serde(default)]
+        pub probes_batches: bool,
+        /// Whether the last change of its stored settings can be undone.
+        #[serde(default)]
+        pub undoable: bool,
         pub check_port: u16,
         pub use_instance_port: bool,
         #[schemars(with = "BTreeMap<String, String>")]

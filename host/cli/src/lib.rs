@@ -104,16 +104,22 @@ enum Command {
         #[command(subcommand)]
         command: naming::service::Command,
     },
+    /// Bind a health check to all services of a scope
+    Check {
+        #[command(subcommand)]
+        command: naming::check::Command,
+    },
     /// List, register, enable and disable instances
     Instance {
         #[command(subcommand)]
         command: naming::instance::Command,
     },
-    /// Make services, their checks and persistent instances match a file
+    /// Make services, their checks, persistent instances and check bindings match a file
     ///
     /// Validates the file and its checks, then makes the changes one by one and stops at the first that
     /// fails. Applying a file again changes nothing. What the file omits stays as it is, unless you pass
-    /// --prune; services are never deleted.
+    /// --prune; services and bindings are never deleted. It probes with new checks for a few seconds, and warns if
+    /// a healthy instance would fail.
     Apply(naming::apply::ApplyArgs),
     /// Read, publish, search and roll back configurations
     Config {
@@ -249,6 +255,7 @@ pub fn run(release_memory: fn()) -> ExitCode {
         Command::Status(status) => status::run(&status),
         Command::Explain { command } => explain::run(command),
         Command::Service { command } => naming::service::run(&command),
+        Command::Check { command } => naming::check::run(&command),
         Command::Instance { command } => naming::instance::run(&command),
         Command::Apply(apply) => naming::apply::run(&apply),
         Command::Config { command } => config::run(command),
@@ -292,7 +299,7 @@ mod tests {
         const ACTIONS: &str = "serve init completion man login logout backup restore create update delete \
             service/check register deregister enable disable drain reset set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
-            accept rollout quarantine bind unbind label unlabel rebuild recover encrypt set-health \
+            accept rollout quarantine bind unbind undo label unlabel rebuild recover encrypt set-health \
             proposal/approve proposal/reject migration/switch migration/overwrite migration/end";
         fn visit(command: &clap::Command, parent: &str) {
             let name = command.get_name();

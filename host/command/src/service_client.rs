@@ -8,7 +8,8 @@ use muster_api::common::ServiceParams;
 use muster_api::naming::{
     CreateService, DeleteService, DeregisterInstance, GetServiceState, InstanceParams, InstanceState, Pairs,
     PatchInstance, ReadConsistency, RegisterInstance, RegistrationParams, RemoveCheck, RemoveOverrides,
-    ServiceSettingsParams, ServiceState, UpdateInstance, UpdateService, UpdateServiceCluster, ValidateCheck,
+    ServiceSettingsParams, ServiceState, UndoCheck, UpdateInstance, UpdateService, UpdateServiceCluster,
+    ValidateCheck,
 };
 use muster_api::views::{CheckTest, TestCheck};
 use muster_base::shell;
@@ -24,6 +25,7 @@ pub enum Request {
     DeleteService,
     ReplaceCheck { cluster: String, check: ClusterSettings },
     RemoveCheck { cluster: String },
+    UndoCheck { cluster: String },
     Register { instance: InstanceState, ephemeral: bool },
     Update { instance: InstanceState, ephemeral: bool },
     Deregister { instance: InstanceState, ephemeral: bool },
@@ -37,13 +39,10 @@ impl Request {
         Self::SaveService { state: state.clone(), exists }
     }
 
-    /// Sets the check of a service cluster, and keeps the metadata that the cluster has in `state`.
+    /// Sets the check of a service cluster, and keeps the metadata that the cluster has in `state`
+    /// unless `check` sets it.
     pub fn set_check(state: &ServiceState, cluster: &str, check: &ClusterSettings) -> Self {
-        let metadata = state.check(cluster).map(|current| current.metadata.clone()).unwrap_or_default();
-        Self::replace_check(
-            cluster,
-            &ClusterSettings { metadata: metadata.iter().collect(), ..check.clone() },
-        )
+        Self::replace_check(cluster, &with_stored_metadata(state, cluster, check))
     }
 
     /// Sets the check and the metadata of a service cluster.
@@ -81,6 +80,13 @@ impl Request {
     pub fn remove_overrides(instance: &InstanceState, fields: &[OverrideField]) -> Self {
         Self::RemoveOverrides { instance: instance.clone(), fields: fields.to_vec() }
     }
+}
+
+/// Adds the stored metadata of a service cluster to that of `check`.
+pub fn with_stored_metadata(state: &ServiceState, cluster: &str, check: &ClusterSettings) -> ClusterSettings {
+    let stored = state.check(cluster).filter(|current| current.is_stored());
+    let kept = stored.into_iter().flat_map(|stored| &stored.metadata).map(|(key, value)| (&**key, &**value));
+    ClusterSettings { metadata: kept.chain(check.metadata.iter()).collect(), ..check.clone() }
 }
 
 fn checker_json(checker: &CheckerSettings) -> String {
@@ -143,6 +149,9 @@ impl ServiceClient<'_> {
             }
             Request::RemoveCheck { cluster } => {
                 self.write(RemoveCheck { service, cluster_name: Some(cluster.clone()) }).await
+            }
+            Request::UndoCheck { cluster } => {
+                self.write(UndoCheck { service, cluster_name: Some(cluster.clone()) }).await
             }
             Request::Register { instance, ephemeral } => {
                 self.write(RegisterInstance { registration: self.registration(instance, *ephemeral) }).await
@@ -233,11 +242,12 @@ impl ServiceClient<'_> {
         })
     }
 
-    /// Has the node probe an instance with `check` and with the check in effect.
-    pub async fn compare_check(
+    /// Has the node probe an instance with `check`, and with the check in effect if `compare` is set.
+    pub async fn test_check(
         &self,
         instance: &InstanceState,
         check: &ClusterSettings,
+        compare: bool,
     ) -> Result<CheckTest, RequestFailure> {
         let request = TestCheck {
             service: self.service(),
@@ -248,7 +258,7 @@ impl ServiceClient<'_> {
             use_instance_port4_check: Some(check.use_instance_port),
             check_port: Some(check.check_port),
             metadata: Some(json!(check.metadata).to_string()),
-            compare: Some(true),
+            compare: Some(compare),
             faults: None,
         };
         Ok(self.server.send(&request, |request| request.read_only()).await?.data)

@@ -7,12 +7,18 @@ use std::ops::RangeInclusive;
 
 /// A metadata key and its allowed values. The ranges are narrower than those of the settings, because everybody who may
 /// write a service can set them.
-type Key = (&'static str, RangeInclusive<u32>);
+pub type Key = (&'static str, RangeInclusive<u32>);
 
-const INTERVAL: Key = ("muster.check.interval-ms", 1_000..=3_600_000);
-const TIMEOUT: Key = ("muster.check.timeout-ms", 10..=10_000);
-const RISE: Key = ("muster.check.rise", 1..=1_000);
-const FALL: Key = ("muster.check.fall", 1..=1_000);
+/// Time between probes, in milliseconds.
+pub const INTERVAL: Key = ("muster.check.interval-ms", 1_000..=3_600_000);
+/// Timeout of a probe, in milliseconds.
+pub const TIMEOUT: Key = ("muster.check.timeout-ms", 10..=10_000);
+/// Consecutive passes that make an instance healthy.
+pub const RISE: Key = ("muster.check.rise", 1..=1_000);
+/// Consecutive failures that make it unhealthy.
+pub const FALL: Key = ("muster.check.fall", 1..=1_000);
+/// All keys.
+pub const KEYS: [Key; 4] = [INTERVAL, TIMEOUT, RISE, FALL];
 
 /// A value outside its range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -32,8 +38,18 @@ fn read(metadata: &Metadata, (key, range): &Key) -> Option<u32> {
 /// Fails for the first value that a check would ignore.
 pub fn validate(metadata: &Metadata) -> Result<(), InvalidTiming> {
     let is_invalid = |key: &Key| metadata.get(key.0).is_some() && read(metadata, key).is_none();
-    let invalid = [INTERVAL, TIMEOUT, RISE, FALL].into_iter().find(is_invalid);
+    let invalid = KEYS.into_iter().find(is_invalid);
     invalid.map_or(Ok(()), |(key, range)| Err(InvalidTiming { key, range }))
+}
+
+/// Returns the metadata that sets these values of [`KEYS`].
+pub fn to_metadata(values: [Option<u32>; 4]) -> Metadata {
+    KEYS.into_iter().zip(values).filter_map(|((key, _), value)| Some((key, value?.to_string()))).collect()
+}
+
+/// Returns the values of [`KEYS`] that `metadata` sets.
+pub fn values(metadata: &Metadata) -> [Option<u32>; 4] {
+    KEYS.map(|key| read(metadata, &key))
 }
 
 /// Returns the interval that `metadata` sets.

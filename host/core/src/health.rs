@@ -1,7 +1,9 @@
 //! Health check parameters, their resolution from rules, and the effect of verdicts.
 
+use crate::check_binding::{BindingScope, CheckBinding, StoredBinding};
 use crate::damping::{self, FLAP_REUSE, FLAP_SUPPRESS};
 use crate::ids::ServiceKey;
+use crate::instance::Instance;
 use crate::named_check::{CheckSource, NamedCheck, SelectedCheck};
 use crate::plugin::Outcome;
 use crate::scope::Scope;
@@ -10,6 +12,7 @@ use crate::switches::{HealthParams, Switches};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Default timeout of a probe. Source: Nacos `TcpHealthCheckProcessor.CONNECT_TIMEOUT_MS`.
 pub const CHECK_TIMEOUT: Millis = Millis(500);
@@ -60,12 +63,22 @@ pub struct CheckRule {
     pub overrides: CheckOverrides,
 }
 
-/// Health check rules, and the named checks that they bind.
-#[derive(Clone, Debug, Default, PartialEq)]
+/// Health check rules, the named checks that they bind, and the cluster's bindings.
+#[derive(Clone, Default, PartialEq)]
 pub struct CheckRules {
     /// Sorted by specificity.
     rules: Vec<CheckRule>,
     checks: BTreeMap<String, NamedCheck>,
+    /// In order of precedence, including removed ones.
+    bindings: Vec<Arc<CheckBinding>>,
+}
+
+/// Omits the bindings: members, also of other releases, compare their settings by this text.
+impl std::fmt::Debug for CheckRules {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { rules, checks, bindings: _ } = self;
+        f.debug_struct("CheckRules").field("rules", rules).field("checks", checks).finish()
+    }
 }
 
 /// Resolved health check parameters of one service cluster.
@@ -124,7 +137,7 @@ impl CheckRules {
     /// Sorts `rules` by specificity. Among equally specific rules, the later one wins.
     pub fn new(mut rules: Vec<CheckRule>) -> Self {
         rules.sort_by_key(|rule| rule.scope.specificity());
-        Self { rules, checks: BTreeMap::new() }
+        Self { rules, ..Self::default() }
     }
 
     /// Sets the named checks.
@@ -138,35 +151,101 @@ impl CheckRules {
         &self.checks
     }
 
-    /// Returns the check of `cluster`: the `stored` one, else that of the most specific rule that binds one,
-    /// else the default.
+    /// Returns the bindings in order of precedence, including removed ones that can be restored.
+    pub fn bindings(&self) -> &[Arc<CheckBinding>] {
+        &self.bindings
+    }
+
+    /// Returns the row of the binding with exactly this scope.
+    pub fn binding(&self, scope: &BindingScope) -> Option<&StoredBinding> {
+        self.bindings.iter().map(|binding| &binding.stored).find(|stored| stored.scope == *scope)
+    }
+
+    /// Replaces or removes the row of the binding `id`.
+    #[must_use]
+    pub fn with_binding(mut self, id: &str, row: Option<StoredBinding>) -> Self {
+        self.bindings.retain(|binding| binding.stored.scope.id() != id);
+        if let Some(new) = row.map(CheckBinding::new) {
+            let at = self.bindings.partition_point(|other| other.precedence() < new.precedence());
+            self.bindings.insert(at, Arc::new(new));
+        }
+        self
+    }
+
+    /// Takes the bindings from `other`.
+    pub(crate) fn with_bindings_of(self, other: &Self) -> Self {
+        Self { bindings: other.bindings.clone(), ..self }
+    }
+
+    /// Returns `false` if it is certain that no rule or binding gives `service` a check.
+    pub fn may_cover(&self, service: &ServiceKey) -> bool {
+        !self.checks.is_empty()
+            || self.bindings.iter().any(|binding| binding.clusters.covers_service(service))
+    }
+
+    /// Returns the check of `instance`.
     pub fn select(
+        &self,
+        service: &ServiceKey,
+        instance: &Instance,
+        stored: Option<&ServiceMetadata>,
+    ) -> SelectedCheck {
+        self.candidates(service, &instance.cluster, stored)
+            .find(|check| check.selects(instance))
+            .unwrap_or_default()
+    }
+
+    /// Returns the checks of `cluster` in order of precedence: the `stored` one, else the most specific binding or rule,
+    /// else the default. An instance has the first that selects it, and the last selects all.
+    pub(crate) fn candidates(
         &self,
         service: &ServiceKey,
         cluster: &str,
         stored: Option<&ServiceMetadata>,
-    ) -> SelectedCheck {
-        let bound = self.rules.iter().rev().find_map(|rule| {
+    ) -> impl Iterator<Item = SelectedCheck> {
+        let own = stored.and_then(|stored| stored.clusters.get(cluster));
+        let named = self.rules.iter().rev().find_map(|rule| {
             let (name, check) = self.checks.get_key_value(rule.overrides.check.as_ref()?)?;
             rule.scope.covers_cluster(service, cluster).then_some((name, check, &rule.scope))
         });
-        let mut selected = match (stored.and_then(|stored| stored.clusters.get(cluster)), bound) {
+        let bindings = self.bindings.iter().filter(move |binding| {
+            own.is_none()
+                && binding.clusters.covers_cluster(service, cluster)
+                && named.is_none_or(|(.., rule)| binding.clusters.narrowness() >= rule.narrowness())
+        });
+        let bound = bindings.filter_map(|binding| {
+            Some(SelectedCheck {
+                settings: binding.stored.check.as_ref()?.settings.clone(),
+                source: CheckSource::Binding { scope: binding.stored.scope.to_string() },
+                probes_batches: true,
+                binding: Some(binding.clone()),
+                ..SelectedCheck::default()
+            })
+        });
+        // Releases before 0.6.0 skipped batches, and an upgrade alone must take no instance out of service.
+        let is_recent = stored.is_some_and(|stored| stored.previous.contains_key(cluster));
+        let last = std::iter::once_with(move || match (own, named) {
             (Some(settings), _) => SelectedCheck {
                 settings: settings.clone(),
-                source: CheckSource::Api { overrides: bound.map(|(name, ..)| name.clone()) },
+                source: CheckSource::Api { overrides: named.map(|(name, ..)| name.clone()) },
+                probes_batches: settings.batches().unwrap_or(is_recent),
                 ..SelectedCheck::default()
             },
             (None, Some((name, check, scope))) => SelectedCheck {
                 settings: check.settings.clone(),
                 source: CheckSource::Named { name: name.clone(), rule: scope.describe() },
                 facts: check.facts.clone(),
+                probes_batches: check.settings.batches().unwrap_or(false),
+                binding: None,
             },
             (None, None) => SelectedCheck::default(),
-        };
-        if let Some(stored) = stored {
-            selected.facts.add_from(&stored.metadata);
-        }
-        selected
+        });
+        bound.chain(last).map(move |mut check| {
+            if let Some(stored) = stored {
+                check.facts.add_from(&stored.metadata);
+            }
+            check
+        })
     }
 
     /// Returns the parameters for `cluster` of `service` with checker `kind`.
@@ -322,6 +401,13 @@ pub fn majority_health(others: &[Outcome]) -> Option<bool> {
     (!others.is_empty() && passed != failed).then_some(passed > failed)
 }
 
+/// Returns whether the verdicts of `others` confirm a local failure, whatever `outstanding` further members respond.
+pub fn is_failure_certain(others: &[Outcome], outstanding: usize) -> bool {
+    let failed = 1 + others.iter().filter(|outcome| outcome.is_failure()).count();
+    let passed = others.iter().filter(|outcome| outcome.is_pass()).count();
+    !others.is_empty() && failed > passed + outstanding
+}
+
 /// Computes the next interval as a moving average. Source: Nacos `HealthCheckCommonV2.reEvaluateCheckRT`.
 pub fn next_interval(interval: Millis, result: &ProbeResult, profile: &CheckProfile) -> Millis {
     let sample = match result.outcome {
@@ -346,6 +432,15 @@ pub fn next_interval(interval: Millis, result: &ProbeResult, profile: &CheckProf
 mod tests {
     use super::*;
     use Outcome::{Failed, FailedNow, Inconclusive, Passed, Warning};
+
+    #[test]
+    fn a_failure_is_certain_once_no_outstanding_verdict_can_overturn_it() {
+        assert!(is_failure_certain(&[Failed], 1));
+        assert!(is_failure_certain(&[Failed, Passed, FailedNow], 1));
+        for (others, outstanding) in [(&[][..], 0), (&[Inconclusive], 1), (&[Warning], 1), (&[Failed], 2)] {
+            assert!(!is_failure_certain(others, outstanding), "{others:?} {outstanding}");
+        }
+    }
 
     fn profile() -> CheckProfile {
         CheckRules::default().resolve(&Switches::default(), &ServiceKey::new("", "", "s"), "DEFAULT", "TCP")

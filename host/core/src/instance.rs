@@ -179,6 +179,12 @@ pub struct Overlay {
 pub const KEY_CHECKED: &str = "muster.checked";
 /// Value of [`KEY_CHECKED`] while the check fails.
 pub const CHECK_FAILED: &str = "failed";
+/// Overlay key that names the binding which found the failure.
+pub(crate) const KEY_FAILED_BINDING: &str = "muster.checked.failed";
+/// Overlay key that names a binding whose check the instance passes.
+pub(crate) const KEY_PASSED_BINDING: &str = "muster.checked.passed";
+/// The overlay keys that clients do not see.
+pub(crate) const VERDICT_KEYS: [&str; 3] = [KEY_CHECKED, KEY_FAILED_BINDING, KEY_PASSED_BINDING];
 /// Service metadata key. If `true`, check warnings are added to instance metadata.
 pub const KEY_WARNINGS: &str = "muster.warnings";
 /// Instance metadata key that holds the warning code.
@@ -198,7 +204,7 @@ impl Overlay {
         merged.enabled = self.enabled.unwrap_or(merged.enabled);
         merged.weight = self.weight.unwrap_or(merged.weight);
         if !self.metadata.is_empty() || !self.facts.is_empty() || facts::has_reserved(&instance.metadata) {
-            let visible = self.metadata.iter().filter(|(key, _)| *key != KEY_CHECKED);
+            let visible = self.metadata.iter().filter(|(key, _)| !VERDICT_KEYS.contains(key));
             let claimed = instance.metadata.iter().chain(visible).filter(|(key, _)| !facts::is_reserved(key));
             merged.metadata = claimed.chain(self.facts.iter()).collect();
         }

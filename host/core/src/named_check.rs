@@ -1,8 +1,13 @@
 //! Health checks that the settings define, and which check applies to a service cluster.
 
+use crate::check_binding::CheckBinding;
 use crate::facts::FactSelection;
+use crate::ids::ServiceKey;
+use crate::instance::Instance;
+use crate::plugin::Target;
 use crate::service::ClusterSettings;
 use serde::Serialize;
+use std::sync::Arc;
 
 /// A check of `[health.checks]`.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -22,6 +27,11 @@ pub enum CheckSource {
         /// The named check that would apply otherwise.
         #[serde(skip_serializing_if = "Option::is_none")]
         overrides: Option<String>,
+    },
+    /// A binding covers the instance, and no rule is more specific.
+    Binding {
+        /// Scope of the binding.
+        scope: String,
     },
     /// A rule binds a named check.
     Named {
@@ -44,9 +54,37 @@ pub struct SelectedCheck {
     pub source: CheckSource,
     /// The facts that the named check and the service's metadata select.
     pub facts: FactSelection,
+    /// Whether it probes instances that are registered in a batch.
+    pub probes_batches: bool,
+    /// The binding that it comes from.
+    pub binding: Option<Arc<CheckBinding>>,
 }
 
 impl SelectedCheck {
+    /// Returns whether it can apply to this instance of its service cluster.
+    pub(crate) fn selects(&self, instance: &Instance) -> bool {
+        self.binding.as_ref().is_none_or(|binding| binding.selects(instance))
+    }
+
+    /// Returns the port at which it probes `instance`.
+    pub fn port_of(&self, instance: &Instance) -> u16 {
+        let fixed = self.settings.port().filter(|_| self.settings.checker.kind != "MYSQL"); // N297
+        self.binding.as_ref().and_then(|binding| binding.port_of(instance)).or(fixed).unwrap_or(instance.port)
+    }
+
+    /// Returns what a probe of `instance` connects to.
+    pub fn target(&self, service: &ServiceKey, instance: &Instance) -> Target {
+        Target {
+            address: instance.ip.to_string(),
+            port: self.port_of(instance),
+            namespace: service.namespace().to_owned(),
+            group: service.group().to_owned(),
+            service: service.name().to_owned(),
+            cluster: instance.cluster.to_string(),
+            metadata: instance.metadata.to_vec(),
+        }
+    }
+
     /// Returns whether ephemeral instances are checked.
     pub fn covers_ephemeral(&self) -> bool {
         self.source != CheckSource::Default && !self.settings.checker.is_none()

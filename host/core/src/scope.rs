@@ -98,6 +98,13 @@ impl Scope {
         (parts.map(Names::is_set), parts.map(Names::precision))
     }
 
+    /// Like [`Self::specificity`], but a lone `*` counts as an omitted part.
+    pub(crate) fn narrowness(&self) -> ([bool; 4], [usize; 4]) {
+        let parts = [&self.cluster, &self.service, &self.group, &self.namespace];
+        let precision = parts.map(|names| if names.is_set() { names.precision() } else { 0 });
+        (precision.map(|precision| precision > 0), precision)
+    }
+
     /// Formats the scope for display: `settings: group=G service=s` or `settings: everywhere`.
     pub fn describe(&self) -> String {
         let Self { namespace, group, service, cluster, data_id } = self;

@@ -7,6 +7,9 @@ use std::collections::BTreeMap;
 /// Metadata key of a service. With the value `true`, the service stays while it has no instances.
 pub const KEY_KEEP: &str = "muster.keep";
 
+/// Metadata key of a service cluster: whether its check probes instances that are registered in a batch.
+pub const KEY_BATCHES: &str = "muster.check.batches";
+
 /// Stored service metadata. Its presence enables the selector and the protection threshold (Nacos
 /// `ServiceUtil`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -26,6 +29,9 @@ pub struct ServiceMetadata {
     /// Settings of named clusters; a cluster without an entry has [`ClusterSettings::default`].
     #[serde(default)]
     pub clusters: BTreeMap<String, ClusterSettings>,
+    /// The entry of `clusters` before its last change. Releases before 0.6.0 did not record it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub previous: BTreeMap<String, Option<ClusterSettings>>,
 }
 
 /// A rule that filters instances by attributes of the subscriber.
@@ -94,6 +100,31 @@ pub struct ClusterSettings {
     /// Arbitrary key/value pairs.
     #[serde(default)]
     pub metadata: Metadata,
+}
+
+impl ClusterSettings {
+    /// Returns the port to check, or `None` for that of each instance.
+    pub fn port(&self) -> Option<u16> {
+        (!self.use_instance_port).then_some(self.check_port)
+    }
+
+    /// Sets the port to check.
+    #[must_use]
+    pub fn with_port(self, port: Option<u16>) -> Self {
+        Self { check_port: port.unwrap_or(self.check_port), use_instance_port: port.is_none(), ..self }
+    }
+
+    /// Returns the value of [`KEY_BATCHES`].
+    pub fn batches(&self) -> Option<bool> {
+        self.metadata.get(KEY_BATCHES)?.parse().ok()
+    }
+
+    /// Sets [`KEY_BATCHES`], unless `batches` is `None`.
+    #[must_use]
+    pub fn with_batches(self, batches: Option<bool>) -> Self {
+        let pair = batches.map(|batches| (KEY_BATCHES, if batches { "true" } else { "false" }));
+        Self { metadata: self.metadata.iter().chain(pair).collect(), ..self }
+    }
 }
 
 impl Default for ClusterSettings {

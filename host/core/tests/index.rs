@@ -94,6 +94,7 @@ impl TestNode {
                     | Effect::Switches(_)
                     | Effect::Plugin(..)
                     | Effect::Lost(..)
+                    | Effect::CheckRules(_)
                     | Effect::Labels(_)
                     | Effect::Send { .. }
                     | Effect::Loaded => {}

@@ -26,6 +26,7 @@ fn snapshot() -> impl Strategy<Value = ServiceSnapshot> {
             revision: 1,
             metadata,
             instances,
+            checks: Default::default(),
         }
     })
 }

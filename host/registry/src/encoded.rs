@@ -178,6 +178,7 @@ mod tests {
                 ..ServiceMetadata::default()
             })),
             instances: (0..140).map(instance).collect(),
+            checks: Default::default(),
         }
     }
 

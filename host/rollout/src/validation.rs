@@ -74,9 +74,15 @@ impl PluginUsers {
             self.settings
                 .insert(check.settings.checker.settings.clone(), format!("health.checks.{check_name}"));
         }
+        for stored in rules.bindings().iter().map(|binding| &binding.stored) {
+            if let Some(check) = stored.check.as_ref().filter(|check| check.settings.checker.kind == name) {
+                self.settings
+                    .insert(check.settings.checker.settings.clone(), format!("the binding {}", stored.scope));
+            }
+        }
         for service in registry.services() {
             let snapshot = &*service;
-            if snapshot.ephemeral && snapshot.metadata.is_none() && rules.checks().is_empty() {
+            if snapshot.ephemeral && snapshot.metadata.is_none() && !rules.may_cover(&snapshot.key) {
                 continue;
             }
             let mut visit = |cluster: &str, checker: &CheckerSettings, has_instances: bool| {
@@ -146,9 +152,10 @@ fn for_each_checker(
         visit(name, &settings.checker, populated.contains_key(name.as_str()));
     }
     for name in populated.into_keys() {
-        let check = rules.select(&snapshot.key, name, stored);
-        if !snapshot.ephemeral || check.covers_ephemeral() {
-            visit(name, &check.settings.checker, true);
+        for check in snapshot.checks_of(rules, name) {
+            if !snapshot.ephemeral || check.covers_ephemeral() {
+                visit(name, &check.settings.checker, true);
+            }
         }
     }
 }

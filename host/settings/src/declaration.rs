@@ -1,18 +1,30 @@
-//! The file of `muster apply`: services with their checks and persistent instances.
+//! The file of `muster apply`: services with their checks and persistent instances, and check bindings.
 
 use super::health::{read_check, read_facts};
 use super::reader::{ReadDiagnostics, SectionReader};
 use super::tree::{self, SettingTable, SettingValue};
 use super::{SettingsError, SettingsProblems};
+use muster_core::check_binding::{ANY, BindingScope, BoundCheck};
+use muster_core::check_timing::{self, FALL, INTERVAL, RISE, TIMEOUT};
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, DEFAULT_GROUP, PUBLIC, ServiceKey};
 use muster_core::instance::Metadata;
 use muster_core::name_rules::NameRules;
-use muster_core::service::ClusterSettings;
+use muster_core::service::{ClusterSettings, KEY_KEEP};
 use muster_core::validate::{self, InvalidParam, MAX_WEIGHT};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv6Addr;
 use std::path::Path;
+use std::time::Duration;
+
+/// The contents of a file.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Declarations {
+    /// The tables `[[service]]`.
+    pub services: Vec<DeclaredService>,
+    /// The tables `[[binding]]`.
+    pub bindings: BTreeMap<BindingScope, BoundCheck>,
+}
 
 /// A declared service. `None` leaves the current value.
 #[derive(Clone, Debug, PartialEq)]
@@ -52,7 +64,7 @@ pub struct DeclaredInstance {
 ///
 /// # Errors
 /// The file is unreadable or invalid.
-pub fn load(path: &Path) -> Result<Vec<DeclaredService>, SettingsError> {
+pub fn load(path: &Path) -> Result<Declarations, SettingsError> {
     Ok(parse(&path.display().to_string(), &super::read_text(path)?)?)
 }
 
@@ -60,29 +72,37 @@ pub fn load(path: &Path) -> Result<Vec<DeclaredService>, SettingsError> {
 ///
 /// # Errors
 /// Returns all errors found.
-pub fn parse(file: &str, text: &str) -> Result<Vec<DeclaredService>, SettingsProblems> {
+pub fn parse(file: &str, text: &str) -> Result<Declarations, SettingsProblems> {
     let invalid = |problems| SettingsProblems { file: file.to_owned(), problems };
     let table = tree::parse(text).map_err(|problem| invalid(vec![problem]))?;
     let diagnostics = ReadDiagnostics::default();
     let mut root = SectionReader::root(table, &diagnostics);
     let namespace = name(&mut root, "namespace", validate::namespace).unwrap_or_else(|| PUBLIC.into());
-    let group = name(&mut root, "group", |text| NameRules::Relaxed.check(validate::group, text))
-        .unwrap_or_else(|| DEFAULT_GROUP.into());
+    let group = name(&mut root, "group", |text| NameRules::Relaxed.check(validate::group, text));
     let mut seen = BTreeSet::new();
     let services = root.list("service", |section| {
-        let service = service(section, &namespace, &group, Path::new(file))?;
+        let service =
+            service(section, &namespace, group.as_deref().unwrap_or(DEFAULT_GROUP), Path::new(file))?;
         if !seen.insert(service.key.clone()) {
             section.problem("name", format!("{} is declared twice", service.key.name()));
         }
         Some(service)
     });
-    if services.is_empty() {
-        root.problem("service", "the file declares no service; add a [[service]] table");
+    let mut bindings = BTreeMap::new();
+    root.list("binding", |section| {
+        let scope = binding_scope(section, &namespace, group.as_deref().unwrap_or(ANY));
+        if bindings.insert(scope.clone(), bound_check(section, Path::new(file))).is_some() {
+            section.problem("service", format!("{scope} already has a binding"));
+        }
+    });
+    if services.is_empty() && bindings.is_empty() {
+        root.problem("service", "the file declares no service; add a [[service]] or [[binding]] table");
     }
     root.finish();
     let mut problems = diagnostics.problems.into_inner();
     problems.sort_by(|a, b| a.location.cmp(&b.location));
-    if problems.is_empty() { Ok(services.into_iter().flatten().collect()) } else { Err(invalid(problems)) }
+    let services = services.into_iter().flatten().collect();
+    if problems.is_empty() { Ok(Declarations { services, bindings }) } else { Err(invalid(problems)) }
 }
 
 /// Parses `HOST:PORT` or `[IPV6]:PORT`.
@@ -112,7 +132,7 @@ fn service(
         .unwrap_or_else(|| group.into());
     let ephemeral = section.get("ephemeral", false);
     let protect_threshold = section.optional_within("protect-threshold", &(0.0..=1.0));
-    let mut metadata = metadata(section);
+    let mut metadata = pairs(section, "metadata");
     for (setting, key) in [("facts", KEY_FACTS), ("metrics", KEY_METRICS)] {
         let Some(names) = read_facts(section, setting) else { continue };
         if metadata.insert(key.into(), Vec::from_iter(names).join(",")).is_some() {
@@ -127,10 +147,15 @@ fn service(
     let mut checks = BTreeMap::new();
     section.list("check", |section| {
         let cluster = cluster(section);
-        if checks.insert(cluster.clone(), check(section, file)).is_some() {
+        let check = check(section, file).with_batches(section.optional("batches"));
+        if checks.insert(cluster.clone(), check).is_some() {
             section.problem("cluster", format!("cluster {cluster} already has a check"));
         }
     });
+    if !checks.is_empty() {
+        // An empty service would be removed with its checks.
+        metadata.entry(KEY_KEEP.into()).or_insert_with(|| "true".into());
+    }
     let mut addresses = BTreeSet::new();
     let instances = section.list("instance", |section| {
         let instance = instance(section)?;
@@ -144,6 +169,39 @@ fn service(
     let instances = instances.into_iter().flatten().collect();
     let key = ServiceKey::new(&namespace, &group, &service?);
     Some(DeclaredService { key, ephemeral, protect_threshold, metadata, checks, instances })
+}
+
+fn binding_scope(section: &mut SectionReader<'_>, namespace: &str, group: &str) -> BindingScope {
+    let instances = section.optional::<String>("instances");
+    let instances = instances
+        .and_then(|name| name.parse().map_err(|error: &str| section.problem("instances", error)).ok());
+    let scope = BindingScope {
+        namespace: section.get("namespace", namespace.to_owned()),
+        group: section.get("group", group.to_owned()),
+        service: section.get("service", ANY.to_owned()),
+        cluster: section.get("cluster", ANY.to_owned()),
+        metadata: pairs(section, "match"),
+        instances: instances.unwrap_or_default(),
+    };
+    if let Err(error) = scope.validate() {
+        section.problem("scope", error.to_string());
+    }
+    scope
+}
+
+fn bound_check(section: &mut SectionReader<'_>, file: &Path) -> BoundCheck {
+    let [interval, timeout] = [("interval", INTERVAL), ("timeout", TIMEOUT)].map(|(key, (_, range))| {
+        let [min, max] = [*range.start(), *range.end()].map(|millis| Duration::from_millis(millis.into()));
+        u32::try_from(section.optional_within(key, &(min..=max))?.as_millis()).ok()
+    });
+    let [rise, fall] =
+        [("rise", RISE), ("fall", FALL)].map(|(key, (_, range))| section.optional_within(key, &range));
+    let metadata = check_timing::to_metadata([interval, timeout, rise, fall]);
+    BoundCheck {
+        settings: ClusterSettings { metadata, ..check(section, file) },
+        port_key: section.optional("port-key"),
+        allow_empty: section.get("allow-empty", false),
+    }
 }
 
 /// Reads a check, whose setting `script` may come from a file.
@@ -162,7 +220,7 @@ fn check(section: &mut SectionReader<'_>, file: &Path) -> ClusterSettings {
 
 fn instance(section: &mut SectionReader<'_>) -> Option<DeclaredInstance> {
     let address: Option<String> = section.required("address");
-    let (cluster, metadata) = (cluster(section), metadata(section));
+    let (cluster, metadata) = (cluster(section), pairs(section, "metadata"));
     let weight = section.optional_within("weight", &(0.0..=MAX_WEIGHT));
     let enabled = section.optional("enabled");
     if let Some(key) = metadata.keys().find(|key| facts::is_reserved(key)) {
@@ -202,25 +260,25 @@ fn name(section: &mut SectionReader<'_>, key: &'static str, validate: Validator)
     None
 }
 
-fn metadata(section: &mut SectionReader<'_>) -> BTreeMap<String, String> {
-    let (table, mut all) = (section.free_form("metadata"), BTreeMap::new());
-    flatten(section, "", table, &mut all);
+fn pairs(section: &mut SectionReader<'_>, name: &'static str) -> BTreeMap<String, String> {
+    let (table, mut all) = (section.free_form(name), BTreeMap::new());
+    flatten(section, name, "", table, &mut all);
     all
 }
 
 /// Joins nested keys with dots, since TOML reads `muster.warnings = true` as a table.
 fn flatten(
     section: &SectionReader<'_>,
+    name: &str,
     prefix: &str,
     table: SettingTable,
     all: &mut BTreeMap<String, String>,
 ) {
     for (key, entry) in table {
         let key = format!("{prefix}{key}");
-        let problem =
-            |message: &str| section.problem_at(&entry.location, &format!("metadata.{key}"), message);
+        let problem = |message: &str| section.problem_at(&entry.location, &format!("{name}.{key}"), message);
         match entry.node {
-            SettingValue::Table(inner) => flatten(section, &format!("{key}."), inner, all),
+            SettingValue::Table(inner) => flatten(section, name, &format!("{key}."), inner, all),
             // 1.10 would become "1.1".
             SettingValue::Float(_) | SettingValue::List(_) => problem("must be a string; put it in quotes"),
             value => {
@@ -252,15 +310,18 @@ weight = 2
 
     #[test]
     fn single_primary_is_stored_as_metadata() {
-        let services = parse("f", "[[service]]\nname = 'db'\nsingle-primary = true").unwrap();
+        let services = parse("f", "[[service]]\nname = 'db'\nsingle-primary = true").unwrap().services;
         assert_eq!(services[0].metadata["muster.single-primary"], "true");
     }
 
     #[test]
     fn declarations_are_read() {
-        let [service] = &parse("f", FILE).unwrap()[..] else { panic!() };
+        let [service] = &parse("f", FILE).unwrap().services[..] else { panic!() };
         assert_eq!(service.key, ServiceKey::new("public", "DB", "orders"));
-        assert_eq!(Vec::from_iter(service.metadata.keys()), ["muster.facts", "muster.warnings", "team"]);
+        assert_eq!(
+            Vec::from_iter(service.metadata.keys()),
+            ["muster.facts", "muster.keep", "muster.warnings", "team"]
+        );
         let check = &service.checks["DEFAULT"];
         assert_eq!((check.check_port, check.use_instance_port), (9000, false));
         assert_eq!(check.checker.settings["tls"], "true");

@@ -17,6 +17,9 @@ use std::num::NonZeroUsize;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+/// Enough to keep a thread working, and few enough to delay a probe by only milliseconds.
+const BUSY_PROBES_PER_THREAD: usize = 64;
+
 /// `[health]`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct HealthSettings {
@@ -45,14 +48,18 @@ impl HealthSettings {
             uses_second_opinions: rules.iter().any(|rule| rule.overrides.second_opinions > Some(0)),
             rules: CheckRules::new(rules).with_checks(checks),
             targets: section.get("targets", TargetAllowList::default()),
-            max_in_flight: section.get("max-in-flight", count(512)),
+            max_in_flight: section.get("max-in-flight", count(ProbeLimits::default().node)),
             max_in_flight_per_host: section.get("max-in-flight-per-host", count(32)),
         }
     }
 
-    /// Returns the concurrency limits for the probe scheduler.
-    pub fn limits(&self) -> ProbeLimits {
-        ProbeLimits { node: self.max_in_flight.get(), host: self.max_in_flight_per_host.get() }
+    /// Returns the concurrency limits of probes that run on this many threads.
+    pub fn limits(&self, guest_threads: usize) -> ProbeLimits {
+        ProbeLimits {
+            node: self.max_in_flight.get(),
+            host: self.max_in_flight_per_host.get(),
+            busy: guest_threads.saturating_mul(BUSY_PROBES_PER_THREAD).min(ProbeLimits::default().busy),
+        }
     }
 }
 
@@ -104,7 +111,7 @@ pub(super) fn read_facts(section: &mut SectionReader<'_>, key: &'static str) -> 
 }
 
 fn read_named_check(section: &mut SectionReader<'_>) -> NamedCheck {
-    let settings = read_check(section);
+    let settings = read_check(section).with_batches(section.optional("batches"));
     let [metadata, metrics] = ["facts", "metrics"].map(|key| read_facts(section, key).unwrap_or_default());
     NamedCheck { settings, facts: FactSelection { metadata, metrics } }
 }

@@ -2,6 +2,7 @@
 
 use super::{InstanceParams, Pairs};
 use crate::common::ServiceParams;
+use crate::plugins::PluginSetting;
 use muster_core::named_check;
 use serde_json::{Map, Value};
 
@@ -47,6 +48,25 @@ types! {
         pub cluster_name: Option<String>,
     }
 
+    /// Undo the last change of the stored settings of a service cluster.
+    pub struct UndoCheck {
+        #[serde(flatten)]
+        pub service: ServiceParams,
+        /// Default: `DEFAULT`.
+        pub cluster_name: Option<String>,
+    }
+
+    /// List the health checks with the descriptions of their settings.
+    pub struct ListCheckTypes {}
+
+    pub struct CheckType {
+        pub name: String,
+        pub summary: String,
+        pub settings: Vec<PluginSetting>,
+        /// The keys of the settings that the caller may not use, because they need an administrator.
+        pub forbidden: Vec<String>,
+    }
+
     /// List the checker types with their default settings.
     pub struct ListCheckers {}
 
@@ -71,7 +91,8 @@ types! {
         pub metrics: Vec<String>,
     }
 
-    /// The type of a checker, and its settings. Secrets are `******`. A named check has only its type.
+    /// The type of a checker, and its settings. Secrets are `******`. A service shows only the type of a named
+    /// or bound check.
     pub struct HealthChecker {
         #[serde(rename = "type")]
         pub kind: String,
@@ -85,7 +106,7 @@ types! {
         /// The name of the named check.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub name: Option<String>,
-        /// The scope of the rule that binds the named check.
+        /// The scope of the binding, or of the rule that binds the named check.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub rule: Option<String>,
         /// The named check that would apply without the one from the API.
@@ -97,6 +118,7 @@ types! {
 codes! {
     pub enum CheckSourceKind {
         Api,
+        Binding,
         Named,
         Default,
         #[serde(other)]
@@ -125,6 +147,9 @@ impl From<named_check::CheckSource> for CheckSource {
             }
             named_check::CheckSource::Named { name, rule } => {
                 Self { kind: CheckSourceKind::Named, name: Some(name), rule: Some(rule), ..default }
+            }
+            named_check::CheckSource::Binding { scope } => {
+                Self { kind: CheckSourceKind::Binding, rule: Some(scope), ..default }
             }
             named_check::CheckSource::Default => default,
         }

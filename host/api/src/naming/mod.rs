@@ -1,6 +1,7 @@
 //! Services, instances and clients: Nacos's `/v3/admin/ns`, and Muster's routes for checks and overrides.
 
 mod address;
+mod bindings;
 mod checks;
 mod clients;
 mod instances;
@@ -8,8 +9,9 @@ mod node;
 mod services;
 mod state;
 
-pub use {address::*, checks::*, clients::*, instances::*, node::*, services::*, state::*};
+pub use {address::*, bindings::*, checks::*, clients::*, instances::*, node::*, services::*, state::*};
 
+use crate::Input;
 use crate::common::Page;
 use std::collections::BTreeMap;
 
@@ -36,6 +38,16 @@ routes! {
     // Not a write route: it changes nothing, so it must not be audited.
     ValidateCheck: Post "/v3/admin/muster/check/validate", Read Services => ValidatedCheck;
     RemoveCheck: Delete "/v3/admin/muster/check", Write Services => String;
+    UndoCheck: Post "/v3/admin/muster/check/undo", Write Services => String;
+    ListCheckTypes: Get "/v3/admin/muster/check/types", Read Services => Vec<CheckType>;
+    ListCheckBindings: Get "/v3/admin/muster/check/bindings", Read Services => Vec<CheckBinding>;
+    CompareCheckBinding: Post "/v3/admin/muster/check/bindings/compare", Read Services => BindingComparison,
+        input = Input::Json;
+    BindCheck: Post "/v3/admin/muster/check/bindings/bind", Write Services => CheckBinding, input = Input::Json;
+    UnbindCheck: Post "/v3/admin/muster/check/bindings/unbind", Write Services => CheckBinding,
+        input = Input::Json;
+    UndoCheckBinding: Post "/v3/admin/muster/check/bindings/undo", Write Services => CheckBinding,
+        input = Input::Json;
     ListCheckers: Get "/v3/admin/ns/health/checkers", Read Services => BTreeMap<String, HealthChecker>;
     SetInstanceHealth: Put "/v3/admin/ns/health/instance", Write Services => String;
 

@@ -62,7 +62,7 @@ fn row(name: &str, text: String) -> Vec<String> {
     vec![name.to_owned(), text]
 }
 
-/// Returns whether clients get the instance as healthy only because of the protection threshold.
+/// Returns whether clients get the instance as healthy only because of the protection threshold or its binding.
 fn is_protected(data: &InstanceExplanation) -> bool {
     !data.healthy && data.effective_healthy == Some(true) && data.list.as_ref().is_some_and(|list| list.shown)
 }
@@ -70,6 +70,9 @@ fn is_protected(data: &InstanceExplanation) -> bool {
 fn health(data: &InstanceExplanation) -> String {
     if !is_protected(data) {
         return health_name(data.healthy).to_owned();
+    }
+    if data.spared {
+        return "unhealthy; clients still get it, because no instance passes the check of its binding".into();
     }
     let cause = match data.protection.as_ref().and_then(|protection| protection.comparison.as_ref()) {
         None | Some(ThresholdComparison { healthy: 0, .. }) => "no instance is healthy",
@@ -105,6 +108,8 @@ fn checked(data: &InstanceExplanation) -> String {
         return "no, its check is NONE; change its health with `muster instance set-health`".into();
     }
     let mut text = format!("by {}", data.checker.as_deref().unwrap_or("its client"));
+    text.extend(data.check_port.map(|port| format!(" on port {port}")));
+    text.extend(data.skipped_batch.then_some(" only, because its check skips batches"));
     if let Some(probe) = &data.probe {
         text.push_str(&format!(", every {}", format_duration(probe.interval_millis)));
     } else if let Some(silent) = data.silent_millis.filter(|_| data.checker.is_none()) {

@@ -178,6 +178,7 @@ pub(super) fn check_source(source: &CheckSource) -> String {
         (CheckSourceKind::Api, Some(name), _) => {
             format!("set through the API, overrides the named check {name}")
         }
+        (CheckSourceKind::Binding, ..) => format!("binding ({})", rule.as_deref().unwrap_or_default()),
         (CheckSourceKind::Named, _, Some((name, rule))) => format!("named check {name} ({rule})"),
         _ => "default".into(),
     }

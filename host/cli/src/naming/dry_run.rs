@@ -1,24 +1,70 @@
-//! `muster service check --dry-run`: lists the verdicts that a check would change.
+//! Tries a service's check before it is saved: as a dry run, or briefly for a warning.
 
-use crate::output::{OutputArgs, rows};
-use crate::{Failure, print_line};
+use crate::output::{OutputArgs, count, rows};
+use crate::{Failure, print_line, warn};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use muster_api::naming::ServiceState;
 use muster_api::views::{CheckTest, CheckTestResult};
 use muster_command::service_client::ServiceClient;
+use muster_core::plugin::Outcome;
 use muster_core::service::ClusterSettings;
 use serde_json::json;
+use std::time::Duration;
 
 /// Maximum number of instances that are probed, and how many at once. The console has the same limits.
 const MAX_INSTANCES: usize = 100;
 const CONCURRENCY: usize = 4;
 
+/// Maximum time for which a command that only warns compares.
+pub(super) const BRIEF_COMPARISON: Duration = Duration::from_secs(3);
+/// Number of concurrent probes in such a comparison.
+const BRIEF_CONCURRENCY: usize = 16;
+
+/// Probes the healthy instances with `check` for at most `time_limit`, and warns unless all pass. Returns whether they do.
+pub(super) async fn passes_or_warn(
+    client: &ServiceClient<'_>,
+    state: &ServiceState,
+    (cluster, check): (&str, &ClusterSettings),
+    time_limit: Duration,
+) -> bool {
+    if check.checker.is_none() {
+        return true;
+    }
+    let healthy = state.instances.iter().filter(|one| one.cluster_name == cluster && one.healthy);
+    let probes = stream::iter(healthy.clone()).map(|one| async move {
+        Some((one.address(), client.test_check(one, check, false).await.ok()?.result?))
+    });
+    let results = probes.buffer_unordered(BRIEF_CONCURRENCY).take_until(tokio::time::sleep(time_limit));
+    let results: Vec<_> = results.filter_map(std::future::ready).collect().await;
+    let not_probed = healthy.count() - results.len();
+    let others = results.iter().filter(|(_, result)| !is_pass(result));
+    let (inconclusive, failed): (Vec<_>, Vec<_>) =
+        others.partition(|(_, result)| result.outcome.0 == Outcome::Inconclusive.as_str());
+    let subject = format!("the new check of {}", client.label());
+    for (found, what) in [(&failed, "fails"), (&inconclusive, "gives no verdict")] {
+        if let Some((address, result)) = found.first() {
+            let instances = count(found.len(), "healthy instance");
+            warn(format!("{subject} {what} on {instances}; {address}: {}", describe(Some(result))));
+        }
+    }
+    if not_probed > 0 {
+        warn(format!("{subject} could not be tried on {} in time", count(not_probed, "healthy instance")));
+    }
+    failed.len() + inconclusive.len() + not_probed == 0
+}
+
+fn is_pass(result: &CheckTestResult) -> bool {
+    [Outcome::Passed, Outcome::Warning].iter().any(|outcome| result.outcome.0 == outcome.as_str())
+}
+
+/// Lists the verdicts that would change. Returns whether the healthy instances that were probed pass.
 pub(super) async fn run(
     client: &ServiceClient<'_>,
     state: &ServiceState,
     (cluster, check): (&str, &ClusterSettings),
+    probes_all: bool,
     output: OutputArgs,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     client.validate_check(cluster, &check.checker).await?;
     let instances: Vec<_> = state.instances.iter().filter(|one| one.cluster_name == cluster).collect();
     if instances.is_empty() {
@@ -26,8 +72,9 @@ pub(super) async fn run(
             "the settings are valid, but cluster {cluster} has no instance to probe; select another one with --cluster"
         )));
     }
-    let probes = instances.iter().take(MAX_INSTANCES).map(|instance| async move {
-        let test = client.compare_check(instance, check).await?;
+    let limit = if probes_all { instances.len() } else { MAX_INSTANCES };
+    let probes = instances.iter().take(limit).map(|instance| async move {
+        let test = client.test_check(instance, check, true).await?;
         match test.errors.first() {
             Some(error) => Err(Failure::failed(&error.message)),
             None if test.changes.is_none() => Err(Failure::failed(
@@ -37,10 +84,12 @@ pub(super) async fn run(
         }
     });
     let tests: Vec<(String, CheckTest)> = stream::iter(probes).buffered(CONCURRENCY).try_collect().await?;
+    let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| instance.healthy);
+    let all_pass = healthy.all(|(_, (_, test))| test.result.as_ref().is_some_and(is_pass));
     let to_json = |(address, test): &(String, CheckTest)| json!({"address": address, "changes": test.changes, "current": test.current, "new": test.result});
     let results: Vec<_> = tests.iter().map(to_json).collect();
     if output.print(&json!({"instances": instances.len(), "results": results}))? {
-        return Ok(());
+        return Ok(all_pass);
     }
     let changed: Vec<_> = tests.iter().filter(|(_, test)| test.changes == Some(true)).collect();
     if !changed.is_empty() {
@@ -58,7 +107,7 @@ pub(super) async fn run(
         changed.len(),
         tests.len()
     ));
-    Ok(())
+    Ok(all_pass)
 }
 
 fn describe(result: Option<&CheckTestResult>) -> String {

@@ -1,6 +1,7 @@
-//! `muster service`, `muster instance` and `muster apply`.
+//! `muster service`, `muster check`, `muster instance` and `muster apply`.
 
 pub(super) mod apply;
+pub(super) mod check;
 mod drain;
 mod dry_run;
 pub(super) mod instance;

@@ -4,16 +4,17 @@ use super::{dry_run, watch};
 use crate::columns::table;
 use crate::explain::{check_source, display_value};
 use crate::output::{OutputArgs, WatchFormat, or_dash, pairs, rows};
+use crate::plugin::warn_of_missing_checks;
 use crate::scope::{ScopeArgs, ServiceArgs};
 use crate::{Failure, exit, print_line, runtime, warn};
 use muster_api::codes::SERVICE_DELETE_FAILURE;
 use muster_api::naming::{
-    CheckSourceKind, CheckState, ListNacosServices, ListedNacosService, NacosServiceSummary, Pairs,
-    ServiceState,
+    CheckSourceKind, CheckState, HealthChecker, ListNacosServices, ListedNacosService, NacosServiceSummary,
+    Pairs, ServiceState,
 };
 use muster_api::views::ListServiceSummaries;
 use muster_command::arguments::{pair, script_setting};
-use muster_command::service_client::Request;
+use muster_command::service_client::{Request, with_stored_metadata};
 use muster_core::config::WildcardPattern;
 use muster_core::facts::{self, KEY_FACTS, KEY_METRICS, KEY_SINGLE_PRIMARY};
 use muster_core::ids::{DEFAULT_CLUSTER, ServiceKey};
@@ -72,7 +73,8 @@ pub(crate) enum Command {
     Delete(ServiceArgs),
     /// Set the health check of a service cluster
     ///
-    /// Replaces the whole check, and overrides a named check of the settings. `muster plugin inspect TYPE`
+    /// Replaces the whole check, and overrides bindings and named checks. It first probes the healthy instances
+    /// for a few seconds, and warns if one fails. `muster plugin inspect TYPE`
     /// lists the settings of a type. Example: muster service check files HTTP path=/health
     Check(CheckArgs),
     /// Print the instances of a service, then every change
@@ -111,26 +113,36 @@ pub(crate) struct CheckArgs {
     #[command(flatten)]
     service: ServiceArgs,
     /// Name of a plugin, such as TCP or HTTP, or NONE for no check
-    #[arg(value_name = "TYPE", required_unless_present = "reset")]
+    #[arg(value_name = "TYPE", required_unless_present_any = ["reset", "undo", "batches"])]
     kind: Option<String>,
     /// Settings of the plugin; write a password as secret:NAME
     #[arg(value_name = "KEY=VALUE", value_parser = pair)]
     settings: Vec<(String, String)>,
     /// File with the script of a SCRIPT check
-    #[arg(long, value_name = "FILE", value_parser = script_setting)]
+    #[arg(long, value_name = "FILE", value_parser = script_setting, requires = "kind")]
     script: Option<(String, String)>,
     /// Service cluster
     #[arg(long, value_name = "NAME", default_value = DEFAULT_CLUSTER)]
     cluster: String,
     /// Port to check [default: the instance's]
-    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..), requires = "kind")]
     port: Option<u16>,
-    /// Remove the check that was set, so that the named check of the settings or the default applies
+    /// Remove the check that was set, so that a binding, a named check or the default applies
     #[arg(long, conflicts_with_all = ["kind", "settings", "script", "port", "dry_run"])]
     reset: bool,
+    /// Restore the check from before the last change; a second undo restores the change
+    #[arg(long, conflicts_with_all = ["kind", "settings", "script", "port", "dry_run", "reset"])]
+    undo: bool,
+    /// Whether to probe instances that are registered in a batch; without TYPE, the check stays as it is
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(conflicts_with_all = ["reset", "undo"])]
+    batches: Option<bool>,
     /// Probe up to 100 instances with this check and the current one, list the verdicts that differ, and save nothing
     #[arg(long)]
     dry_run: bool,
+    /// With --dry-run, probe all instances, and exit with 1 unless the healthy ones pass
+    #[arg(long, requires = "dry_run")]
+    exit_code: bool,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -251,14 +263,19 @@ async fn show(service: &ServiceArgs, output: OutputArgs) -> Result<(), Failure> 
     Ok(())
 }
 
-fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
-    let settings = check.health_checker.settings.iter();
+/// Formats the settings of a checker as `a=1 b=2`.
+pub(super) fn settings_text(checker: &HealthChecker) -> String {
+    let settings = checker.settings.iter();
     let settings = settings.filter(|(_, value)| !value.is_null() && **value != "");
     let show = |value: &Value| match value.as_str().map(|text| text.lines().count()) {
         Some(lines @ 2..) => format!("({lines} lines)"),
         _ => display_value(value),
     };
     let settings: Pairs = settings.map(|(key, value)| (key.clone(), show(value))).collect();
+    pairs(&settings)
+}
+
+fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
     vec![
         check.cluster_name.clone(),
         if ephemeral && check.source.kind == CheckSourceKind::Default { "heartbeats" } else { check.kind() }
@@ -267,7 +284,7 @@ fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
         or_dash(check.facts.join(",")),
         or_dash(check.metrics.join(",")),
         check_source(&check.source),
-        or_dash(pairs(&settings)),
+        or_dash(settings_text(&check.health_checker)),
     ]
 }
 
@@ -312,31 +329,76 @@ async fn delete(service: &ServiceArgs) -> Result<(), Failure> {
     Ok(())
 }
 
+impl CheckArgs {
+    /// Returns the check to save.
+    fn requested(&self, state: &ServiceState) -> Result<ClusterSettings, Failure> {
+        let stored = state.check(&self.cluster).filter(|current| current.is_stored());
+        let (kind, settings, port) = match (&self.kind, stored) {
+            (Some(kind), _) => {
+                (kind.as_str(), self.settings.iter().chain(&self.script).cloned().collect(), self.port)
+            }
+            (None, Some(stored)) => {
+                let settings = stored.health_checker.settings.iter().filter(|(_, value)| !value.is_null());
+                let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                (
+                    stored.kind(),
+                    settings.map(|(key, value)| (key.clone(), text(value))).collect(),
+                    stored.port,
+                )
+            }
+            (None, None) => {
+                return Err(Failure::failed(format!(
+                    "cluster {} has no check of its own; for a named check, set `batches` in [health.checks.NAME]",
+                    self.cluster
+                )));
+            }
+        };
+        let check = ClusterSettings {
+            checker: CheckerSettings { kind: kind.to_owned(), settings },
+            ..ClusterSettings::default()
+        };
+        Ok(with_stored_metadata(state, &self.cluster, &check.with_port(port).with_batches(self.batches)))
+    }
+}
+
 async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
-    let CheckArgs { service, kind, settings, script, cluster, port, reset: _, dry_run, output } = arguments;
+    let CheckArgs { service, cluster, exit_code, output, .. } = arguments;
     let client = service.client().await?;
     let state = client.existing(client.current_state().await?)?;
-    let request = match kind {
-        Some(kind) => {
-            let default = ClusterSettings::default();
-            let check = ClusterSettings {
-                checker: CheckerSettings {
-                    kind: kind.clone(),
-                    settings: settings.iter().chain(script).cloned().collect(),
-                },
-                check_port: port.unwrap_or(default.check_port),
-                use_instance_port: port.is_none(),
-                metadata: state.check(cluster).iter().flat_map(|current| &current.metadata).collect(),
-            };
-            if *dry_run {
-                return dry_run::run(&client, &state, (cluster, &check), *output).await;
+    let mut all_pass = true;
+    let request = if arguments.undo {
+        Request::UndoCheck { cluster: cluster.clone() }
+    } else if arguments.reset {
+        Request::remove_check(cluster)
+    } else {
+        let check = arguments.requested(&state)?;
+        warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
+        if arguments.dry_run {
+            if !dry_run::run(&client, &state, (cluster, &check), *exit_code, *output).await? && *exit_code {
+                return Err(Failure::failed("a healthy instance would not pass"));
             }
-            Request::replace_check(cluster, &check)
+            return Ok(());
         }
-        None => Request::remove_check(cluster),
+        // If the check is refused, saving it reports why.
+        if client.validate_check(cluster, &check.checker).await.is_ok() {
+            all_pass =
+                dry_run::passes_or_warn(&client, &state, (cluster, &check), dry_run::BRIEF_COMPARISON).await;
+        }
+        Request::replace_check(cluster, &check)
     };
     client.send(&request).await?;
     let state = client.existing(client.state().await?)?;
+    if !all_pass {
+        let option = if cluster == DEFAULT_CLUSTER {
+            String::new()
+        } else {
+            format!(" --cluster {}", muster_base::shell::quote(cluster))
+        };
+        warn(format!("to go back, run `muster service check {}{option} --undo`", client.arguments()));
+    }
+    if let Some(restored) = state.check(cluster).filter(|_| arguments.undo) {
+        warn_of_missing_checks(client.server, &[restored.kind()]).await;
+    }
     if output.print(&json!(state.check(cluster)))? {
         return Ok(());
     }

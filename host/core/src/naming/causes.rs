@@ -1,7 +1,7 @@
 //! Why instances are unhealthy.
 
 use super::registry::Publication;
-use super::{Naming, ProbeState};
+use super::{Naming, ProbeState, TargetId};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::Instance;
 use crate::plugin::Outcome;
@@ -75,10 +75,10 @@ impl Naming {
     ) -> Vec<(Arc<Instance>, InstanceCause)> {
         let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
         let instances = entry.publications.iter().flat_map(|(client, publication)| {
-            publication.instances.iter().map(move |instance| (client, publication, instance))
+            self.checks.targets_of(service, client, publication).map(move |one| (client, publication, one))
         });
-        let causes = instances.filter_map(|(client, publication, instance)| {
-            Some((instance.clone(), self.cause(now, service, (client, publication), instance)?))
+        let causes = instances.filter_map(|(client, publication, (instance, target))| {
+            Some((instance.clone(), self.cause(now, service, (client, publication), instance, target)?))
         });
         causes.take(max).collect()
     }
@@ -89,6 +89,7 @@ impl Naming {
         service: &ServiceKey,
         (client, publication): (&ClientId, &Publication),
         instance: &Arc<Instance>,
+        target: Option<TargetId>,
     ) -> Option<InstanceCause> {
         if instance.ephemeral && !instance.healthy {
             let last_beat = publication.beat.at();
@@ -98,11 +99,11 @@ impl Naming {
             let cause = InstanceCause::without_check(kind, is_silent.then_some(last_beat));
             return self.is_responsible_for(client).then_some(cause);
         }
-        let probe = self.checks.state(publication.target?)?;
-        if self.as_listed(service, instance).healthy || !self.ring.owns(client) {
+        let probe = self.checks.state(target?)?;
+        if self.as_listed(service, instance).healthy || !self.checks.ring().owns(client) {
             return None;
         }
-        let checker = self.select_check(service, &instance.cluster).settings.checker;
+        let checker = self.select_check(service, instance).settings.checker;
         Some(if checker.is_none() {
             InstanceCause::without_check(CauseKind::Manual, None)
         } else {

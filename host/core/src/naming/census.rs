@@ -3,7 +3,6 @@
 use super::Naming;
 use crate::ids::{ClientId, ServiceKey};
 use crate::time::Millis;
-use arcstr::ArcStr;
 use std::collections::BTreeMap;
 
 /// The registrations and subscriptions of a client.
@@ -47,16 +46,16 @@ impl Naming {
     /// Returns the number of instances that this node probes.
     pub fn own_check_count(&self) -> usize {
         let counts = self.registry.services.iter().map(|(key, service)| {
-            let mut unchecked = BTreeMap::new();
-            let mut is_unchecked = |cluster: &ArcStr| {
-                let select = || self.select_check(key, cluster).settings.checker.is_none();
-                *unchecked.entry(cluster.clone()).or_insert_with(select)
-            };
-            let probed = service.publications.iter().filter(|(client, publication)| {
-                publication.target.is_some()
-                    && !publication.is_batch()
-                    && publication.instances.first().is_some_and(|instance| !is_unchecked(&instance.cluster))
-                    && self.ring.owns(client)
+            let mut clusters = BTreeMap::new();
+            let own = service.publications.iter().filter(|(client, _)| self.checks.ring().owns(client));
+            let all = own.flat_map(|(client, publication)| self.checks.targets_of(key, client, publication));
+            let probed = all.filter(|(_, target)| target.is_some()).filter(|(instance, _)| {
+                let candidates = || self.checks.candidates(self.registry.view(key), &instance.cluster);
+                let checks = clusters.entry(instance.cluster.clone()).or_insert_with(candidates);
+                checks
+                    .iter()
+                    .find(|check| check.selects(instance))
+                    .is_some_and(|check| !check.settings.checker.is_none())
             });
             probed.count()
         });

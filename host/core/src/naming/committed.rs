@@ -48,6 +48,10 @@ impl Naming {
             (RowKey::Plugin(kind, name), Some(Row::Plugin(desired))) => {
                 self.effects.push(Effect::Plugin(kind, name, desired));
             }
+            (RowKey::CheckBinding(id), row) => {
+                let row = if let Some(Row::CheckBinding(row)) = row { Some(*row) } else { None };
+                self.checks.replace_binding(now, &mut self.registry, &id, row);
+            }
             (RowKey::Labels, Some(Row::Labels(labels))) => self.effects.push(Effect::Labels(labels)),
             // The rows of plugins and labels are never removed, and the others do not concern naming.
             _ => {}

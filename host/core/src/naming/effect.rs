@@ -3,6 +3,7 @@
 use crate::access::Login;
 use crate::audit::ResourceChange;
 use crate::cluster::{DistroMessage, NodeId};
+use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::naming::snapshot::ServiceSnapshot;
@@ -119,6 +120,8 @@ pub enum Effect {
     },
     /// The initial load has finished, so this node may serve.
     Loaded,
+    /// Publish new check rules and bindings to readers.
+    CheckRules(Arc<CheckRules>),
     /// Publish new switches to readers.
     Switches(Arc<Switches>),
     /// The cluster's desired state of a plugin changed.

@@ -47,11 +47,7 @@ impl FactMask {
 pub(super) fn with_masks(masks: Option<&FactMasks>, instances: &InstanceList) -> InstanceList {
     let mut masked = instances.clone();
     for (id, mask) in masks.into_iter().flatten() {
-        let found = id.rsplit_once(':').and_then(|(address, cluster)| {
-            let (ip, port) = address.rsplit_once(':')?;
-            instances.get((ip, port.parse().ok()?, cluster))
-        });
-        if let Some(instance) = found {
+        if let Some(instance) = instances.get_by_id(id) {
             masked.put(instance.sort_key(), Some(Arc::new(mask.apply(instance))));
         }
     }

@@ -1,11 +1,10 @@
 //! The steps and queries of the naming state that concern its [health checks](super::checks).
 
-use super::checks::Subject;
 use super::{FactSamples, Naming, ProbeReport, ProbedTargets, TargetId};
 use crate::health::{CheckProfile, CheckRules, ParamOrigin};
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
-use crate::named_check::SelectedCheck;
+use crate::named_check::{CheckSource, SelectedCheck};
 use crate::plugin::{Outcome, Target};
 use crate::service::{CheckerSettings, ClusterSettings};
 use crate::targets::TargetDenied;
@@ -20,9 +19,14 @@ impl Naming {
         self.checks.complete_probe(now, &self.registry, id, report);
     }
 
-    /// Handles the second opinions of the members that responded.
-    pub fn receive_opinions(&mut self, id: TargetId, outcomes: &[Outcome]) {
-        self.checks.receive_opinions(&self.registry, id, outcomes);
+    /// Records that a running probe only waits for its target. It no longer counts towards `ProbeLimits::busy`.
+    pub fn mark_probe_idle(&mut self, now: Millis, id: TargetId) {
+        self.checks.mark_probe_idle(now, &self.registry, id);
+    }
+
+    /// Handles the second opinions of the members that responded. Call it once for each request.
+    pub fn receive_opinions(&mut self, now: Millis, id: TargetId, outcomes: &[Outcome]) {
+        self.checks.receive_opinions(now, &self.registry, id, outcomes);
     }
 
     /// Applies new rules and named checks to all instances. Their health stays as it is until the next verdict,
@@ -46,13 +50,25 @@ impl Naming {
         self.checks.unchecked_report(&self.registry, known)
     }
 
-    pub(super) fn select_check(&self, service: &ServiceKey, cluster: &str) -> SelectedCheck {
-        self.checks.select(self.registry.view(service), cluster)
+    pub(super) fn select_check(&self, service: &ServiceKey, instance: &Instance) -> SelectedCheck {
+        self.checks.select(self.registry.view(service), instance)
     }
 
-    /// Returns the check parameters and the origin of each.
-    pub fn explain_profile(&self, service: &ServiceKey, cluster: &str) -> (CheckProfile, Vec<ParamOrigin>) {
-        self.checks.profile(service, cluster, &self.select_check(service, cluster).settings)
+    /// Returns the parameters of `check`, and the origin of each.
+    pub(super) fn explain_profile(
+        &self,
+        service: &ServiceKey,
+        cluster: &str,
+        check: &SelectedCheck,
+    ) -> (CheckProfile, Vec<ParamOrigin>) {
+        let (profile, mut origins) = self.checks.profile(service, cluster, &check.settings);
+        if let CheckSource::Binding { scope } = &check.source {
+            // A binding stores its timing in the same form as a service cluster.
+            for origin in origins.iter_mut().filter(|origin| origin.source.starts_with("metadata ")) {
+                origin.source = format!("binding: {scope}");
+            }
+        }
+        (profile, origins)
     }
 
     /// Returns the target, checker and timeout of the probe that `instance` would get if `settings` were saved.
@@ -63,13 +79,14 @@ impl Naming {
         settings: ClusterSettings,
     ) -> (Target, Arc<CheckerSettings>, Millis) {
         let (profile, _) = self.checks.profile(service, &instance.cluster, &settings);
-        let target = Subject { service: self.registry.view(service), instance }.probe_target(&settings);
-        (target, Arc::new(settings.checker), profile.timeout)
+        let check = SelectedCheck { settings, ..SelectedCheck::default() };
+        (check.target(service, instance), Arc::new(check.settings.checker), profile.timeout)
     }
 
     /// Returns whether health may be set manually, which requires the checker `NONE`.
     pub fn health_is_manual(&self, service: &ServiceKey, cluster: &str) -> bool {
-        self.select_check(service, cluster).settings.checker.is_none()
+        let instance = Instance { cluster: cluster.into(), ephemeral: false, ..Instance::new("", 0) };
+        self.select_check(service, &instance).settings.checker.is_none()
     }
 
     /// Checks that a persistent instance at `host` is either not probed or an allowed target. Host names are

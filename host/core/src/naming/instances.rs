@@ -166,6 +166,13 @@ impl InstanceList {
         self.root.get(key)
     }
 
+    /// Returns the instance with this [`Instance::metadata_id`].
+    pub(super) fn get_by_id(&self, id: &str) -> Option<&Arc<Instance>> {
+        let (address, cluster) = id.rsplit_once(':')?;
+        let (ip, port) = address.rsplit_once(':')?;
+        self.get((ip, port.parse().ok()?, cluster))
+    }
+
     /// Returns whether any service cluster has an instance at `ip:port`.
     pub fn has_address(&self, ip: &str, port: u16) -> bool {
         self.root.ceiling((ip, port, "")).is_some_and(|instance| &*instance.ip == ip && instance.port == port)

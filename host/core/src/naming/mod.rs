@@ -9,6 +9,7 @@ mod census;
 mod checks;
 mod client_map;
 mod committed;
+mod comparison;
 mod counters;
 mod distro;
 mod draft;
@@ -46,9 +47,10 @@ mod view;
 pub use causes::{CauseKind, InstanceCause};
 pub use census::ClientUsage;
 pub use checks::{
-    FactSamples, FactSeries, FactValue, MAX_FACT_SAMPLES, MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits,
-    ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
+    FactSamples, FactSeries, FactValue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES, MAX_SAVED_STATE_BYTES,
+    MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
 };
+pub use comparison::{BindingCoverage, CoveredInstance};
 pub use counters::NamingCounters;
 pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
@@ -65,7 +67,8 @@ pub use registrations::{RegisteredService, Registrations};
 pub use seeds::{SeedError, SeedLifetime, Seeded};
 pub use services::DeleteServiceError;
 pub use snapshot::{
-    ExclusionStep, InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot, ThresholdCheck,
+    CheckNotes, ExclusionStep, InstanceQuery, Protection, QueryResult, QueryTrace, ServiceSnapshot,
+    ThresholdCheck,
 };
 pub use summary::{HealthSummary, ServiceStatus};
 pub use view::{HealthExplanation, PublisherView};
@@ -227,7 +230,10 @@ impl Naming {
         self.dirty.remove(service);
         self.revision += 1;
         let overlay_presence = self.registry.take_overlay_presence(service);
-        let snapshot = self.registry.snapshot(service, self.checks.masks(service), self.revision);
+        let snapshot = self.registry.list(service, self.checks.masks(service)).map(|instances| {
+            let notes = self.checks.review_list(self.registry.view(service), &instances);
+            self.registry.snapshot(service, instances, notes, self.revision)
+        });
         match overlay_presence {
             Some(overlay_presence) => self.track_orphan_overlays(now, service, overlay_presence),
             None => self.find_orphan_overlays(now, service),

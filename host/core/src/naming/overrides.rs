@@ -2,7 +2,7 @@
 
 use super::{Effect, Naming};
 use crate::ids::ServiceKey;
-use crate::instance::{Instance, KEY_CHECKED, KEY_WARNING, Metadata, Overlay};
+use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay, VERDICT_KEYS};
 use crate::persist::Command;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -47,7 +47,7 @@ impl OverrideField {
 }
 
 fn is_check_result((key, _): &(&str, &str)) -> bool {
-    matches!(*key, KEY_CHECKED | KEY_WARNING)
+    *key == KEY_WARNING || VERDICT_KEYS.contains(key)
 }
 
 /// Returns the operators' part of `overlay`, if there is one.

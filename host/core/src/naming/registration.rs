@@ -165,7 +165,7 @@ impl Naming {
         is_lost: bool,
     ) -> Option<Publication> {
         let previous = self.registry.unpublish(now, client, service)?;
-        self.checks.remove_target(self.registry.view(service), &previous);
+        self.checks.remove_target(self.registry.view(service), client, &previous);
         for instance in previous.instances.iter() {
             self.record_removal(now, service, &instance.ip, instance.port);
         }

@@ -52,9 +52,10 @@ impl Naming {
             let mut seen = HashSet::new();
             let published = entry.newest_first().flat_map(|(_, publication)| publication.instances.iter());
             let shown = published.filter(|instance| seen.insert(instance.sort_key()));
+            let spared = |instance: &Instance| entry.snapshot.as_ref()?.spared(instance).cloned();
             RegisteredService {
                 service: key.clone(),
-                instances: shown.map(|instance| self.as_listed(key, instance)).collect(),
+                instances: shown.map(|one| spared(one).unwrap_or_else(|| self.as_listed(key, one))).collect(),
                 departed: self.registry.last_known.seeds.departed(key).cloned().collect(),
             }
         };

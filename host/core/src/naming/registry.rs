@@ -4,11 +4,12 @@ use super::client_map::{ClientMap, shrink};
 use super::draft::{ListDraft, Overlays};
 use super::effect::{Subscription, TargetId};
 use super::fact_mask::{FactMasks, with_masks};
+use super::instances::InstanceList;
 use super::last_known::LastKnownInstances;
 use super::published::PublishedInstances;
 use super::quota::{QuotaResource, Usage, UsageTable};
 use super::service_set::ServiceSet;
-use super::snapshot::ServiceSnapshot;
+use super::snapshot::{CheckNotes, ServiceSnapshot};
 use crate::ids::{ClientId, ServiceKey, ServiceMap};
 use crate::instance::Instance;
 use crate::service::ServiceMetadata;
@@ -104,7 +105,7 @@ pub(super) struct Publication {
     pub beat: LastContact,
     /// Deadline of the current heartbeat timer; other timers of this publication are stale.
     pub beat_due: OptionalDeadline,
-    /// Its health-check target.
+    /// The health-check target of its only instance. The checks keep those of a batch.
     pub target: Option<TargetId>,
     /// Of several publications of one instance, the one with the highest precedence is listed. In a cluster
     /// this is the version's stamp, so all members agree.
@@ -140,7 +141,7 @@ impl Publication {
         self.instances.len().max(1)
     }
 
-    /// Returns whether it has several instances. Those are not probed.
+    /// Returns whether it has several instances.
     pub(super) fn is_batch(&self) -> bool {
         self.instances.len() > 1
     }
@@ -546,32 +547,39 @@ impl Registry {
         self.services.get(key)?.draft.is_some().then_some(changes)
     }
 
-    /// Builds a snapshot of a service, with overlays, then masks, and last-known instances.
-    pub(super) fn snapshot(
-        &mut self,
-        key: &ServiceKey,
-        masks: Option<&FactMasks>,
-        revision: u64,
-    ) -> Option<Arc<ServiceSnapshot>> {
-        let snapshot_of = |draft: &ListDraft, ephemeral| {
-            let metadata = self.metadata.get(key).cloned();
-            let instances = with_masks(masks, &draft.instances);
-            Arc::new(ServiceSnapshot { key: key.clone(), ephemeral, revision, metadata, instances })
-        };
+    /// Builds the list of a service, with overlays, then masks, and last-known instances.
+    pub(super) fn list(&mut self, key: &ServiceKey, masks: Option<&FactMasks>) -> Option<InstanceList> {
         let (last_known, overlays) = (self.last_known.instances(key), self.overlays.get(key));
         let Some(service) = self.services.get_mut(key) else {
             return self
                 .last_known
                 .contains_service(key)
-                .then(|| snapshot_of(&ListDraft::build(last_known, overlays), true));
+                .then(|| with_masks(masks, &ListDraft::build(last_known, overlays).instances));
         };
         let draft = service.draft.take().unwrap_or_else(|| {
             let published = service.newest_first().flat_map(|(_, publication)| publication.instances.iter());
             ListDraft::build(published.chain(last_known.filter(|_| service.ephemeral)), overlays)
         });
-        service.snapshot = Some(snapshot_of(&draft, service.ephemeral));
-        service.draft = Some(draft);
-        service.snapshot.clone()
+        Some(with_masks(masks, &service.draft.insert(draft).instances))
+    }
+
+    /// Makes the result of [`Self::list`] the service's snapshot.
+    pub(super) fn snapshot(
+        &mut self,
+        key: &ServiceKey,
+        instances: InstanceList,
+        checks: CheckNotes,
+        revision: u64,
+    ) -> Arc<ServiceSnapshot> {
+        let service = self.services.get_mut(key);
+        let ephemeral = service.as_ref().is_none_or(|service| service.ephemeral);
+        let metadata = self.metadata.get(key).cloned();
+        let snapshot =
+            Arc::new(ServiceSnapshot { key: key.clone(), ephemeral, revision, metadata, instances, checks });
+        if let Some(service) = service {
+            service.snapshot = Some(snapshot.clone());
+        }
+        snapshot
     }
 }
 

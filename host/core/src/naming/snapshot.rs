@@ -1,11 +1,13 @@
 //! Immutable snapshots of a service, and queries on them.
 
 use super::instances::InstanceList;
+use crate::health::CheckRules;
 use crate::ids::ServiceKey;
 use crate::instance::Instance;
+use crate::named_check::SelectedCheck;
 use crate::service::ServiceMetadata;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// A service at one point in time.
@@ -21,6 +23,24 @@ pub struct ServiceSnapshot {
     pub metadata: Option<Arc<ServiceMetadata>>,
     /// The instances with overlays applied and their actual health.
     pub instances: InstanceList,
+    /// What its checks do beyond setting the health.
+    pub checks: CheckNotes,
+}
+
+/// The ephemeral instances that fail the check of a binding.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct BoundFailures {
+    pub all: InstanceList,
+    /// Healthy copies of those whose binding no instance passes. Queries return these.
+    pub spared: InstanceList,
+}
+
+/// What the checks of a service do beyond setting the health.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct CheckNotes {
+    pub(super) failures: Option<Box<BoundFailures>>,
+    /// Whether a check leaves out instances because they are registered in a batch, without having been told to.
+    pub(super) skips_batches: bool,
 }
 
 /// When the protection threshold applies.
@@ -65,7 +85,7 @@ pub enum ExclusionStep {
     ClusterFilter,
     /// An operator or its client disabled it.
     Disabled,
-    /// Only healthy instances were requested.
+    /// Only healthy instances were requested, or it fails the check of a binding.
     Unhealthy,
 }
 
@@ -92,7 +112,7 @@ pub struct QueryTrace {
 }
 
 impl InstanceQuery<'_> {
-    /// The only place that decides whether an instance is listed.
+    /// Decides whether an instance is listed, before the protection threshold.
     fn excludes(&self, clusters: &ClusterFilter<'_>, instance: &Instance) -> Option<ExclusionStep> {
         if !clusters.contains(&instance.cluster) {
             return Some(ExclusionStep::ClusterFilter);
@@ -112,25 +132,82 @@ impl ServiceSnapshot {
 
     /// Returns the snapshot of an unknown service.
     pub fn empty(key: ServiceKey, revision: u64) -> Self {
-        Self { key, ephemeral: true, revision, metadata: None, instances: InstanceList::default() }
+        Self {
+            key,
+            ephemeral: true,
+            revision,
+            metadata: None,
+            instances: InstanceList::default(),
+            checks: CheckNotes::default(),
+        }
+    }
+
+    pub(super) fn spared(&self, instance: &Instance) -> Option<&Arc<Instance>> {
+        self.checks.failures.as_ref()?.spared.get(instance.sort_key())
+    }
+
+    /// Returns whether clients get an unhealthy instance as healthy, because its binding must not empty the service.
+    pub fn is_spared(&self, instance: &Instance) -> bool {
+        self.spared(instance).is_some()
+    }
+
+    /// Returns the instances as queries get them, before the protection threshold.
+    pub fn served(&self) -> impl Iterator<Item = &Arc<Instance>> {
+        self.instances.iter().map(|instance| self.spared(instance).unwrap_or(instance))
+    }
+
+    /// Returns the checks of the instances in `cluster`, in order of precedence; without instances, that of a new one.
+    pub fn checks_of(&self, rules: &CheckRules, cluster: &str) -> Vec<SelectedCheck> {
+        let checks: Vec<_> = rules.candidates(&self.key, cluster, self.metadata.as_deref()).collect();
+        if checks.len() == 1 {
+            return checks;
+        }
+        let position = |instance: &Instance| checks.iter().position(|check| check.selects(instance));
+        let instances = self.instances.iter().filter(|instance| instance.cluster == cluster);
+        let mut used: BTreeSet<_> = instances.filter_map(|instance| position(instance)).collect();
+        if used.is_empty() {
+            used.extend(position(&Instance { ephemeral: self.ephemeral, ..Instance::new("", 0) }));
+        }
+        checks.into_iter().enumerate().filter_map(|(at, check)| used.contains(&at).then_some(check)).collect()
+    }
+
+    /// Returns the first of [`Self::checks_of`].
+    pub fn check_of(&self, rules: &CheckRules, cluster: &str) -> SelectedCheck {
+        self.checks_of(rules, cluster).into_iter().next().unwrap_or_default()
+    }
+
+    /// Returns whether a query omits an instance that it would show as unhealthy. A binding's failures are omitted like
+    /// disabled instances, because Dubbo calls whatever is listed, healthy or not.
+    fn omits(&self, query: &InstanceQuery<'_>, is_protected: bool, served: &Instance) -> bool {
+        let Some(failures) = self.checks.failures.as_ref().filter(|_| query.enabled_only) else {
+            return false;
+        };
+        !served.is_shown_healthy(is_protected) && failures.all.get(served.sort_key()).is_some()
     }
 
     /// Returns the instances that match `query`.
     pub fn select(&self, query: &InstanceQuery<'_>) -> QueryResult {
         let clusters = ClusterFilter::parse(query.clusters);
         let keep = |i: &&Arc<Instance>| query.excludes(&clusters, i).is_none();
-        let instances: Vec<_> = self.instances.iter().filter(keep).cloned().collect();
+        let mut instances: Vec<_> = self.served().filter(keep).cloned().collect();
         let protected = self.threshold(&instances, query.protection).is_some_and(|t| t.reached);
+        instances.retain(|instance| !self.omits(query, protected, instance));
         QueryResult { instances, protected }
     }
 
     /// Explains the result of [`Self::select`], using the same rules.
     pub fn trace(&self, query: &InstanceQuery<'_>) -> QueryTrace {
         let clusters = ClusterFilter::parse(query.clusters);
-        let exclusions: Vec<_> = self.instances.iter().map(|i| query.excludes(&clusters, i)).collect();
-        let included = self.instances.iter().zip(&exclusions).filter(|(_, step)| step.is_none());
+        let mut exclusions: Vec<_> = self.served().map(|i| query.excludes(&clusters, i)).collect();
+        let included = self.served().zip(&exclusions).filter(|(_, step)| step.is_none());
         let instances: Vec<_> = included.map(|(instance, _)| instance.clone()).collect();
-        QueryTrace { threshold: self.threshold(&instances, query.protection), exclusions }
+        let threshold = self.threshold(&instances, query.protection);
+        for (instance, step) in self.served().zip(&mut exclusions) {
+            if self.omits(query, threshold.is_some_and(|threshold| threshold.reached), instance) {
+                step.get_or_insert(ExclusionStep::Unhealthy);
+            }
+        }
+        QueryTrace { threshold, exclusions }
     }
 
     /// Evaluates the protection threshold. Returns `None` without stored metadata (N111), without instances
@@ -224,6 +301,7 @@ mod tests {
             revision: 1,
             metadata,
             instances: instances.iter().map(make).collect(),
+            checks: Default::default(),
         }
     }
 

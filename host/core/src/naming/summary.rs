@@ -38,6 +38,12 @@ pub struct HealthSummary {
     pub protected: bool,
     /// Number of confirmed primaries, if the service declares that it has one.
     pub primaries: Option<usize>,
+    /// Enabled and unhealthy, but reported as healthy because no instance passes the check of their binding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spared: Option<usize>,
+    /// Whether a check leaves out the instances that are registered in a batch.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_batches: bool,
 }
 
 impl HealthSummary {
@@ -62,16 +68,26 @@ impl ServiceSnapshot {
             0 => ServiceStatus::Down,
             _ => ServiceStatus::Degraded,
         };
-        let protected = healthy < protectable
-            && self.threshold_for(healthy, protectable, protection).is_some_and(|check| check.reached);
+        let spared = self
+            .checks
+            .failures
+            .iter()
+            .flat_map(|failures| &failures.spared)
+            .filter(|one| one.enabled)
+            .count();
+        let served = healthy + spared;
+        let protected = served < protectable
+            && self.threshold_for(served, protectable, protection).is_some_and(|check| check.reached);
         HealthSummary {
             status,
             total: self.instances.len(),
             healthy,
-            effective_healthy: if protected { protectable } else { healthy },
+            effective_healthy: if protected { protectable } else { served },
             disabled: self.instances.len() - enabled,
             protected,
             primaries: self.primaries().map(|primaries| primaries.len()),
+            spared: (spared > 0).then_some(spared),
+            skips_batches: self.checks.skips_batches,
         }
     }
 

@@ -29,6 +29,10 @@ pub struct HealthExplanation {
     pub instance: Arc<Instance>,
     /// The effective checker; `None` for an ephemeral instance that is not checked.
     pub checker: Option<String>,
+    /// Whether its check leaves it out, because it is registered in a batch.
+    pub is_skipped_batch: bool,
+    /// The port that is probed.
+    pub check_port: Option<u16>,
     /// Where the check comes from.
     pub check_source: CheckSource,
     /// Parameters of the check.
@@ -171,17 +175,21 @@ impl Naming {
         let has_address = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
         let found = publications.iter().filter(|(_, p)| p.instances.iter().any(has_address));
         let (client, publication) = found.min_by_key(|(client, one)| one.rank(client))?;
-        let instance = self.as_listed(service, publication.instances.iter().find(|i| has_address(i))?);
-        let (profile, origins) = self.explain_profile(service, &instance.cluster);
-        let check = self.select_check(service, &instance.cluster);
-        let (is_responsible, responsible) = match publication.target {
-            Some(_) => (self.ring.owns(client), self.ring.owner(client)),
+        let (registered, target) =
+            self.checks.targets_of(service, client, publication).find(|(one, _)| has_address(one))?;
+        let instance = self.as_listed(service, registered);
+        let check = self.select_check(service, registered);
+        let (profile, origins) = self.explain_profile(service, &instance.cluster, &check);
+        let (is_responsible, responsible) = match target {
+            Some(_) => (self.checks.ring().owns(client), self.checks.ring().owner(client)),
             None => (self.is_responsible_for(client), self.owner_of(client)),
         };
-        let target = publication.target.filter(|_| !check.settings.checker.is_none());
+        let is_checked = !instance.ephemeral || target.is_some();
+        let target = target.filter(|_| !check.settings.checker.is_none());
         Some(HealthExplanation {
-            checker: (!instance.ephemeral || publication.target.is_some())
-                .then_some(check.settings.checker.kind),
+            is_skipped_batch: !is_checked && publication.is_batch() && check.covers_ephemeral(),
+            check_port: target.map(|_| check.port_of(registered)),
+            checker: is_checked.then_some(check.settings.checker.kind),
             check_source: check.source,
             profile,
             origins,

@@ -4,6 +4,7 @@ use super::{Command, Reply, Row, RowChange, RowKey, Rows, apply, put, remove};
 use crate::access::{AccessKey, AccessRow, ApiKey, Role};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange, FieldChange, MAX_VALUE_CHARS, ResourceChange};
 use crate::config::{Config, ProposedChange};
+use crate::service::ServiceMetadata;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -138,6 +139,10 @@ fn name(RowChange { key, row }: &RowChange) -> Option<String> {
             Some(Row::ProposedChange(new)) => format!("proposal for configuration {}", new.keys().next()?),
             _ => return None,
         },
+        RowKey::CheckBinding(_) => match row {
+            Some(Row::CheckBinding(new)) => format!("check binding {}", new.scope),
+            _ => return None,
+        },
         RowKey::Namespace(id) => format!("namespace {id}"),
         RowKey::Migration => "migration".into(),
         RowKey::MigrationBase(config) => format!("what a migration may overwrite of configuration {config}"),
@@ -178,6 +183,12 @@ fn fields(row: Option<&Row>) -> BTreeMap<String, String> {
             let config = Config { appended: Vec::new(), ..(**config).clone() };
             serde_json::to_string(&Row::Config(Box::new(config)))
         }
+        // What is kept for an undo would repeat the previous entry.
+        Some(Row::Service(service)) => serde_json::to_string(&Row::Service(ServiceMetadata {
+            previous: BTreeMap::new(),
+            ..service.clone()
+        })),
+        Some(Row::CheckBinding(binding)) => serde_json::to_string(&json!({ "CheckBinding": binding.check })),
         Some(Row::ProposedChange(proposal)) => {
             // The edits have digests of contents that may become secrets.
             let edits: Vec<_> = proposal.keys().map(ToString::to_string).collect();

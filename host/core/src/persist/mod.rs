@@ -9,6 +9,7 @@ mod access;
 mod audit;
 mod audit_trim;
 mod change;
+mod checks;
 mod config;
 mod history;
 mod instance;
@@ -32,6 +33,7 @@ pub use upload::{CHUNK_PAGE, ChunksRef, MAX_INLINE, PendingUpload, UploadOp, spl
 
 use crate::access::{AccessCommand, AccessKey, AccessRow};
 use crate::audit::{AuditEntry, AuditLogKind, AuditRange};
+use crate::check_binding::{BindingScope, BoundCheck, StoredBinding};
 use crate::config::{
     AppendedHistory, Config, ConfigCounters, ConfigEdit, ConfigImport, ConfigKey, HistoryLocator,
     HistoryRecord, HistoryTrim, Md5, Namespace, NamespaceOp, Proposal, ProposedChange, Quota, QuotaScope,
@@ -114,6 +116,8 @@ pub enum RowKey {
     ItemBase(String),
     /// Marks the [`RowKey::Instance`] that an import has written, until a client registers it.
     ImportMark(ServiceKey, String),
+    /// A check binding, by [`BindingScope::id`].
+    CheckBinding(String),
 }
 
 /// Subscriber labels by network, passed to push filters.
@@ -144,6 +148,7 @@ impl RowKey {
             | Self::Service(_)
             | Self::Instance(..)
             | Self::Overlay(..)
+            | Self::CheckBinding(_)
             | Self::Plugin(..) => RowFamily::Naming,
             Self::Config(_)
             | Self::ConfigContent(..)
@@ -228,6 +233,8 @@ pub enum Row {
     ItemBase(String),
     /// In [`RowKey::ImportMark`].
     ImportMark,
+    /// In [`RowKey::CheckBinding`].
+    CheckBinding(Box<StoredBinding>),
 }
 
 /// A row that is written, or removed if `row` is `None`.
@@ -458,6 +465,26 @@ pub enum Command {
         /// Whether to replace a client's registration too.
         overwrite: bool,
     },
+    /// Replaces or removes the settings of one cluster, and keeps the previous ones for an undo.
+    ReplaceCheck {
+        /// The service.
+        service: ServiceKey,
+        /// Used when the row is new.
+        ephemeral: bool,
+        /// The cluster.
+        cluster: String,
+        /// `None` removes them.
+        settings: Option<ClusterSettings>,
+    },
+    /// Replaces or removes the check of a binding, and keeps the previous one for an undo.
+    BindCheck {
+        /// Identifies the binding.
+        scope: Box<BindingScope>,
+        /// `None` removes it.
+        check: Option<Box<BoundCheck>>,
+        /// The id of a removed binding whose row makes room for this one.
+        evict: Option<String>,
+    },
 }
 
 /// The command level of this release. A command that the previous release cannot apply waits until every voter has it.
@@ -572,9 +599,16 @@ pub fn apply<R: Rows>(rows: &R, command: &Command) -> Result<(Reply, Vec<RowChan
         Command::UpdateCluster { service, ephemeral, cluster, settings } => {
             let mut row = naming::service_row(rows, service, *ephemeral)?;
             row.clusters.insert(cluster.clone(), settings.clone());
+            row.previous.remove(cluster);
             vec![put(RowKey::Service(service.clone()), Row::Service(row))]
         }
         Command::RemoveCluster { service, cluster } => naming::remove_cluster(rows, service, cluster)?,
+        Command::ReplaceCheck { service, ephemeral, cluster, settings } => {
+            checks::replace(rows, (service, *ephemeral), cluster, settings.as_ref())?
+        }
+        Command::BindCheck { scope, check, evict } => {
+            checks::bind(rows, scope, check.as_deref(), evict.as_deref())?
+        }
         Command::SetFacts { service, facts } => naming::set_facts(rows, service, facts)?,
         Command::SetOverlay { service, metadata_id, overlay } => {
             naming::set_overlay(rows, (service, metadata_id), overlay.as_ref())?

@@ -56,6 +56,7 @@ pub(super) fn remove_cluster<R: Rows>(
 ) -> Result<Vec<RowChange>, R::Error> {
     let mut row = service_row(rows, service, false)?;
     let removed = row.clusters.remove(cluster);
+    row.previous.remove(cluster);
     Ok(removed.map(|_| put(RowKey::Service(service.clone()), Row::Service(row))).into_iter().collect())
 }
 

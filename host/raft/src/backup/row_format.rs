@@ -77,6 +77,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         RowKey::Proposal(config) => (PROPOSAL, RowOwner::Config(config), None),
         RowKey::ProposedChange(id) => (PROPOSED_CHANGE, RowOwner::Nothing, Some(id.into())),
         RowKey::WaitingChanges(config) => (WAITING_CHANGES, RowOwner::Config(config), None),
+        RowKey::CheckBinding(id) => (CHECK_BINDING, RowOwner::Nothing, Some(id.into())),
         RowKey::ItemBase(name) => (ITEM_BASE, RowOwner::Nothing, Some(name.into())),
         RowKey::ImportMark(service, address) => {
             (IMPORT_MARK, RowOwner::Service(service), Some(address.into()))
@@ -111,6 +112,7 @@ pub(crate) fn encode_line(change: &RowChange) -> io::Result<Option<RowLine<'_>>>
         Row::Proposal(value) => serde_json::value::to_raw_value(value),
         Row::ProposedChange(value) => serde_json::value::to_raw_value(value),
         Row::WaitingChanges(value) => serde_json::value::to_raw_value(value),
+        Row::CheckBinding(value) => serde_json::value::to_raw_value(value),
         Row::ImportMark => serde_json::value::to_raw_value(&true),
         Row::Chunked(_) | Row::Upload(_) => {
             return Err(io::Error::other("content must be joined before it is written"));
@@ -159,6 +161,7 @@ const PROPOSED_CHANGE: &str = "proposed-change";
 const WAITING_CHANGES: &str = "waiting-changes";
 const ITEM_BASE: &str = "migration-item";
 const IMPORT_MARK: &str = "import-mark";
+const CHECK_BINDING: &str = "check-binding";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -236,6 +239,7 @@ impl ParsedLine<'_> {
             PROPOSED_CHANGE => (RowKey::ProposedChange(self.id()?), Row::ProposedChange(self.value()?)),
             WAITING_CHANGES => (RowKey::WaitingChanges(self.config()?), Row::WaitingChanges(self.value()?)),
             ITEM_BASE => (RowKey::ItemBase(self.id()?), Row::ItemBase(self.value()?)),
+            CHECK_BINDING => (RowKey::CheckBinding(self.id()?), Row::CheckBinding(self.value()?)),
             IMPORT_MARK => (RowKey::ImportMark(self.service()?, self.id()?), Row::ImportMark),
             kind => {
                 let known = PluginKind::from_world(kind);

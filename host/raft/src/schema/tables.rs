@@ -28,7 +28,8 @@ use std::ops::{Range, RangeFrom};
 /// Format 2 added [appended](muster_core::config::Appended) history records. Format 3 added a
 /// [checksum](crate::storage::checksum) to rows and log entries. Format 4 added proposals, and comments in the
 /// history. Format 5 added proposals of several edits, more bases of a migration, and marks of imported instances.
-pub(crate) const FORMAT: u32 = 5;
+/// Format 6 added check bindings, and the previous checks of services.
+pub(crate) const FORMAT: u32 = 6;
 /// The first format with checksums.
 pub(crate) const CHECKSUM_FORMAT: u32 = 3;
 
@@ -103,6 +104,7 @@ const PROPOSED_CHANGE: u8 = 24;
 const WAITING_CHANGES: u8 = 25;
 const ITEM_BASE: u8 = 26;
 const IMPORT_MARK: u8 = 27;
+const CHECK_BINDING: u8 = 28;
 
 /// Second bytes of the keys that begin with [`ACCESS`].
 const POLICY: u8 = 1;
@@ -156,6 +158,7 @@ pub(crate) fn row_key(key: &RowKey) -> Vec<u8> {
         RowKey::ProposedChange(id) => with_part(vec![PROPOSED_CHANGE], id),
         RowKey::WaitingChanges(config) => config_key(WAITING_CHANGES, config),
         RowKey::ItemBase(name) => with_part(vec![ITEM_BASE], name),
+        RowKey::CheckBinding(id) => with_part(vec![CHECK_BINDING], id),
         RowKey::ImportMark(service, address) => with_part(service_key(IMPORT_MARK, service), address),
     }
 }
@@ -200,9 +203,14 @@ pub(crate) fn namespace_history_range(namespace: Option<&str>) -> Range<Vec<u8>>
     prefix_range(namespace.into_iter().fold(vec![HISTORY], with_part))
 }
 
-/// Returns the first key after the rows of the naming state.
+/// Returns the first key after the rows of the naming state, apart from [`check_bindings`].
 pub(crate) const fn naming_end() -> &'static [u8] {
     &[CONFIG]
+}
+
+/// Returns the key range of all check bindings.
+pub(crate) fn check_bindings() -> Range<Vec<u8>> {
+    vec![CHECK_BINDING]..vec![CHECK_BINDING + 1]
 }
 
 /// Returns the key range of all instances.
@@ -256,6 +264,7 @@ pub(crate) fn parse_row_key(bytes: &[u8]) -> Option<RowKey> {
         PROPOSED_CHANGE => RowKey::ProposedChange(take_part(&mut rest)?),
         WAITING_CHANGES => RowKey::WaitingChanges(take_config(&mut rest)?),
         ITEM_BASE => RowKey::ItemBase(take_part(&mut rest)?),
+        CHECK_BINDING => RowKey::CheckBinding(take_part(&mut rest)?),
         IMPORT_MARK => RowKey::ImportMark(take_service(&mut rest)?, take_part(&mut rest)?),
         _ => return None,
     };
@@ -436,6 +445,7 @@ mod tests {
             config().prop_map(RowKey::WaitingChanges),
             part().prop_map(RowKey::ItemBase),
             (service(), part()).prop_map(|(service, address)| RowKey::ImportMark(service, address)),
+            part().prop_map(RowKey::CheckBinding),
         ]
     }
 

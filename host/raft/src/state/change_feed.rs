@@ -1,6 +1,6 @@
 //! Delivers rows and their changes to the rest of the node.
 
-use crate::schema::tables::{ROWS, instances, naming_end, observed_ranges};
+use crate::schema::tables::{ROWS, check_bindings, instances, naming_end, observed_ranges};
 use crate::storage::db::{Db, TxnError};
 use crate::storage::rows::read_change;
 use muster_core::persist::{RowChange, RowFamily, RowKey};
@@ -90,7 +90,11 @@ impl ChangeFeed {
             Some(_) => rows.range::<&[u8]>(end..naming_end())?,
             None => rows.range::<&[u8]>(end..)?,
         };
-        send_in_batches(before.chain(instances).chain(after), send_batch)
+        // Bindings come first, or the stored verdicts would seem to have no check. Without an observer, `after` has them.
+        let bindings = check_bindings();
+        let bindings = rows.range::<&[u8]>(bindings.start.as_slice()..bindings.end.as_slice())?;
+        let bindings = bindings.filter(|_| self.observer.is_some());
+        send_in_batches(bindings.chain(before).chain(instances).chain(after), send_batch)
     }
 
     /// Sends all existing rows to the observer.

@@ -91,6 +91,8 @@ fn removes(command: &Command) -> bool {
                 | Command::SetHealth { .. }
                 | Command::SetFacts { .. }
                 | Command::RemoveCluster { .. }
+                | Command::ReplaceCheck { settings: None, .. }
+                | Command::BindCheck { check: None, .. }
                 | Command::SetSwitch { .. }
                 | Command::SetOverlay { overlay: None, .. }
                 | Command::SetLabels { labels: None, .. }

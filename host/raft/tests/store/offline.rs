@@ -101,7 +101,7 @@ async fn export_has_one_line_per_row() {
     let kinds = ["config", "config-text", "past", "past-text", "past-place", "config-counters", "namespace"];
     assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 4, 5, 10, 5, 1, 1]);
     assert_eq!(["proposed-change", "waiting-changes"].map(|kind| of_kind(kind).len()), [2, 1]);
-    assert_eq!(["migration-item", "import-mark"].map(|kind| of_kind(kind).len()), [1, 1]);
+    assert_eq!(["migration-item", "import-mark", "check-binding"].map(|kind| of_kind(kind).len()), [1, 1, 1]);
     assert_eq!(of_kind("past-appended").len(), 5);
     let kinds = [
         "access-policy",
@@ -119,7 +119,7 @@ async fn export_has_one_line_per_row() {
         "proposal",
     ];
     assert_eq!(kinds.map(|kind| of_kind(kind).len()), [1, 1, 2, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1]);
-    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 2 + 35 + 16);
+    assert_eq!(lines.len(), 1 + of_kind("service").len() + 4 + 2 + 36 + 16);
     // The token signing key.
     assert!(!text.contains("drawn"));
 }
@@ -188,7 +188,7 @@ async fn inconsistent_file_is_reported() {
         drop(rows.insert(key.as_slice(), &b"{\"Sidecar\":{}}"[..]).unwrap());
     });
     std::fs::copy(snapshot_of(&original), directory.path().join("row.snapshot-1")).unwrap();
-    assert_finding(&row, FindingKind::Damage, &["row ImportMark", "Sidecar"]);
+    assert_finding(&row, FindingKind::Damage, &["row CheckBinding", "Sidecar"]);
     assert_finding(&row, FindingKind::Damage, &["the snapshot and the rows contain the same entries"]);
 }
 

@@ -105,9 +105,9 @@ async fn damage_in_the_last_commit_before_a_kill_is_not_rolled_back_silently() {
 #[tokio::test]
 async fn newer_format_is_rejected() {
     let (_directory, path) = populated_file().await;
-    put_meta(&path, "format", "6");
+    put_meta(&path, "format", "7");
     let error = assert_rejected(&path).await;
-    assert!(matches!(error, OpenError::Newer { found: 6, supported: 5, .. }), "{error:?}");
+    assert!(matches!(error, OpenError::Newer { found: 7, supported: 6, .. }), "{error:?}");
 }
 
 #[tokio::test]
@@ -148,6 +148,6 @@ async fn undecodable_row_is_rejected() {
     drop(database);
     let error = assert_rejected(&path).await;
     assert!(matches!(error, OpenError::Undecodable { .. }), "{error:?}");
-    assert!(error.to_string().contains("row ImportMark"), "{error}");
+    assert!(error.to_string().contains("row CheckBinding"), "{error}");
     assert!(error.to_string().contains("Sidecar"), "{error}");
 }

@@ -3,6 +3,7 @@
 
 use muster_core::access::{self, ApiKey, AuthPolicy, Permission, RedactedString, User};
 use muster_core::audit::{AuditActor, AuditEntry, FieldChange, ResourceChange};
+use muster_core::check_binding::BindingScope;
 use muster_core::config::{
     ConfigEdit, ConfigImport, ConfigKey, ConfigOp, ConfigType, GrayRule, HistoryRetention, Md5, Namespace,
     NamespaceOp, PublishMetadata, Quota, QuotaScope,
@@ -234,6 +235,17 @@ pub(crate) fn one_of_each() -> Vec<Command> {
             address: "127.0.0.9:1".into(),
             instance: Some(Box::new(Instance { ephemeral: false, ..Instance::new("127.0.0.9", 1) })),
             overwrite: false,
+        },
+        Command::ReplaceCheck {
+            service: orders(),
+            ephemeral: false,
+            cluster: "EAST".into(),
+            settings: Some(ClusterSettings::default()),
+        },
+        Command::BindCheck {
+            scope: Box::new(BindingScope::of_namespace("dev")),
+            check: Some(Box::default()),
+            evict: None,
         },
     ]
 }

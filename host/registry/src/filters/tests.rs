@@ -46,7 +46,14 @@ fn snapshot(revision: u64, healthy: bool) -> Arc<ServiceSnapshot> {
     };
     let instances = [(1, "HZ"), (2, "SH"), (3, "HZ")].map(instance).to_vec();
     let key = ServiceKey::new("", "", "orders");
-    Arc::new(ServiceSnapshot { key, ephemeral: true, revision, metadata: None, instances: instances.into() })
+    Arc::new(ServiceSnapshot {
+        key,
+        ephemeral: true,
+        revision,
+        metadata: None,
+        instances: instances.into(),
+        checks: Default::default(),
+    })
 }
 
 async fn filtered(filters: &PushFilters, snapshot: &Arc<ServiceSnapshot>, ip: &str) -> Option<Vec<u32>> {
@@ -143,6 +150,7 @@ async fn explanation_matches_the_sent_list() {
             revision,
             metadata: (next(2) == 0).then(Arc::default),
             instances: instances.into(),
+            checks: Default::default(),
         });
         let (clusters, healthy_only) = (["", "HZ", "SH,BJ"][usize::try_from(next(3)).unwrap()], next(2) == 0);
         let ip = format!("10.{}.0.9", next(5));

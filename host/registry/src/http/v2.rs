@@ -175,7 +175,7 @@ fn catalog_instances(call: &Call<'_>) -> HttpResult {
     call.app.lists.ensure_current(&key)?;
     let snapshot = service::existing(call, &key)?;
     let matches = |expected: Option<bool>, actual: bool| expected.is_none_or(|expected| expected == actual);
-    let mut found: Vec<_> = snapshot.instances.iter().cloned().collect();
+    let mut found: Vec<_> = snapshot.served().cloned().collect();
     found.retain(|instance| matches(healthy, instance.healthy) && matches(enabled, instance.enabled));
     let page_items = page.slice(&found);
     if page_items.is_empty() {

@@ -10,7 +10,7 @@ fn service(name: &str, revision: u64, ports: &[u16]) -> ServiceSnapshot {
 fn service_of_kind(name: &str, revision: u64, ports: &[u16], ephemeral: bool) -> ServiceSnapshot {
     let instances = ports.iter().map(|port| Arc::new(Instance::new("10.0.0.5", *port))).collect();
     let key = ServiceKey::new("", "", name);
-    ServiceSnapshot { key, ephemeral, revision, metadata: None, instances }
+    ServiceSnapshot { key, ephemeral, revision, metadata: None, instances, checks: Default::default() }
 }
 
 /// A file with the services that it stores.
@@ -88,6 +88,7 @@ fn list_round_trips() {
         revision: 1,
         metadata: None,
         instances: vec![Arc::new(instance.clone())].into(),
+        checks: Default::default(),
     };
     Stored::new(&path).write([snapshot]);
     let read = file::read(&path).unwrap().unwrap();

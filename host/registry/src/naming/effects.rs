@@ -59,7 +59,7 @@ pub struct EffectExecutors {
     pub probes: mpsc::Sender<Box<ProbeJob>>,
     /// Connections to other members; `None` on a standalone node.
     pub links: Option<MemberLinks>,
-    /// Requests for second opinions. Dropped when the queue is full; the naming state retries.
+    /// Requests for second opinions. This queue is never full either.
     pub opinion_requests: mpsc::Sender<OpinionRequest>,
     /// Durable writes. Dropped when the queue is full; the naming state retries.
     pub proposals: mpsc::Sender<Proposal>,
@@ -104,6 +104,7 @@ impl EffectExecutors {
                     }
                     self.desired.put((kind, name), *desired);
                 }
+                Effect::CheckRules(rules) => self.published.set_check_rules(rules),
                 Effect::Labels(labels) => self.desired.set_labels(labels),
                 Effect::Push { since, snapshot, to } => {
                     self.pushers.iter().for_each(|pusher| pusher.push(since, snapshot.clone(), to.clone()));
@@ -121,7 +122,7 @@ impl EffectExecutors {
                 }
                 Effect::RequestOpinions { job, members } => {
                     if self.opinion_requests.try_send(OpinionRequest { job, members }).is_err() {
-                        tracing::warn!("too many pending second opinions; postponing one");
+                        tracing::error!("second opinions not requested: the queue is full or closed");
                     }
                 }
                 Effect::Propose { command, transitions } => {

@@ -12,7 +12,7 @@ use muster_core::naming::{
     RegisterError, Subscription, TargetId,
 };
 use muster_core::persist::outcome::{CommandOutcome, CreateOutcome, DeleteOutcome};
-use muster_core::persist::{Command, HealthTransition, MetadataEdit};
+use muster_core::persist::{Command, HealthTransition, MAX_COMMAND_LEVEL, MetadataEdit};
 use muster_core::service::{ClusterSettings, ServiceMetadata};
 use muster_core::switches::{SwitchError, Switches};
 use muster_core::{ClientId, Instance, Metadata, Millis, Overlay, ServiceKey};
@@ -108,6 +108,7 @@ pub struct NamingHandle {
     edit_locks: Arc<EditLocks>,
     /// Taken before `edit_locks`.
     condition_locks: Arc<EditLocks>,
+    bindings_lock: Arc<tokio::sync::Mutex<()>>,
     refusals: Arc<RefusalLog>,
     ignored_deregistrations: Arc<RefusalLog>,
 }
@@ -134,6 +135,7 @@ impl NamingHandle {
             switches,
             check_lateness,
             edit_locks: Arc::default(),
+            bindings_lock: Arc::default(),
             condition_locks: Arc::default(),
             refusals: Arc::default(),
             ignored_deregistrations: Arc::default(),
@@ -246,7 +248,7 @@ impl NamingHandle {
     }
 
     /// Commits a write and waits until this node's readers see it.
-    async fn propose<O: CommandOutcome>(&self, command: Command) -> Result<O, WriteError> {
+    pub(crate) async fn propose<O: CommandOutcome>(&self, command: Command) -> Result<O, WriteError> {
         let reply = self.store.execute(command).await?;
         self.step(|_, _| ()).await?;
         Ok(reply)
@@ -461,7 +463,17 @@ impl NamingHandle {
             Ok(naming.admit_checker(&key, &name, &new)?)
         };
         self.step(check).await??;
+        if self.all_members_support(MAX_COMMAND_LEVEL) {
+            return self
+                .propose(Command::ReplaceCheck { service, ephemeral, cluster, settings: Some(settings) })
+                .await;
+        }
         self.propose(Command::UpdateCluster { service, ephemeral, cluster, settings }).await
+    }
+
+    /// Excludes other changes of check bindings through this member.
+    pub(crate) async fn lock_bindings(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.bindings_lock.lock().await
     }
 
     /// Returns whether every voter is known to run a release with this command level.
@@ -471,6 +483,11 @@ impl NamingHandle {
 
     /// Removes the settings of a service cluster.
     pub async fn remove_cluster(&self, service: ServiceKey, cluster: String) -> Result<(), WriteError> {
+        if self.all_members_support(MAX_COMMAND_LEVEL) {
+            return self
+                .propose(Command::ReplaceCheck { service, ephemeral: false, cluster, settings: None })
+                .await;
+        }
         self.propose(Command::RemoveCluster { service, cluster }).await
     }
 
@@ -563,7 +580,21 @@ impl NamingHandle {
 
     /// Reports the result of a probe.
     pub async fn complete_probe(&self, id: TargetId, report: ProbeReport) -> Result<(), NamingError> {
-        self.step(move |naming, now| naming.complete_probe(now, id, report)).await
+        self.deliver(move |naming, now| naming.complete_probe(now, id, report)).await
+    }
+
+    /// Like [`Self::step`], but waits for as long as the loop is overloaded. The naming state holds a slot until it gets the
+    /// result of a probe or request, so none may be lost.
+    pub(crate) async fn deliver(
+        &self,
+        work: impl FnOnce(&mut Naming, Millis) + Send + 'static,
+    ) -> Result<(), NamingError> {
+        let mut call = InlineCall { work: Some(work), result: None };
+        if self.requests.try_run(&mut call) {
+            return Ok(());
+        }
+        let (reply, _) = oneshot::channel();
+        self.requests.queue.send(Box::new(QueuedCall { call, reply })).await.map_err(|_| NamingError::Stopped)
     }
 
     /// Commits a write without waiting for readers to see it.

@@ -66,9 +66,9 @@ impl PublishedServices {
         self.check_rules.load_full()
     }
 
-    /// Replaces those rules. The naming state has its own copy.
-    pub fn set_check_rules(&self, rules: CheckRules) {
-        self.check_rules.store(Arc::new(rules));
+    /// Replaces those rules.
+    pub(crate) fn set_check_rules(&self, rules: Arc<CheckRules>) {
+        self.check_rules.store(rules);
     }
 
     /// Returns the current snapshot of a service.

@@ -12,6 +12,7 @@ pub(super) fn snapshot(name: &str, revision: u64) -> Arc<ServiceSnapshot> {
         revision,
         metadata: None,
         instances: vec![Arc::new(Instance::new("10.0.0.5", 8080))].into(),
+        checks: Default::default(),
     })
 }
 

@@ -92,6 +92,7 @@ pub(super) fn problems(
         services.iter().filter_map(|service| rules::of_service(service, || since(&call.app.events, service))),
     );
     problems.extend(services.iter().filter_map(rules::of_primaries));
+    problems.extend(services.iter().filter_map(rules::of_batches));
     // Everybody's writes fail without a quorum.
     problems.extend(rules::of_quorum(survey));
     if may_read_members {

@@ -128,7 +128,6 @@ impl SettingsReloader {
             node.grants.replace_local(&settings);
             node.hooks.apply(hooks);
             node.configs.set_rules(setup::config_rules(&settings));
-            node.binder.naming.published().set_check_rules(settings.health.rules.clone());
             naming.replace_check_rules(now, settings.health.rules.clone());
             node.current.store(settings);
         });

@@ -25,12 +25,16 @@ impl Impact {
             }
             Code::ServiceDown
             | Code::ServiceProtected
+            | Code::ServiceSpared
+            | Code::BatchesSkipped
             | Code::ServiceMultiplePrimaries
             | Code::ServiceNoPrimary
             | Code::ServiceDegraded
             | Code::ServiceEmpty
             | Code::ConfigStale
             | Code::ReloadFailed
+            | Code::ChecksLate
+            | Code::PluginSkipped
             | Code::ProviderUnavailable
             | Code::GroupAmbiguous
             | Code::CertificateExpiring

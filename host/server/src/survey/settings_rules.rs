@@ -54,6 +54,12 @@ impl RuleChecker {
                 });
             }
         }
+        let checks = self.binder.naming.published().check_rules();
+        scopes.extend(checks.bindings().iter().filter_map(|binding| {
+            let kind = &binding.stored.check.as_ref()?.settings.checker.kind;
+            let rule = format!("a binding of the check {kind}");
+            Some(RuleScope { rule, target: ScopeTarget::Services, scope: binding.clusters.clone() })
+        }));
         if !scopes.is_empty() {
             let services = self.binder.naming.published().all();
             let services = services.iter().map(|service| service.snapshot.clone()).collect();

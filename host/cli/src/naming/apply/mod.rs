@@ -1,18 +1,26 @@
-//! `muster apply`: makes services, checks and persistent instances match a file.
+//! `muster apply`: makes services, checks, bindings and persistent instances match a file.
 
+mod bindings;
 mod plan;
 
+use super::dry_run::{self, BRIEF_COMPARISON};
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, count};
+use crate::plugin::warn_of_missing_checks;
 use crate::{Failure, exit, print_line, runtime, warn};
+use bindings::BindingChange;
+use muster_api::naming::{MAX_COMPARISON_MILLIS, ServiceState};
+use muster_base::clock::Clock;
 use muster_base::escape;
 use muster_command::namespaces;
-use muster_command::service_client::ServiceClient;
-use muster_settings::declaration::{self, DeclaredService};
+use muster_command::service_client::{Request, ServiceClient};
+use muster_core::service::KEY_KEEP;
+use muster_settings::declaration::{self, Declarations, DeclaredService};
 use plan::{Action, Change};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct ApplyArgs {
@@ -22,6 +30,9 @@ pub(crate) struct ApplyArgs {
     /// Print the plan and change nothing
     #[arg(long)]
     dry_run: bool,
+    /// With --dry-run, exit with 1 unless the healthy instances pass the new checks; probes up to 20 s for each
+    #[arg(long, requires = "dry_run")]
+    exit_code: bool,
     /// Remove the persistent instances, checks and metadata of the declared services that the file omits
     #[arg(long)]
     prune: bool,
@@ -35,57 +46,63 @@ pub(crate) struct ApplyArgs {
 struct ServicePlan<'a> {
     declared: &'a DeclaredService,
     client: ServiceClient<'a>,
+    current: Option<ServiceState>,
     changes: Vec<Change>,
 }
 
 pub(crate) fn run(arguments: &ApplyArgs) -> Result<u8, Failure> {
     let declared = declaration::load(&arguments.file).map_err(Failure::usage)?;
-    let result = runtime()?.block_on(apply(arguments, &declared));
-    result.map(|()| exit::OK)
+    runtime()?.block_on(apply(arguments, &declared))
 }
 
-async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<(), Failure> {
+async fn apply(
+    arguments: &ApplyArgs,
+    Declarations { services, bindings }: &Declarations,
+) -> Result<u8, Failure> {
     let ApplyArgs { dry_run, prune, server, output, .. } = arguments;
-    for id in services.iter().map(|declared| declared.key.namespace()).collect::<BTreeSet<_>>() {
+    let bound = bindings.keys().map(|scope| scope.namespace.as_str()).filter(|id| !id.contains('*'));
+    for id in services.iter().map(|declared| declared.key.namespace()).chain(bound).collect::<BTreeSet<_>>() {
         namespaces::missing(server, id).await.into_iter().for_each(warn);
     }
+    let checks = services.iter().flat_map(|declared| declared.checks.values());
+    let checks = checks.chain(bindings.values().map(|check| &check.settings));
+    warn_of_missing_checks(server, &checks.map(|check| check.checker.kind.as_str()).collect::<Vec<_>>())
+        .await;
     let mut plans = Vec::new();
     for declared in services {
         let client = ServiceClient { server, key: declared.key.clone() };
         let changes = plan_service(&client, declared, *prune).await;
-        let changes = changes.map_err(|reason| {
+        let (current, changes) = changes.map_err(|reason| {
             Failure::failed(format!("service {}: {reason}\nnothing was changed", client.label()))
         })?;
-        plans.push(ServicePlan { declared, client, changes });
+        plans.push(ServicePlan { declared, client, current, changes });
     }
+    let mut binding_changes = Vec::new();
+    for (scope, check) in bindings {
+        binding_changes.extend(BindingChange::plan(server, scope, check).await?);
+    }
+    let all_pass = try_checks(arguments, &plans, &binding_changes).await;
 
-    let is_text = output.is_table();
-    let (mut reports, mut applied, mut failure) = (Vec::new(), 0, None);
+    let mut progress = Progress { arguments, applied: 0, failure: None };
+    let mut reports = Vec::new();
     for plan in &plans {
         for change in &plan.changes {
-            let status = if *dry_run {
-                "planned"
-            } else if failure.is_some() {
-                "skipped"
-            } else if let Err(reason) = plan.client.send(&change.request).await {
-                failure = Some(format!("cannot {}: {reason}", describe(&plan.client, change)));
-                "failed"
-            } else {
-                applied += 1;
-                "done"
-            };
-            if is_text {
-                let line = format!("{status:<7}  {}", describe(&plan.client, change));
-                print_line(&escape::line(&line));
-            }
+            let status =
+                progress.make(&describe(&plan.client, change), plan.client.send(&change.request)).await;
             reports.push(report(plan, change, status));
         }
-        if !*dry_run && failure.is_none() && !plan.changes.is_empty() {
+        if !*dry_run && progress.failure.is_none() && !plan.changes.is_empty() {
             let result = converge(plan, *prune).await;
-            failure = result.err().map(|reason| format!("service {}: {reason}", plan.client.label()));
+            progress.failure =
+                result.err().map(|reason| format!("service {}: {reason}", plan.client.label()));
         }
     }
+    // After the services, whose own checks take precedence.
+    for change in &binding_changes {
+        reports.push(change.report(progress.make(&change.describe(), server.call(&change.request)).await));
+    }
 
+    let Progress { applied, failure, .. } = progress;
     let total = reports.len();
     output.print(&json!({ "dryRun": dry_run, "changes": reports, "error": failure }))?;
     if let Some(failure) = failure {
@@ -93,7 +110,7 @@ async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<()
             "{failure}\n{applied} of {total} changes are confirmed; fix the cause and apply the file again"
         )));
     }
-    if is_text {
+    if output.is_table() {
         let changes = count(total, "change");
         print_line(&match (total, dry_run) {
             (0, _) => "There are no changes.".into(),
@@ -103,13 +120,67 @@ async fn apply(arguments: &ApplyArgs, services: &[DeclaredService]) -> Result<()
     }
     for plan in plans.iter().filter(|plan| is_created_empty(plan)) {
         warn(format!(
-            "service {} has no instances; it is removed with its checks unless one registers within \
+            "service {} has no instances; it is removed unless one registers within \
              naming.empty-service-expiry",
             plan.client.label()
         ));
     }
     plans.iter().for_each(warn_of_unused_checks);
-    Ok(())
+    Ok(if arguments.exit_code && !all_pass { exit::FAILED } else { exit::OK })
+}
+
+/// Makes changes until one fails.
+struct Progress<'a> {
+    arguments: &'a ApplyArgs,
+    applied: usize,
+    failure: Option<String>,
+}
+
+impl Progress<'_> {
+    /// Sends a request unless it is only planned or skipped, and returns its status.
+    async fn make<T>(
+        &mut self,
+        description: &str,
+        request: impl Future<Output = Result<T, impl std::fmt::Display>>,
+    ) -> &'static str {
+        let status = if self.arguments.dry_run {
+            "planned"
+        } else if self.failure.is_some() {
+            "skipped"
+        } else if let Err(reason) = request.await {
+            self.failure = Some(format!("cannot {description}: {reason}"));
+            "failed"
+        } else {
+            self.applied += 1;
+            "done"
+        };
+        if self.arguments.output.is_table() {
+            print_line(&escape::line(&format!("{status:<7}  {description}")));
+        }
+        status
+    }
+}
+
+/// Probes with the checks that change, and warns unless the healthy instances pass. Returns whether they do.
+async fn try_checks(arguments: &ApplyArgs, plans: &[ServicePlan<'_>], bindings: &[BindingChange]) -> bool {
+    let clock = Clock::system();
+    let start = clock.now();
+    let time_limit = || match arguments.exit_code {
+        true => Duration::from_millis(MAX_COMPARISON_MILLIS),
+        false => BRIEF_COMPARISON.saturating_sub(Duration::from_millis(clock.now().since(start).0)),
+    };
+    let mut all_pass = true;
+    for binding in bindings {
+        all_pass &= binding.passes_or_warn(&arguments.server, time_limit()).await;
+    }
+    for ServicePlan { client, current, changes, .. } in plans {
+        for change in changes {
+            if let (Request::ReplaceCheck { cluster, check }, Some(state)) = (&change.request, current) {
+                all_pass &= dry_run::passes_or_warn(client, state, (cluster, check), time_limit()).await;
+            }
+        }
+    }
+    all_pass
 }
 
 /// Warns of a check whose cluster is probably misspelled.
@@ -125,15 +196,16 @@ fn warn_of_unused_checks(plan: &ServicePlan<'_>) {
 
 fn is_created_empty(plan: &ServicePlan<'_>) -> bool {
     plan.declared.instances.is_empty()
+        && plan.declared.metadata.get(KEY_KEEP).is_none_or(|keep| keep != "true")
         && plan.changes.iter().any(|change| (change.kind, change.action) == ("service", Action::Create))
 }
 
-/// Reads the current state, has the node validate the checks, and returns the changes.
+/// Reads the current state, has the node validate the checks, and returns the state with the changes.
 async fn plan_service(
     client: &ServiceClient<'_>,
     declared: &DeclaredService,
     prune: bool,
-) -> Result<Vec<Change>, Failure> {
+) -> Result<(Option<ServiceState>, Vec<Change>), Failure> {
     let current = client.current_state().await?;
     if let Some(current) = current.as_ref().filter(|current| current.ephemeral != declared.ephemeral) {
         let kind = if current.ephemeral { "ephemeral" } else { "persistent" };
@@ -149,19 +221,20 @@ async fn plan_service(
             stored_checkers.insert(cluster.as_str());
         }
     }
-    Ok(plan::plan(declared, current.as_ref(), &stored_checkers, prune))
+    let changes = plan::plan(declared, current.as_ref(), &stored_checkers, prune);
+    Ok((current, changes))
 }
 
 /// Verifies that a service matches its declaration. An operator's update of an instance may override the new
 /// registration, which shows only now; a second round corrects that.
 async fn converge(plan: &ServicePlan<'_>, prune: bool) -> Result<(), Failure> {
     let ServicePlan { declared, client, .. } = plan;
-    let mut remaining = plan_service(client, declared, prune).await?;
+    let mut remaining = plan_service(client, declared, prune).await?.1;
     if !remaining.is_empty() {
         for change in &remaining {
             client.send(&change.request).await?;
         }
-        remaining = plan_service(client, declared, prune).await?;
+        remaining = plan_service(client, declared, prune).await?.1;
     }
     remaining.first().map_or(Ok(()), |change| {
         Err(Failure::failed(format!(
@@ -172,11 +245,7 @@ async fn converge(plan: &ServicePlan<'_>, prune: bool) -> Result<(), Failure> {
 }
 
 fn describe(client: &ServiceClient<'_>, change: &Change) -> String {
-    let action = match change.action {
-        Action::Create => "create",
-        Action::Update => "update",
-        Action::Delete => "delete",
-    };
+    let action = change.action.as_str();
     let name = change.name.as_ref().map(|name| format!("{name} of ")).unwrap_or_default();
     let separator = if change.details.is_empty() { "" } else { ": " };
     format!("{action} {} {name}{}{separator}{}", change.kind, client.label(), change.details.join(", "))

@@ -1,6 +1,6 @@
 //! Compares a declared service with its current state.
 
-use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address};
+use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address, pairs};
 use muster_command::service_client::Request;
 use muster_core::facts;
 use muster_core::instance::KEY_WARNING;
@@ -14,6 +14,16 @@ pub(super) enum Action {
     Create,
     Update,
     Delete,
+}
+
+impl Action {
+    pub(super) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Create => "create",
+            Self::Update => "update",
+            Self::Delete => "delete",
+        }
+    }
 }
 
 /// One change of a plan.
@@ -56,6 +66,8 @@ pub(super) fn plan(
         }
         let show = |port: Option<u16>| port.map_or("none".into(), |port| port.to_string());
         details.extend(difference("port", &show(stored.and_then(|stored| stored.port)), &show(port)));
+        let metadata = stored.map(|stored| stored.metadata.clone()).unwrap_or_default();
+        details.extend(metadata_differences(&metadata, &merged(&metadata, &pairs(&check.metadata), false)));
         if !details.is_empty() {
             let action = if stored.is_some() { Action::Update } else { Action::Create };
             let request = Request::set_check(state, cluster, check);

@@ -135,21 +135,18 @@ impl HealthChecks {
         let mut services: Vec<_> = self
             .resolved
             .iter()
-            .filter(|(_, clusters)| clusters.values().any(|check| !check.facts.metrics.is_empty()))
+            .filter(|(_, clusters)| clusters.values().flatten().any(|check| !check.facts.metrics.is_empty()))
             .collect();
         // The same samples are dropped in every scrape.
         services.sort_unstable_by_key(|(service, _)| *service);
         let mut all = FactSamples::default();
-        for (service, clusters) in services {
+        for (service, _) in services {
             let Some(entry) = registry.services.get(service) else { continue };
-            for (client, publication) in entry.sorted() {
-                let Some(instance) = publication.instances.first() else { continue };
-                let Some(check) = clusters.get(&*instance.cluster) else { continue };
-                let Some(probe) = publication.target.and_then(|id| self.probes.get(id)) else { continue };
+            let own = entry.sorted().filter(|(client, _)| self.ring.owns(client));
+            for (instance, target) in own.flat_map(|(client, one)| self.targets_of(service, client, one)) {
+                let Some(check) = self.cached(service, instance) else { continue };
+                let Some(probe) = target.and_then(|id| self.probes.get(id)) else { continue };
                 let (Some((_, verdict)), Some(state)) = (&probe.state.last, &probe.facts) else { continue };
-                if !self.ring.owns(client) {
-                    continue;
-                }
                 for fact in &check.facts.metrics {
                     let Some(value) = facts::value(&verdict.facts, fact) else { continue };
                     if all.samples.len() >= MAX_FACT_SAMPLES {

@@ -6,7 +6,8 @@
 
 use super::{HealthChecks, Subject};
 use crate::ids::{ClientId, ServiceKey};
-use crate::instance::{Instance, KEY_WARNING, Metadata, Overlay};
+use crate::instance::{Instance, KEY_PASSED_BINDING, KEY_WARNING, Metadata, Overlay};
+use crate::named_check::SelectedCheck;
 use crate::naming::MAX_STEP_ITEMS;
 use crate::naming::registry::{Registry, ServiceView};
 use std::cell::LazyCell;
@@ -35,7 +36,7 @@ impl Leftovers {
         }
     }
 
-    /// Schedules a review with the next retries, because only a batch may be left at the address of a removed instance.
+    /// Schedules a review with the next retries, because only an unchecked instance may be left at this address.
     pub(super) fn follow_removal(&mut self, subject: Subject<'_>) {
         if subject.overlay().is_some_and(has_results) {
             self.waiting.insert(subject.service.key.clone());
@@ -48,7 +49,8 @@ impl Leftovers {
 }
 
 fn has_results(overlay: &Overlay) -> bool {
-    overlay.is_failed() || overlay.metadata.get(KEY_WARNING).is_some() || !overlay.facts.is_empty()
+    let has_key = |key| overlay.metadata.get(key).is_some();
+    overlay.is_failed() || has_key(KEY_WARNING) || has_key(KEY_PASSED_BINDING) || !overlay.facts.is_empty()
 }
 
 /// Returns an ephemeral instance with this [`Instance::metadata_id`].
@@ -58,14 +60,19 @@ fn instance_with_id(id: &str) -> Option<Instance> {
     Some(Instance { cluster: cluster.into(), ..Instance::new(ip, port.parse().ok()?) })
 }
 
-/// Returns whether each instance is in a batch, and its client. Of several publications, one that can be probed counts.
-fn publishers(service: ServiceView<'_>) -> BTreeMap<(&str, u16, &str), (bool, &ClientId)> {
-    let mut publishers = BTreeMap::new();
-    for (client, publication) in service.entry.into_iter().flat_map(|entry| entry.publications.iter()) {
-        let publisher = (publication.is_batch(), client);
+/// An instance as it was registered, with its client and whether it is in a batch.
+type Publisher<'a> = (&'a Instance, &'a ClientId, bool);
+
+/// Returns the publishers of each instance, in the same order on every member.
+fn publishers(service: ServiceView<'_>) -> BTreeMap<(&str, u16, &str), Vec<Publisher<'_>>> {
+    let mut publishers = BTreeMap::<_, Vec<_>>::new();
+    for (client, publication) in service.entry.into_iter().flat_map(|entry| entry.sorted()) {
         for instance in publication.instances.iter() {
-            let known = publishers.entry(instance.sort_key()).or_insert(publisher);
-            *known = publisher.min(*known);
+            publishers.entry(instance.sort_key()).or_default().push((
+                &**instance,
+                client,
+                publication.is_batch(),
+            ));
         }
     }
     publishers
@@ -105,28 +112,42 @@ impl HealthChecks {
         let mut has_any = false;
         let with_results = service.overlays.into_iter().flatten().filter(|(_, overlay)| has_results(overlay));
         for instance in with_results.filter_map(|(id, _)| instance_with_id(id)) {
-            let has_check = *coverage
+            let checks = coverage
                 .entry(instance.cluster.clone())
-                .or_insert_with(|| self.select(service, &instance.cluster).covers_ephemeral());
-            if has_check && !has_batch {
+                .or_insert_with(|| self.candidates(service, &instance.cluster));
+            let probes = |check: &SelectedCheck, is_batch: bool| {
+                check.covers_ephemeral() && (check.probes_batches || !is_batch)
+            };
+            // `instance` has no metadata, so a check that selects it selects all.
+            if checks.first().is_some_and(|check| check.selects(&instance) && probes(check, has_batch)) {
+                continue;
+            }
+            let known = publishers.get(&instance.sort_key());
+            let is_probed = |(registered, _, is_batch): &Publisher<'_>| {
+                checks
+                    .iter()
+                    .find(|check| check.selects(registered))
+                    .is_some_and(|check| probes(check, *is_batch))
+            };
+            // An absent instance may return with any metadata, and is reviewed again then.
+            let may_be_probed = || checks.iter().any(SelectedCheck::covers_ephemeral);
+            if known.map_or_else(may_be_probed, |known| known.iter().any(is_probed)) {
                 continue;
             }
             let address = ClientId::address(&instance.ip, instance.port, true);
-            let (is_batch, client) =
-                publishers.get(&instance.sort_key()).copied().unwrap_or((false, &address));
-            if has_check && !is_batch {
-                continue;
-            }
+            let client = known.and_then(|known| known.first()).map_or(&address, |(_, client, _)| *client);
             has_any = true;
             if self.ring.owns(client) {
                 let subject = Subject { service, instance: &instance };
                 self.show_warning(subject, None);
                 self.propose_no_facts(subject);
+                self.stamp(subject, KEY_PASSED_BINDING, None);
                 if !subject.is_healthy() {
                     self.proposals.set_health(
                         subject,
                         true,
                         "host.no-check no health check covers the instance",
+                        None,
                     );
                 }
             }

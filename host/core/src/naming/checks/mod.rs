@@ -1,16 +1,21 @@
 //! Health checks, and the facts and roles that they report.
 //!
 //! Persistent instances are checked unless their service cluster disables it. Ephemeral instances are checked
-//! if their service cluster has a stored or named check; the result is an overlay on what the client registered.
+//! if their service cluster has a stored, bound or named check; the result is an overlay on what the client registered.
 //!
 //! [`HealthChecks`] reads the registry, in which it sets only the target of a publication. Everything else leaves it
 //! as an effect, such as a probe or a proposal, or as a mask of facts.
 
+mod batches;
+mod capacity;
 mod facts;
 mod facts_state;
+mod fair_queue;
 mod history;
 mod host_queue;
+mod lateness;
 mod leftovers;
+mod limits;
 mod opinions;
 mod outdated_facts;
 mod parked;
@@ -19,6 +24,7 @@ mod proposals;
 mod roles;
 mod saved_state;
 mod selection;
+mod sparing;
 mod subject;
 mod targets;
 mod unchecked;
@@ -29,7 +35,8 @@ mod warnings;
 pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
 pub use facts_state::FactValue;
 pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
-pub use probe::{ProbeLimits, ProbeReport, ProbeState};
+pub use limits::{MAX_ACCEPTED_OPINIONS, ProbeLimits};
+pub use probe::{ProbeReport, ProbeState};
 pub use saved_state::MAX_SAVED_STATE_BYTES;
 pub(super) use subject::Subject;
 
@@ -43,7 +50,10 @@ use crate::switches::Switches;
 use crate::time::Millis;
 use crate::unchecked::MAX_UNCHECKED_SERVICES;
 use crate::wheel::TimerWheel;
+use batches::Batches;
+use lateness::Lateness;
 use leftovers::Leftovers;
+use opinions::OpinionQueue;
 use probe::ProbeScheduler;
 use proposals::Proposals;
 use selection::ResolvedCheck;
@@ -71,18 +81,23 @@ pub(super) struct HealthChecks {
     /// Since when this node has missed durable writes.
     cut_off_since: Option<Millis>,
     /// The checks of service clusters, cached until their settings, the rules or the switches change.
-    resolved: ServiceMap<BTreeMap<String, Arc<ResolvedCheck>>>,
+    resolved: ServiceMap<BTreeMap<String, Vec<Arc<ResolvedCheck>>>>,
     /// Services whose targets still follow these earlier rules.
     outdated: Vec<(ServiceKey, Arc<CheckRules>)>,
     probes: ProbeScheduler,
+    opinions: OpinionQueue,
+    lateness: Lateness,
     timers: TimerWheel<Timer>,
     /// Targets without a timer.
     parked: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
     /// Targets that are reported because they get no verdicts.
     unchecked: BTreeMap<ServiceKey, BTreeSet<TargetId>>,
+    batches: Batches,
+    /// The number of [witnesses](sparing) of each binding that has failures in a service, by its stamp.
+    witnesses: ServiceMap<BTreeMap<String, usize>>,
     leftovers: Leftovers,
     masks: ServiceMap<FactMasks>,
-    /// Services whose masks have changed.
+    /// Services whose masks or notes have changed.
     remasked: Vec<ServiceKey>,
     proposals: Proposals,
     effects: Vec<Effect>,
@@ -99,9 +114,13 @@ impl HealthChecks {
             resolved: ServiceMap::default(),
             outdated: Vec::new(),
             probes: ProbeScheduler::new(limits),
+            opinions: OpinionQueue::new(limits),
+            lateness: Lateness::default(),
             timers: TimerWheel::default(),
             parked: BTreeMap::new(),
             unchecked: BTreeMap::new(),
+            batches: Batches::default(),
+            witnesses: ServiceMap::default(),
             leftovers: Leftovers::default(),
             masks: ServiceMap::default(),
             remasked: Vec::new(),
@@ -109,6 +128,11 @@ impl HealthChecks {
             effects: Vec::new(),
             random: seed | 1,
         }
+    }
+
+    /// Returns the members that probe.
+    pub(super) const fn ring(&self) -> &Ring {
+        &self.ring
     }
 
     pub(super) fn set_ring(&mut self, ring: Ring) {
@@ -123,12 +147,17 @@ impl HealthChecks {
 
     pub(super) fn next_deadline(&self) -> Option<Millis> {
         let has_job = !self.outdated.is_empty() || self.leftovers.is_due();
-        if has_job { Some(super::JOB_IN_PROGRESS) } else { self.timers.next_deadline() }
+        if has_job {
+            Some(super::JOB_IN_PROGRESS)
+        } else {
+            self.timers.next_deadline().into_iter().chain(self.lateness.expires_at()).min()
+        }
     }
 
     /// Runs all timers that are due.
     pub(super) fn tick(&mut self, now: Millis, registry: &mut Registry) {
         self.follow_rules(now, registry);
+        self.lateness.expire(now);
         let mut due = Vec::new();
         self.timers.advance(now, |timer| due.push(timer));
         for timer in due {
@@ -170,7 +199,8 @@ impl HealthChecks {
         NamingCounters {
             targets: self.probes.len(),
             checks_running: self.probes.running(),
-            checks_waiting: self.probes.waiting(),
+            checks_waiting: self.probes.waiting() + self.opinions.queued(),
+            checks_late_by: self.lateness.delay(),
             damped: self.probes.suppressed,
             damped_total: self.probes.suppressions,
             warned: self.probes.warned.first(MAX_WARNED_SERVICES),

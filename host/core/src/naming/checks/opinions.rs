@@ -3,25 +3,56 @@
 //! Other members probe a target before it is marked unhealthy. They also probe an unhealthy one from time to time,
 //! since the checking member would miss its recovery for the same reason.
 
+use super::fair_queue::FairQueue;
+use super::limits::ProbeLimits;
 use super::probe::OpinionRequest;
 use super::{HealthChecks, ResolvedCheck, Subject};
 use crate::audit;
+use crate::cluster::NodeId;
 use crate::health;
 use crate::naming::registry::Registry;
-use crate::naming::{Effect, TargetId};
+use crate::naming::{Effect, ProbeJob, TargetId};
 use crate::plugin::Outcome;
 use crate::time::Millis;
 
-/// Time beyond the check timeout to wait for second opinions. Afterwards they may be requested again.
+/// Time beyond two check timeouts after which a request that was sent counts as lost, and may be repeated. A member may
+/// have to finish another probe first.
 const SECOND_OPINION_TIMEOUT: Millis = Millis::from_secs(10);
 /// Minimum time between two requests about a target that is unhealthy.
 const REVIEW_INTERVAL: Millis = Millis::from_secs(10);
 /// Minimum time between such requests for all targets, so that they never delay those about new failures.
 const REVIEW_SPACING: Millis = Millis(100);
 
+/// The requests that wait for earlier ones to be answered.
+#[derive(Debug)]
+pub(super) struct OpinionQueue {
+    requests: FairQueue<QueuedRequest>,
+    in_flight: usize,
+    max_in_flight: usize,
+}
+
+#[derive(Debug)]
+struct QueuedRequest {
+    job: Box<ProbeJob>,
+    members: Vec<NodeId>,
+    /// Of the probe that failed.
+    fingerprint: u64,
+    queued_at: Millis,
+}
+
+impl OpinionQueue {
+    pub(super) fn new(limits: ProbeLimits) -> Self {
+        Self { requests: FairQueue::default(), in_flight: 0, max_in_flight: limits.opinion_requests() }
+    }
+
+    pub(super) const fn queued(&self) -> usize {
+        self.requests.len()
+    }
+}
+
 impl HealthChecks {
-    /// Asks other members to probe a target that has failed here, unless a request is pending. Returns `false` if
-    /// there is no member to ask. They start from the same `state` as the probe that failed.
+    /// Queues a request to other members to probe a target that has failed here, unless one is pending. Returns `false`
+    /// if there is no member to ask. They start from the same `state` as the probe that failed.
     pub(super) fn request_opinions(
         &mut self,
         now: Millis,
@@ -35,15 +66,30 @@ impl HealthChecks {
         let Some(members) = members.filter(|members| !members.is_empty()) else { return false };
         let was_healthy = subject.is_healthy();
         if let Some(probe) = self.probes.get_mut(id)
-            && probe.opinion_request.is_none_or(|pending| pending.deadline <= now)
+            && probe.opinion_request.is_none_or(|pending| pending.deadline.is_some_and(|end| end <= now))
         {
-            let deadline = now + check.profile.timeout + SECOND_OPINION_TIMEOUT;
-            probe.opinion_request = Some(OpinionRequest { deadline, was_healthy });
+            probe.opinion_request = Some(OpinionRequest { deadline: None, was_healthy });
             probe.next_review = now + REVIEW_INTERVAL;
             let job = check.job(id, subject, Millis(0), state.to_vec());
-            self.effects.push(Effect::RequestOpinions { job, members });
+            let request = QueuedRequest { job, members, fingerprint: probe.fingerprint, queued_at: now };
+            self.opinions.requests.push(&probe.service, request);
         }
         true
+    }
+
+    /// Sends as many queued requests as the limit allows, except those whose target or check has gone.
+    pub(super) fn send_opinion_requests(&mut self, now: Millis) {
+        while self.opinions.in_flight < self.opinions.max_in_flight
+            && let Some(request) = self.opinions.requests.pop()
+        {
+            let QueuedRequest { job, members, fingerprint, queued_at } = request;
+            let probe = self.probes.get_mut(job.id).filter(|probe| probe.fingerprint == fingerprint);
+            let Some(pending) = probe.and_then(|probe| probe.opinion_request.as_mut()) else { continue };
+            pending.deadline = Some(now + job.timeout + job.timeout + SECOND_OPINION_TIMEOUT);
+            self.opinions.in_flight += 1;
+            self.lateness.record(now, now.since(queued_at));
+            self.effects.push(Effect::RequestOpinions { job, members });
+        }
     }
 
     /// Requests second opinions on an unhealthy target that has failed again, if they are due. They carry no facts, so
@@ -61,7 +107,7 @@ impl HealthChecks {
                 && probe.facts.is_none()
                 && !probe.state.damping.suppressed()
         });
-        if is_due && !subject.expects_single_primary() {
+        if is_due && self.opinions.queued() == 0 && !subject.expects_single_primary() {
             self.probes.next_review = now + REVIEW_SPACING;
             self.request_opinions(now, id, subject, check, state);
         }
@@ -70,10 +116,17 @@ impl HealthChecks {
     /// Handles the second opinions of the members that responded.
     pub(in crate::naming) fn receive_opinions(
         &mut self,
+        now: Millis,
         registry: &Registry,
         id: TargetId,
         outcomes: &[Outcome],
     ) {
+        self.apply_opinions(registry, id, outcomes);
+        self.opinions.in_flight = self.opinions.in_flight.saturating_sub(1);
+        self.send_opinion_requests(now);
+    }
+
+    fn apply_opinions(&mut self, registry: &Registry, id: TargetId, outcomes: &[Outcome]) {
         let majority = health::majority_health(outcomes);
         let Some(was_healthy) = self.probes.finish_opinions(id, majority == Some(false)) else { return };
         let Some(subject) = self.subject(registry, id) else { return };
@@ -100,6 +153,6 @@ impl HealthChecks {
             // Another probe has finished while the members were asked.
             _ => audit::CONFIRMED_BY_MEMBERS.to_owned(),
         };
-        self.proposals.set_health(subject, healthy, reason.trim());
+        self.set_health(subject, healthy, reason.trim());
     }
 }

@@ -82,11 +82,7 @@ impl HealthChecks {
     /// Ends the facts of a removed instance, unless its client has registered it over another connection.
     pub(in crate::naming) fn end_facts_of(&mut self, subject: Subject<'_>) {
         let Subject { service, instance } = subject;
-        let is_registered = || {
-            let entry = service.entry.filter(|entry| entry.may_list(&instance.ip, instance.port));
-            entry.is_some_and(|entry| entry.instances().any(|other| other.sort_key() == instance.sort_key()))
-        };
-        if self.published_facts(subject).is_empty() || !is_registered() {
+        if self.published_facts(subject).is_empty() || !subject.is_registered() {
             self.update_mask(subject, None);
             self.end_facts(service, &instance.metadata_id());
         }

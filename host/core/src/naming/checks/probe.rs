@@ -1,11 +1,12 @@
-//! Probe scheduling, concurrency limits and per-target state.
+//! Probe scheduling and per-target state.
 //!
 //! Overload never fails a target: a probe that cannot start is queued, the next one is scheduled from its
 //! actual start, and the delay is measured.
 
+use super::capacity::{ProbeCapacity, ProbeKind, ProbeSlot};
 use super::facts_state::FactState;
 use super::history::VerdictHistory;
-use super::host_queue::HostQueues;
+use super::limits::ProbeLimits;
 use super::verdict_gap::VerdictGap;
 use super::warnings::WarningCounts;
 use crate::damping::FlapDamping;
@@ -60,7 +61,8 @@ pub(super) struct ProbeTarget {
     pub host: ArcStr,
     pub state: ProbeState,
     pub due: Millis,
-    pub running: bool,
+    /// `None` unless a probe is running.
+    slot: Option<ProbeSlot>,
     waiting: bool,
     pub opinion_request: Option<OpinionRequest>,
     /// When second opinions may next be requested while it is unhealthy.
@@ -69,8 +71,8 @@ pub(super) struct ProbeTarget {
     pub warning_countdown: u32,
     /// `None` unless this node checks the target, and it has a role or selected facts.
     pub facts: Option<Box<FactState>>,
-    /// Whether it stands for a batch of instances, which is reported instead of probed.
-    pub is_batch: bool,
+    /// The index of its instance in the client's publication.
+    pub position: usize,
     /// The fingerprint of the check and address of its latest probe.
     pub fingerprint: u64,
     /// `None` until a probe with that fingerprint saves a state.
@@ -80,27 +82,35 @@ pub(super) struct ProbeTarget {
     pub gap: Option<Box<VerdictGap>>,
 }
 
+impl ProbeTarget {
+    pub(super) const fn is_running(&self) -> bool {
+        self.slot.is_some()
+    }
+
+    /// Returns what the next probe is for.
+    fn kind(&self, is_healthy: bool, profile: &CheckProfile) -> ProbeKind {
+        if self.opinion_request.is_some_and(|request| request.was_healthy) {
+            // It has failed here, and the decision is up to the other members.
+            ProbeKind::Unhealthy
+        } else if self.state.counts != VerdictCounts::default() {
+            ProbeKind::Confirming
+        } else if !is_healthy {
+            ProbeKind::Unhealthy
+        } else if self.state.interval < profile.max_interval {
+            ProbeKind::Adaptive
+        } else {
+            ProbeKind::Regular
+        }
+    }
+}
+
 /// A pending request for second opinions.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OpinionRequest {
-    pub deadline: Millis,
+    /// `None` while the request is queued.
+    pub deadline: Option<Millis>,
     /// The instance's health at the time of the request.
     pub was_healthy: bool,
-}
-
-/// Maximum numbers of concurrent probes.
-#[derive(Clone, Copy, Debug)]
-pub struct ProbeLimits {
-    /// Per node.
-    pub node: usize,
-    /// Per target host.
-    pub host: usize,
-}
-
-impl Default for ProbeLimits {
-    fn default() -> Self {
-        Self { node: 512, host: 32 }
-    }
 }
 
 /// What to do when a target's timer fires.
@@ -115,9 +125,7 @@ pub(super) struct ProbeScheduler {
     /// Boxed, so that growth copies little and removed targets free their memory.
     slots: Vec<(NonZeroU32, Option<Box<ProbeTarget>>)>,
     free: Vec<u32>,
-    running: usize,
-    queues: HostQueues,
-    max_running: usize,
+    capacity: ProbeCapacity,
     pub overlaps: u64,
     /// Targets held unhealthy by flap damping.
     pub suppressed: usize,
@@ -136,9 +144,7 @@ impl ProbeScheduler {
         Self {
             slots: Vec::new(),
             free: Vec::new(),
-            running: 0,
-            queues: HostQueues::new(limits.host),
-            max_running: limits.node,
+            capacity: ProbeCapacity::new(limits),
             overlaps: 0,
             suppressed: 0,
             suppressions: 0,
@@ -153,11 +159,11 @@ impl ProbeScheduler {
     }
 
     pub(super) fn running(&self) -> usize {
-        self.running
+        self.capacity.running()
     }
 
     pub(super) fn waiting(&self) -> usize {
-        self.queues.waiting()
+        self.capacity.queued()
     }
 
     /// Adds a target that is first due at `due`.
@@ -168,7 +174,7 @@ impl ProbeScheduler {
         host: &ArcStr,
         due: Millis,
         interval: Millis,
-        is_batch: bool,
+        position: usize,
     ) -> TargetId {
         let state = ProbeState { interval, ..ProbeState::default() };
         let probe = ProbeTarget {
@@ -177,13 +183,13 @@ impl ProbeScheduler {
             host: host.clone(),
             state,
             due,
-            running: false,
+            slot: None,
             waiting: false,
             opinion_request: None,
             next_review: Millis(0),
             warning_countdown: 0,
             facts: None,
-            is_batch,
+            position,
             fingerprint: 0,
             saved: None,
             has_verdict: false,
@@ -200,13 +206,9 @@ impl ProbeScheduler {
 
     pub(super) fn remove(&mut self, id: TargetId) {
         self.clear_warning(id);
-        let Some(probe) = self.get_mut(id) else { return };
-        let (running, is_suppressed, host) =
-            (probe.running, probe.state.damping.suppressed(), probe.host.clone());
-        self.suppressed -= usize::from(is_suppressed);
-        if running {
-            self.release(&host);
-        }
+        self.release(id);
+        let Some(probe) = self.get(id) else { return };
+        self.suppressed -= usize::from(probe.state.damping.suppressed());
         let slot = &mut self.slots[id.index as usize];
         *slot = (slot.0.checked_add(1).unwrap_or(NonZeroU32::MIN), None);
         self.free.push(id.index);
@@ -222,37 +224,39 @@ impl ProbeScheduler {
     }
 
     pub(super) fn get_mut(&mut self, id: TargetId) -> Option<&mut ProbeTarget> {
-        self.slots.get_mut(id.index as usize).filter(|slot| slot.0 == id.generation)?.1.as_deref_mut()
+        self.with_capacity(id).map(|(probe, _)| probe)
+    }
+
+    fn with_capacity(&mut self, id: TargetId) -> Option<(&mut ProbeTarget, &mut ProbeCapacity)> {
+        let (_, probe) = self.slots.get_mut(id.index as usize).filter(|slot| slot.0 == id.generation)?;
+        Some((probe.as_deref_mut()?, &mut self.capacity))
     }
 
     /// Decides whether a due target starts, is queued, or is skipped because it is still running (Nacos:
     /// "started before last one finished"). In the last case the interval adapts as after a slow response.
-    pub(super) fn on_due(&mut self, id: TargetId, profile: &CheckProfile) -> DueAction {
-        let has_capacity = self.running < self.max_running;
-        let busy = self.get(id).is_some_and(|probe| self.queues.is_full(&probe.host));
-        let Some(probe) = self.get_mut(id) else { return DueAction::Wait };
+    pub(super) fn on_due(&mut self, id: TargetId, is_healthy: bool, profile: &CheckProfile) -> DueAction {
+        let Some((probe, capacity)) = self.with_capacity(id) else { return DueAction::Wait };
         if probe.waiting {
             return DueAction::Wait;
         }
-        if probe.running {
+        if probe.is_running() {
             let slow = health::ProbeResult { outcome: Outcome::Failed, duration: Millis(0) };
             probe.state.interval = health::next_interval(probe.state.interval, &slow, profile);
             self.overlaps += 1;
             return DueAction::Skip;
         }
-        if has_capacity && !busy {
+        let kind = probe.kind(is_healthy, profile);
+        if capacity.may_start(kind, &probe.host) {
             return DueAction::Start;
         }
         probe.waiting = true;
-        let host = probe.host.clone();
-        self.queues.enqueue(&host, id);
+        capacity.enqueue(id, kind, &probe.service, &probe.host);
         DueAction::Wait
     }
 
     /// Dequeues the next target that may start.
     pub(super) fn next_waiting(&mut self) -> Option<TargetId> {
-        while self.running < self.max_running {
-            let id = self.queues.next()?;
+        while let Some(id) = self.capacity.dequeue() {
             if let Some(probe) = self.get_mut(id) {
                 probe.waiting = false;
                 return Some(id);
@@ -262,18 +266,29 @@ impl ProbeScheduler {
     }
 
     /// Records the start of a probe.
-    pub(super) fn start(&mut self, now: Millis, id: TargetId, fingerprint: u64) {
-        let Some(probe) = self.get_mut(id) else { return };
+    pub(super) fn start(
+        &mut self,
+        now: Millis,
+        id: TargetId,
+        fingerprint: u64,
+        is_healthy: bool,
+        profile: &CheckProfile,
+    ) {
+        let Some((probe, capacity)) = self.with_capacity(id) else { return };
         if std::mem::replace(&mut probe.fingerprint, fingerprint) != fingerprint {
             probe.saved = None;
             probe.opinion_request = None;
         }
-        probe.running = true;
+        probe.slot = Some(capacity.occupy(probe.kind(is_healthy, profile), probe.host.clone()));
         probe.state.runs += 1;
         probe.state.lateness = now.since(probe.due);
-        let host = probe.host.clone();
-        self.running += 1;
-        self.queues.started(host);
+    }
+
+    /// Records that a running probe only waits for its target.
+    pub(super) fn mark_idle(&mut self, id: TargetId) {
+        if let Some((ProbeTarget { slot: Some(slot), .. }, capacity)) = self.with_capacity(id) {
+            capacity.mark_idle(slot);
+        }
     }
 
     /// Sets and returns the time at which a target is next due.
@@ -299,8 +314,6 @@ impl ProbeScheduler {
         }
         let verdict = self.last_verdict.clone();
         let probe = self.get_mut(id)?;
-        let was_running = std::mem::take(&mut probe.running);
-        let host = probe.host.clone();
         let outcome = verdict.outcome;
         // An instance in the wrong role responds, and may be promoted at any time, so there is no backoff.
         let pace = if roles::rejected(&verdict).is_some() { Outcome::Passed } else { outcome };
@@ -321,25 +334,25 @@ impl ProbeScheduler {
         let is_suppressed = state.damping.suppressed();
         self.suppressed = self.suppressed + usize::from(is_suppressed) - usize::from(was_suppressed);
         self.suppressions += u64::from(is_suppressed && !was_suppressed);
-        if was_running {
-            self.release(&host);
-        }
+        self.release(id);
         transition
     }
 
-    /// Records the end of a probe whose result does not count.
-    pub(super) fn abandon(&mut self, id: TargetId) {
-        let Some(probe) = self.get_mut(id).filter(|probe| probe.running) else { return };
-        probe.running = false;
-        let host = probe.host.clone();
-        self.release(&host);
+    /// Records the end of the running probe, if there is one.
+    pub(super) fn release(&mut self, id: TargetId) {
+        if let Some((probe, capacity)) = self.with_capacity(id)
+            && let Some(slot) = probe.slot.take()
+        {
+            capacity.release(slot, &probe.host);
+        }
     }
 
     /// Records whether other members confirmed the failure. Returns the instance's health at the time of the
-    /// request, or `None` if none was pending.
+    /// request, or `None` if none was sent.
     pub(super) fn finish_opinions(&mut self, id: TargetId, confirmed: bool) -> Option<bool> {
         let probe = self.get_mut(id)?;
-        let OpinionRequest { was_healthy, .. } = probe.opinion_request.take()?;
+        let OpinionRequest { was_healthy, .. } =
+            probe.opinion_request.take_if(|request| request.deadline.is_some())?;
         if was_healthy && !confirmed {
             let state = &mut probe.state;
             let was_suppressed = state.damping.suppressed();
@@ -356,11 +369,6 @@ impl ProbeScheduler {
             (probe.state.counts, probe.state.damping) = Default::default();
         }
         self.suppressed = 0;
-    }
-
-    fn release(&mut self, host: &ArcStr) {
-        self.running = self.running.saturating_sub(1);
-        self.queues.ended(host);
     }
 
     /// Records an outcome, and returns the new warning state if it changed. A warning lasts until `rise`

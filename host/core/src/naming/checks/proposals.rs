@@ -3,7 +3,7 @@
 use super::Subject;
 use crate::audit::{self, ResourceChange};
 use crate::ids::ServiceKey;
-use crate::instance::{CHECK_FAILED, KEY_CHECKED, Metadata};
+use crate::instance::{CHECK_FAILED, KEY_CHECKED, KEY_FAILED_BINDING, Metadata};
 use crate::naming::Effect;
 use crate::persist::{Command, HealthTransition, MetadataEdit};
 use std::collections::BTreeMap;
@@ -41,16 +41,24 @@ impl Proposals {
         findings.push((subject.instance.metadata_id(), transition));
     }
 
-    pub(super) fn set_health(&mut self, subject: Subject<'_>, healthy: bool, reason: &str) {
+    /// Proposes a transition. A failure is stored with the `stamp` of its binding.
+    pub(super) fn set_health(
+        &mut self,
+        subject: Subject<'_>,
+        healthy: bool,
+        reason: &str,
+        stamp: Option<&str>,
+    ) {
         let (service, address) = (subject.service.key.clone(), subject.instance.address());
         let transition = audit::health_transition(&service, &address, healthy, reason);
         if !subject.instance.ephemeral {
             return self.transitions.push((HealthTransition { service, address, healthy }, transition));
         }
         let edit = if healthy {
-            MetadataEdit::Remove(vec![KEY_CHECKED.into()])
+            MetadataEdit::Remove(vec![KEY_CHECKED.into(), KEY_FAILED_BINDING.into()])
         } else {
-            MetadataEdit::Put(Metadata::from([(KEY_CHECKED.into(), CHECK_FAILED.into())]))
+            let stamp = stamp.map(|stamp| (KEY_FAILED_BINDING, stamp));
+            MetadataEdit::Put(stamp.into_iter().chain([(KEY_CHECKED, CHECK_FAILED)]).collect())
         };
         self.edit_overlay(subject, edit, Some(transition));
     }

@@ -4,10 +4,10 @@ use super::{HealthChecks, Subject};
 use crate::facts::FactSelection;
 use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::ServiceKey;
+use crate::instance::Instance;
 use crate::named_check::SelectedCheck;
 use crate::naming::registry::ServiceView;
 use crate::naming::{ProbeJob, TargetId};
-use crate::plugin::Target;
 use crate::rollout::fingerprint;
 use crate::service::{CheckerSettings, ClusterSettings};
 use crate::time::Millis;
@@ -16,20 +16,31 @@ use std::sync::Arc;
 /// The effective check of a service cluster.
 #[derive(Debug)]
 pub(super) struct ResolvedCheck {
-    settings: ClusterSettings,
+    /// Without the settings of `checker`, and without `facts`.
+    pub selected: SelectedCheck,
     pub checker: Arc<CheckerSettings>,
     pub profile: CheckProfile,
     pub facts: FactSelection,
     /// All names in `facts`.
     fact_names: Arc<[String]>,
-    /// Of the checker and its port.
+    /// Of the checker.
     fingerprint: u64,
 }
 
 impl ResolvedCheck {
     /// Identifies what a probe of `subject` does, and where. Its timing is left out.
     pub(super) fn fingerprint(&self, subject: Subject<'_>) -> u64 {
-        fingerprint(&(self.fingerprint, &subject.instance.ip, subject.instance.port))
+        fingerprint(&(
+            self.fingerprint,
+            &subject.instance.ip,
+            subject.instance.port,
+            self.selected.port_of(subject.instance),
+        ))
+    }
+
+    /// Returns the stamp of its binding, if it has one.
+    pub(super) fn stamp(&self) -> Option<&str> {
+        Some(&self.selected.binding.as_ref()?.stamp)
     }
 
     pub(super) fn job(
@@ -41,7 +52,7 @@ impl ResolvedCheck {
     ) -> Box<ProbeJob> {
         Box::new(ProbeJob {
             id,
-            target: Arc::new(subject.probe_target(&self.settings)),
+            target: Arc::new(self.selected.target(subject.service.key, subject.instance)),
             checker: self.checker.clone(),
             lateness,
             state,
@@ -51,25 +62,18 @@ impl ResolvedCheck {
     }
 }
 
-impl Subject<'_> {
-    pub(in crate::naming) fn probe_target(self, settings: &ClusterSettings) -> Target {
-        let (service, instance) = (self.service.key, self.instance);
-        let uses_instance_port = settings.use_instance_port || settings.checker.kind == "MYSQL"; // N297
-        Target {
-            address: instance.ip.to_string(),
-            port: if uses_instance_port { instance.port } else { settings.check_port },
-            namespace: service.namespace().to_owned(),
-            group: service.group().to_owned(),
-            service: service.name().to_owned(),
-            cluster: instance.cluster.to_string(),
-            metadata: instance.metadata.to_vec(),
-        }
-    }
-}
-
 impl HealthChecks {
-    pub(in crate::naming) fn select(&self, service: ServiceView<'_>, cluster: &str) -> SelectedCheck {
-        self.rules.select(service.key, cluster, service.metadata)
+    pub(in crate::naming) fn select(&self, service: ServiceView<'_>, instance: &Instance) -> SelectedCheck {
+        self.rules.select(service.key, instance, service.metadata)
+    }
+
+    /// Returns the checks that the instances of a service cluster may have, in order of precedence.
+    pub(in crate::naming) fn candidates(
+        &self,
+        service: ServiceView<'_>,
+        cluster: &str,
+    ) -> Vec<SelectedCheck> {
+        self.rules.candidates(service.key, cluster, service.metadata).collect()
     }
 
     /// Returns the parameters of a check with these `settings`, and the origin of each.
@@ -87,22 +91,41 @@ impl HealthChecks {
 
     pub(in crate::naming) fn forget_service(&mut self, service: &ServiceKey) {
         self.resolved.remove(service);
+        self.witnesses.remove(service);
+    }
+
+    /// Returns the check of an instance, if it is cached.
+    pub(super) fn cached(&self, service: &ServiceKey, instance: &Instance) -> Option<&Arc<ResolvedCheck>> {
+        self.resolved
+            .get(service)?
+            .get(&*instance.cluster)?
+            .iter()
+            .find(|check| check.selected.selects(instance))
     }
 
     pub(super) fn resolve(&mut self, subject: Subject<'_>) -> Arc<ResolvedCheck> {
-        let (service, cluster) = (subject.service, &*subject.instance.cluster);
-        if let Some(check) = self.resolved.get(service.key).and_then(|all| all.get(cluster)) {
+        let Subject { service, instance } = subject;
+        if let Some(check) = self.cached(service.key, instance) {
             return check.clone();
         }
-        let SelectedCheck { settings, facts, .. } = self.select(service, cluster);
-        let (profile, _) = self.profile(service.key, cluster, &settings);
-        let (checker, fact_names) =
-            (Arc::new(settings.checker.clone()), facts.metadata.union(&facts.metrics).cloned().collect());
-        let fingerprint =
-            fingerprint(&(&checker, (!settings.use_instance_port).then_some(settings.check_port)));
-        let check = Arc::new(ResolvedCheck { checker, settings, profile, facts, fact_names, fingerprint });
-        self.resolved.entry(service.key.clone()).or_default().insert(cluster.to_owned(), check.clone());
+        // Those that precede its check are cached too, since the first that selects an instance applies.
+        let candidates = self.candidates(service, &instance.cluster).into_iter();
+        let preceding = candidates.take_while(|check| !check.selects(instance));
+        let check = self.prepare(subject, self.select(service, instance));
+        let checks = preceding.map(|other| self.prepare(subject, other)).chain([check.clone()]).collect();
+        self.resolved.entry(service.key.clone()).or_default().insert(instance.cluster.to_string(), checks);
         check
+    }
+
+    fn prepare(&self, subject: Subject<'_>, mut selected: SelectedCheck) -> Arc<ResolvedCheck> {
+        let (profile, _) = self.profile(subject.service.key, &subject.instance.cluster, &selected.settings);
+        let shared = selected.binding.as_ref().and_then(|binding| binding.checker.clone());
+        let checker = shared.unwrap_or_else(|| Arc::new(selected.settings.checker.clone()));
+        selected.settings.checker.settings.clear();
+        let facts = std::mem::take(&mut selected.facts);
+        let fact_names = facts.metadata.union(&facts.metrics).cloned().collect();
+        let fingerprint = fingerprint(&checker);
+        Arc::new(ResolvedCheck { selected, checker, profile, facts, fact_names, fingerprint })
     }
 
     /// Returns whether the switches allow the checks of a service.
@@ -114,7 +137,7 @@ impl HealthChecks {
     /// Returns whether some member probes a persistent instance.
     pub(in crate::naming) fn is_probed(&self, subject: Subject<'_>) -> bool {
         self.is_enabled(subject.service.key)
-            && !self.select(subject.service, &subject.instance.cluster).settings.checker.is_none()
+            && !self.select(subject.service, subject.instance).settings.checker.is_none()
     }
 
     /// Returns whether the check or the address of a target has changed since its latest probe started.

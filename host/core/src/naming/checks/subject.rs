@@ -5,7 +5,7 @@ use crate::facts;
 use crate::ids::ClientId;
 use crate::instance::{Instance, KEY_WARNING, Overlay};
 use crate::naming::TargetId;
-use crate::naming::registry::{Publication, Registry, ServiceView};
+use crate::naming::registry::{Registry, ServiceView};
 
 /// An instance as it was registered, with its service.
 #[derive(Clone, Copy, Debug)]
@@ -15,17 +15,20 @@ pub(in crate::naming) struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    /// Returns the first instance that `client` publishes, and its publication.
-    pub(super) fn published_by(
-        client: &ClientId,
-        service: ServiceView<'a>,
-    ) -> Option<(Self, &'a Publication)> {
-        let publication = service.entry?.publications.get(client)?;
-        Some((Self { service, instance: publication.instances.first()? }, publication))
+    /// Returns the instance that `client` publishes at `position`.
+    pub(super) fn published_by(client: &ClientId, service: ServiceView<'a>, position: usize) -> Option<Self> {
+        Some(Self { service, instance: service.entry?.publications.get(client)?.instances.get(position)? })
     }
 
     pub(super) fn overlay(self) -> Option<&'a Overlay> {
         self.service.overlays?.get(&self.instance.metadata_id())
+    }
+
+    /// Returns whether any client publishes it.
+    pub(super) fn is_registered(self) -> bool {
+        let Self { service, instance } = self;
+        let entry = service.entry.filter(|entry| entry.may_list(&instance.ip, instance.port));
+        entry.is_some_and(|entry| entry.instances().any(|other| other.sort_key() == instance.sort_key()))
     }
 
     /// Returns its committed health according to checks.
@@ -52,6 +55,6 @@ impl HealthChecks {
     pub(super) fn subject<'a>(&self, registry: &'a Registry, id: TargetId) -> Option<Subject<'a>> {
         let probe = self.probes.get(id)?;
         let (key, _) = registry.services.get_key_value(&probe.service)?;
-        Subject::published_by(&probe.client, registry.view(key)).map(|(subject, _)| subject)
+        Subject::published_by(&probe.client, registry.view(key), probe.position)
     }
 }

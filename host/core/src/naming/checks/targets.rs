@@ -1,26 +1,22 @@
 //! Keeps the targets in step with the publications, the metadata of their services and the rules.
 
+use super::batches::BatchTargets;
 use super::{HealthChecks, Subject, Timer};
+use crate::check_binding::StoredBinding;
 use crate::check_timing;
 use crate::health::CheckRules;
 use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{Instance, KEY_PASSED_BINDING};
 use crate::naming::registry::{Publication, Registry, ServiceView};
-use crate::naming::{MAX_STEP_ITEMS, TargetId};
+use crate::naming::{Effect, MAX_STEP_ITEMS, TargetId};
+use crate::scope::Scope;
 use crate::service::ServiceMetadata;
 use crate::time::Millis;
-use arcstr::ArcStr;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Returns the clients of a service by the service cluster of their first instance.
-fn clients_by_cluster(service: ServiceView<'_>) -> BTreeMap<ArcStr, Vec<ClientId>> {
-    let mut clusters = BTreeMap::<_, Vec<_>>::new();
-    for (client, publication) in service.entry.into_iter().flat_map(|entry| entry.sorted()) {
-        if let Some(instance) = publication.instances.first() {
-            clusters.entry(instance.cluster.clone()).or_default().push(client.clone());
-        }
-    }
-    clusters
+fn clients(service: ServiceView<'_>) -> Vec<ClientId> {
+    service.entry.into_iter().flat_map(|entry| entry.sorted()).map(|(client, _)| client.clone()).collect()
 }
 
 fn set_target(registry: &mut Registry, client: &ClientId, service: &ServiceKey, target: Option<TargetId>) {
@@ -30,22 +26,44 @@ fn set_target(registry: &mut Registry, client: &ClientId, service: &ServiceKey, 
 }
 
 impl HealthChecks {
+    /// Returns the instances of a publication, each with its target if it has one.
+    pub(in crate::naming) fn targets_of<'a, 'p>(
+        &'a self,
+        service: &ServiceKey,
+        client: &ClientId,
+        publication: &'p Publication,
+    ) -> impl Iterator<Item = (&'p Arc<Instance>, Option<TargetId>)> + use<'a, 'p> {
+        let batch = if publication.is_batch() { self.batches.get(service, client) } else { None };
+        let target = move |position: usize| publication.target.or_else(|| batch?.get(position)?.1);
+        publication.instances.iter().enumerate().map(move |(position, instance)| (instance, target(position)))
+    }
+
+    fn target_ids(&self, registry: &Registry, client: &ClientId, key: &ServiceKey) -> Vec<TargetId> {
+        let targets =
+            registry.find(client, key).into_iter().flat_map(|one| self.targets_of(key, client, one));
+        targets.filter_map(|(_, target)| target).collect()
+    }
+
     /// Adds a target. Its first probe is after 2 to 7 s, biased to the low end (N287). Where clients
     /// expect one primary it is immediate, because a new replica may have been registered as healthy.
-    fn add_target(&mut self, now: Millis, client: &ClientId, subject: Subject<'_>) -> TargetId {
+    fn add_target(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        subject: Subject<'_>,
+        position: usize,
+    ) -> TargetId {
         let profile = self.resolve(subject).profile;
         let spread = self.random_up_to(profile.first_spread.0);
         let delay = profile.first_delay + Millis(self.random_up_to(spread));
         let due = if subject.expects_single_primary() { now } else { now + delay };
-        let is_batch =
-            Subject::published_by(client, subject.service).is_some_and(|(_, found)| found.is_batch());
         let id = self.probes.add(
             client,
             subject.service.key,
             &subject.instance.ip,
             due,
             profile.min_interval,
-            is_batch,
+            position,
         );
         self.timers.insert(due, Timer::Probe(id));
         id
@@ -65,12 +83,12 @@ impl HealthChecks {
         subject: Subject<'_>,
         known: Option<TargetId>,
     ) -> TargetId {
-        let id = known.unwrap_or_else(|| self.add_target(now, client, subject));
+        let id = known.unwrap_or_else(|| self.add_target(now, client, subject, 0));
         self.wake(now, id); // Its service cluster may have changed.
         id
     }
 
-    /// Adds or removes the target of an ephemeral publication, depending on whether its service cluster has a checker.
+    /// Adds or removes the targets of an ephemeral publication, depending on which of its instances have a check.
     pub(in crate::naming) fn sync_target(
         &mut self,
         now: Millis,
@@ -79,40 +97,89 @@ impl HealthChecks {
         key: &ServiceKey,
     ) {
         let service = registry.view(key);
-        let may_have_check = service.metadata.is_some() || !self.rules.checks().is_empty();
-        if !may_have_check && self.probes.len() == 0 {
+        let may_have_check = service.metadata.is_some() || self.rules.may_cover(key);
+        if !may_have_check && self.probes.len() == 0 && !self.batches.has_skipped(key) {
             return;
         }
         let Some(publication) = registry.find(client, key) else { return };
-        let subjects = publication.instances.iter().map(|instance| Subject { service, instance });
-        let first = subjects.clone().next();
-        let covered = first.filter(|first| {
-            may_have_check && self.select(service, &first.instance.cluster).covers_ephemeral()
-        });
-        if publication.is_batch() {
-            subjects.for_each(|subject| self.leftovers.follow_overlay(key, subject.overlay()));
-        }
-        if let Some(id) = publication.target {
-            if covered.is_some() && self.is_batch(id) == publication.is_batch() {
-                return;
-            }
-            if let Some(subject) = first {
+        let mut single = publication.target;
+        let mut batch = self.batches.take(key, client);
+        let positions: BTreeMap<_, _> =
+            batch.iter().enumerate().map(|(at, (one, _))| (one.metadata_id(), at)).collect();
+        let mut targets = BatchTargets::new();
+        let mut is_skipped = false;
+        for (position, instance) in publication.instances.iter().enumerate() {
+            let subject = Subject { service, instance };
+            let check = may_have_check
+                .then(|| self.select(service, instance))
+                .filter(|check| check.covers_ephemeral());
+            if !check.as_ref().is_some_and(|check| check.probes_batches || !publication.is_batch()) {
+                is_skipped |= check.is_some_and(|check| check.settings.batches().is_none());
                 self.update_mask(subject, None);
+                self.leftovers.follow_overlay(key, subject.overlay());
+                targets.push((instance.clone(), None));
+                continue;
             }
+            // An instance keeps its verdicts when others join or leave its batch.
+            let known = single.take_if(|_| !publication.is_batch());
+            let known = known.or_else(|| batch.get_mut(*positions.get(&instance.metadata_id())?)?.1.take());
+            if let Some(probe) = known.and_then(|id| self.probes.get_mut(id)) {
+                probe.position = position;
+            }
+            let id = known.unwrap_or_else(|| self.add_target(now, client, subject, position));
+            targets.push((instance.clone(), Some(id)));
+        }
+        if let Some(id) = single {
             self.drop_target(id);
         }
-        let target = covered.map(|subject| self.add_target(now, client, subject));
-        set_target(registry, client, key, target);
+        self.end_targets(service, client, batch);
+        if self.batches.set_skipped(key, client, is_skipped) {
+            self.remasked.push(key.clone());
+        }
+        let single = targets.pop_if(|_| !publication.is_batch()).and_then(|(_, target)| target);
+        self.batches.insert(key, client, targets);
+        set_target(registry, client, key, single);
     }
 
-    /// Removes the target of a publication that has ended, and its facts.
-    pub(in crate::naming) fn remove_target(&mut self, service: ServiceView<'_>, previous: &Publication) {
-        let Some(id) = previous.target else { return };
-        self.drop_target(id);
-        if let Some(instance) = previous.instances.first() {
-            let subject = Subject { service, instance };
+    /// Removes the targets of a publication that has ended, and their facts.
+    pub(in crate::naming) fn remove_target(
+        &mut self,
+        service: ServiceView<'_>,
+        client: &ClientId,
+        previous: &Publication,
+    ) {
+        if previous.is_batch() {
+            self.batches.set_skipped(service.key, client, false);
+            let targets = self.batches.take(service.key, client);
+            self.end_targets(service, client, targets);
+        } else {
+            self.end_targets(
+                service,
+                client,
+                previous.instances.first().map(|one| (one.clone(), previous.target)),
+            );
+        }
+    }
+
+    fn end_targets(
+        &mut self,
+        service: ServiceView<'_>,
+        client: &ClientId,
+        targets: impl IntoIterator<Item = (Arc<Instance>, Option<TargetId>)>,
+    ) {
+        for (instance, target) in targets {
+            let Some(id) = target else { continue };
+            let subject = Subject { service, instance: &instance };
+            self.drop_target(id);
             self.end_facts_of(subject);
             self.leftovers.follow_removal(subject);
+            // The next process at this address has yet to pass.
+            if subject.stamp(KEY_PASSED_BINDING).is_some()
+                && self.ring.owns(client)
+                && !subject.is_registered()
+            {
+                self.stamp(subject, KEY_PASSED_BINDING, None);
+            }
         }
     }
 
@@ -136,12 +203,14 @@ impl HealthChecks {
         if !is_ephemeral && !has_interval {
             return;
         }
-        for client in clients_by_cluster(service).values().flatten() {
+        for client in &clients(service) {
             if is_ephemeral {
                 self.sync_target(now, registry, client, key);
             }
             if has_interval {
-                self.restart_if_outdated(now, registry, client, key, false);
+                for id in self.target_ids(registry, client, key) {
+                    self.restart_if_outdated(now, registry, id, false);
+                }
             }
         }
     }
@@ -149,28 +218,46 @@ impl HealthChecks {
     /// Restarts the reported targets whose check has changed, since the cause in the report belongs to the old one.
     fn restart_unchecked(&mut self, now: Millis, registry: &mut Registry, key: &ServiceKey) {
         for id in self.unchecked.get(key).cloned().unwrap_or_default() {
-            let Some(subject) = self.subject(registry, id).filter(|_| !self.is_batch(id)) else { continue };
+            let Some(subject) = self.subject(registry, id) else { continue };
             let check = self.resolve(subject);
-            if let Some(probe) = self.probes.get(id).filter(|_| self.has_changed(id, subject, &check)) {
-                let client = probe.client.clone();
-                self.restart_if_outdated(now, registry, &client, key, true);
+            if self.has_changed(id, subject, &check) {
+                self.restart_if_outdated(now, registry, id, true);
             }
         }
     }
 
-    /// Replaces the rules. The targets follow them in this step and, in a large registry, the next ones.
+    /// Replaces the rules of the settings.
     pub(in crate::naming) fn replace_rules(
         &mut self,
         now: Millis,
         registry: &mut Registry,
         rules: CheckRules,
     ) {
+        self.set_rules(now, registry, rules.with_bindings_of(&self.rules), &Scope::default());
+    }
+
+    /// Follows a change of the row of a binding.
+    pub(in crate::naming) fn replace_binding(
+        &mut self,
+        now: Millis,
+        registry: &mut Registry,
+        id: &str,
+        row: Option<StoredBinding>,
+    ) {
+        let affected = row.as_ref().map(|row| row.scope.clusters()).unwrap_or_default();
+        self.set_rules(now, registry, CheckRules::clone(&self.rules).with_binding(id, row), &affected);
+    }
+
+    /// The targets of the `affected` services follow the rules in this step and, in a large registry, the next ones.
+    fn set_rules(&mut self, now: Millis, registry: &mut Registry, rules: CheckRules, affected: &Scope) {
         if rules == *self.rules {
             return;
         }
         let previous = std::mem::replace(&mut self.rules, Arc::new(rules));
-        self.resolved.clear();
-        self.outdated.extend(registry.services.keys().map(|service| (service.clone(), previous.clone())));
+        self.effects.push(Effect::CheckRules(self.rules.clone()));
+        self.resolved.retain(|service, _| !affected.covers_service(service));
+        let services = registry.services.keys().filter(|service| affected.covers_service(service));
+        self.outdated.extend(services.map(|service| (service.clone(), previous.clone())));
         self.follow_rules(now, registry);
     }
 
@@ -181,25 +268,20 @@ impl HealthChecks {
             let Some((key, previous)) = self.outdated.pop() else { return self.outdated.shrink_to_fit() };
             handled += 1;
             self.leftovers.follow_checks(registry.view(&key));
-            for (cluster, clients) in clients_by_cluster(registry.view(&key)) {
-                let service = registry.view(&key);
-                let is_ephemeral = service.entry.is_some_and(|entry| entry.ephemeral);
-                let (before, after) =
-                    (previous.select(&key, &cluster, service.metadata), self.select(service, &cluster));
-                for client in &clients {
-                    if is_ephemeral && before.covers_ephemeral() != after.covers_ephemeral() {
-                        self.sync_target(now, registry, client, &key);
-                    } else {
-                        self.restart_if_outdated(
-                            now,
-                            registry,
-                            client,
-                            &key,
-                            before.settings != after.settings,
-                        );
-                    }
+            for client in &clients(registry.view(&key)) {
+                let known = self.target_ids(registry, client, &key);
+                handled += known.len().max(1);
+                if client.is_ephemeral() {
+                    self.sync_target(now, registry, client, &key);
                 }
-                handled += clients.len();
+                for id in known {
+                    let Some(Subject { service, instance }) = self.subject(registry, id) else { continue };
+                    let [before, after] = [&previous, &self.rules].map(|rules| {
+                        let check = rules.select(&key, instance, service.metadata);
+                        (check.port_of(instance), check.settings.checker)
+                    });
+                    self.restart_if_outdated(now, registry, id, before != after);
+                }
             }
         }
     }
@@ -210,20 +292,22 @@ impl HealthChecks {
         &mut self,
         now: Millis,
         registry: &mut Registry,
-        client: &ClientId,
-        key: &ServiceKey,
+        id: TargetId,
         has_new_check: bool,
     ) {
-        let Some((subject, &Publication { target: Some(id), .. })) =
-            Subject::published_by(client, registry.view(key))
-        else {
+        let Some(subject) = self.subject(registry, id) else { return };
+        let max_interval = self.resolve(subject).profile.max_interval;
+        let outdated =
+            self.probes.get(id).filter(|probe| has_new_check || probe.state.interval > max_interval);
+        let Some((client, position)) = outdated.map(|probe| (probe.client.clone(), probe.position)) else {
             return;
         };
-        let max_interval = self.resolve(subject).profile.max_interval;
-        if has_new_check || self.state(id).is_some_and(|state| state.interval > max_interval) {
-            self.drop_target(id);
-            let id = self.add_target(now, client, subject);
-            set_target(registry, client, key, Some(id));
+        let key = subject.service.key.clone();
+        self.drop_target(id);
+        let new = Some(self.add_target(now, &client, subject, position));
+        match self.batches.get_mut(&key, &client).and_then(|batch| batch.get_mut(position)) {
+            Some((_, target)) => *target = new,
+            None => set_target(registry, &client, &key, new),
         }
     }
 }

@@ -77,7 +77,7 @@ impl HealthChecks {
             if needs_brackets { format!("[{}]:{}", instance.ip, instance.port) } else { instance.address() };
         Some(PluginFailure {
             kind: FailureKind::Check,
-            plugin: self.select(service, &instance.cluster).settings.checker.kind,
+            plugin: self.select(service, instance).settings.checker.kind,
             code: code.to_owned(),
             message: message.to_owned(),
             namespace_id: Some(service.key.namespace().to_owned()),
@@ -114,16 +114,16 @@ impl HealthChecks {
     }
 
     /// Returns whether a target that is probed here has no verdict. A new one, as after a takeover, has none either.
-    fn awaits_verdicts(&mut self, service: ServiceView<'_>) -> bool {
+    fn awaits_verdicts(&self, service: ServiceView<'_>) -> bool {
         if self.unchecked.contains_key(service.key) {
             return true;
         }
         let Some(entry) = service.entry.filter(|_| self.is_enabled(service.key)) else { return false };
-        entry.publications.iter().any(|(client, publication)| {
-            let probe = publication.target.and_then(|id| self.probes.get(id));
-            let lacks_verdict = probe.is_some_and(|probe| !probe.has_verdict) && self.ring.owns(client);
-            let instance = publication.instances.first().filter(|_| lacks_verdict);
-            instance.is_some_and(|instance| !self.resolve(Subject { service, instance }).checker.is_none())
+        let own = entry.publications.iter().filter(|(client, _)| self.ring.owns(client));
+        own.flat_map(|(client, one)| self.targets_of(service.key, client, one)).any(|(instance, target)| {
+            let lacks_verdict =
+                target.and_then(|id| self.probes.get(id)).is_some_and(|probe| !probe.has_verdict);
+            lacks_verdict && self.is_probed(Subject { service, instance })
         })
     }
 }

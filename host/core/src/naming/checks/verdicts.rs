@@ -1,12 +1,11 @@
 //! Starts the probes that are due, and handles their verdicts.
 
-use super::probe::DueAction;
+use super::probe::{DueAction, ProbeTarget};
 use super::saved_state::discount_baseline;
 use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject, Timer};
 use crate::health::CheckProfile;
 use crate::naming::registry::Registry;
 use crate::naming::{Effect, ProbedTargets, TargetId};
-use crate::plugin::{Outcome, Verdict};
 use crate::time::Millis;
 
 impl HealthChecks {
@@ -26,18 +25,16 @@ impl HealthChecks {
                 self.withdraw_facts(subject);
             }
             // A warning that is shown, or that a running probe may return, still has to be cleared.
-            let is_running = self.probes.get(id).is_some_and(|probe| probe.running);
+            let is_running = self.probes.get(id).is_some_and(ProbeTarget::is_running);
             let has_facts = check.checker.is_none() && !self.published_facts(subject).is_empty();
             if is_disabled && !is_running && !has_facts && !subject.shows_warning() {
                 return self.park(id, subject.service.key.clone());
             }
             return self.schedule_next_probe(now, id, &check.profile);
         }
-        if self.is_batch(id) {
-            return self.skip_batch(now, id, &check.profile);
-        }
-        match self.probes.on_due(id, &check.profile) {
-            DueAction::Start => self.start_probe(now, id, subject, &check),
+        let is_healthy = subject.is_healthy();
+        match self.probes.on_due(id, is_healthy, &check.profile) {
+            DueAction::Start => self.start_probe(now, id, subject, is_healthy, &check),
             DueAction::Skip => {
                 self.open_gap(now, id);
                 self.schedule_next_probe(now, id, &check.profile);
@@ -55,28 +52,13 @@ impl HealthChecks {
         }
     }
 
-    pub(super) fn is_batch(&self, id: TargetId) -> bool {
-        self.probes.get(id).is_some_and(|probe| probe.is_batch)
-    }
-
-    /// Records that the check of a batch cannot run.
-    fn skip_batch(&mut self, now: Millis, id: TargetId, profile: &CheckProfile) {
-        let message =
-            "instances that are registered in a batch are not probed; select the check NONE for them";
-        let verdict = Verdict::from_host(Outcome::Inconclusive, "host.batch", message);
-        self.track_gap(now, id, &verdict);
-        let report = ProbeReport { verdict, duration: Millis(0), state: None };
-        self.probes.finish(now, id, report, true, false, profile);
-        self.schedule_next_probe(now, id, profile);
-    }
-
     /// Returns the targets that this node probes with `plugin`.
     pub(in crate::naming) fn probed_targets(&mut self, registry: &Registry, plugin: &str) -> ProbedTargets {
         let mut targets = ProbedTargets::default();
         for id in self.probes.ids() {
             let Some(subject) = self.subject(registry, id) else { continue };
             let check = self.resolve(subject);
-            let is_probed = self.is_enabled(subject.service.key) && !self.is_batch(id);
+            let is_probed = self.is_enabled(subject.service.key);
             if check.checker.kind == plugin && is_probed && self.checks_here(id) {
                 targets.ids.push(id);
                 targets.max_interval = targets.max_interval.max(check.profile.max_interval);
@@ -85,17 +67,36 @@ impl HealthChecks {
         targets
     }
 
-    /// Starts probes that were queued behind a concurrency limit.
+    /// Starts the probes and the requests for second opinions that were queued behind a concurrency limit.
     pub(super) fn start_queued(&mut self, now: Millis, registry: &Registry) {
         while let Some(id) = self.probes.next_waiting() {
             let Some(subject) = self.subject(registry, id) else { continue };
             let check = self.resolve(subject);
-            self.start_probe(now, id, subject, &check);
+            self.start_probe(now, id, subject, subject.is_healthy(), &check);
+            if let Some(state) = self.state(id) {
+                // An adaptive interval may stretch to its maximum.
+                let delay = (state.interval + state.lateness).since(check.profile.max_interval);
+                self.lateness.record(now, delay);
+            }
         }
+        self.send_opinion_requests(now);
     }
 
-    fn start_probe(&mut self, now: Millis, id: TargetId, subject: Subject<'_>, check: &ResolvedCheck) {
-        self.probes.start(now, id, check.fingerprint(subject));
+    /// Records that a probe only waits for its target, which lets another start.
+    pub(in crate::naming) fn mark_probe_idle(&mut self, now: Millis, registry: &Registry, id: TargetId) {
+        self.probes.mark_idle(id);
+        self.start_queued(now, registry);
+    }
+
+    fn start_probe(
+        &mut self,
+        now: Millis,
+        id: TargetId,
+        subject: Subject<'_>,
+        is_healthy: bool,
+        check: &ResolvedCheck,
+    ) {
+        self.probes.start(now, id, check.fingerprint(subject), is_healthy, &check.profile);
         self.schedule_next_probe(now, id, &check.profile);
         let Some(probe) = self.probes.get(id) else { return };
         self.effects.push(Effect::Probe(check.job(id, subject, probe.state.lateness, probe.saved_state())));
@@ -120,7 +121,7 @@ impl HealthChecks {
         let Some(subject) = self.subject(registry, id) else { return };
         let (check, service) = (self.resolve(subject), subject.service.key);
         if check.checker.is_none() || self.has_changed(id, subject, &check) {
-            self.probes.abandon(id);
+            self.probes.release(id);
             return self.start_queued(now, registry);
         }
         let Some(probe) = self.probes.get_mut(id) else { return };
@@ -149,13 +150,14 @@ impl HealthChecks {
                     tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
                     is_healthy = healthy;
                     let reason = format!("{} {}", verdict.code, verdict.message);
-                    self.proposals.set_health(subject, healthy, reason.trim());
+                    self.set_health(subject, healthy, reason.trim());
                 }
                 None if !is_healthy && verdict.outcome.is_failure() => {
                     self.review_failure(now, id, subject, &check, &state)
                 }
                 None => {}
             }
+            self.update_stamps(id, subject, &check);
             self.update_facts(id, subject, &check, is_healthy);
         } else {
             self.forget_probes(id);

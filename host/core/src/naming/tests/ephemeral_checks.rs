@@ -72,7 +72,7 @@ fn instance_of_a_connection_is_checked_by_one_member() {
         let mut node = TestNode::new(NamingOptions::default());
         node.naming.join(id);
         let others = ids.into_iter().filter(|other| *other != id).map(|other| (other, true)).collect();
-        node.step(|naming, now| naming.set_view(now, MemberView { others }));
+        node.step(|naming, now| naming.set_view(now, MemberView { suspected: Default::default(), others }));
         let client = ClientId::Connection("1_127.0.0.1_5000".into());
         node.step(|naming, now| naming.register(now, &client, &web(), Instance::new(IP, 80))).unwrap();
         node.set_check("HTTP", &[]);
@@ -134,7 +134,8 @@ fn lost_withdrawal_is_repeated() {
 fn member_withdraws_a_failure_only_once_the_instance_is_its_own() {
     let mut node = TestNode::new(NamingOptions::default());
     node.naming.join(NodeId(1));
-    let view = |is_serving| MemberView { others: [(NodeId(2), is_serving)].into() };
+    let view =
+        |is_serving| MemberView { suspected: Default::default(), others: [(NodeId(2), is_serving)].into() };
     node.step(Naming::load);
     node.run_to(120_000);
     node.step(|naming, now| naming.set_view(now, view(true)));
@@ -157,7 +158,8 @@ fn instance_that_joins_a_batch_loses_its_failure_and_is_reported() {
     node.step(|naming, now| naming.batch_register(now, &client, &web(), vec![at(80), at(81)])).unwrap();
     run_with_heartbeats(&mut node, 60_000, Outcome::Failed);
     assert_eq!(listed(&node), [(true, 0); 2]);
-    assert_eq!(node.naming.counters().unchecked_instances.items[0].code, "host.batch");
+    assert!(node.published[&web()].checks.skips_batches);
+    assert_eq!(node.naming.counters().unchecked, []);
     node.register(at(80));
     run_with_heartbeats(&mut node, 80_000, Outcome::Failed);
     assert_eq!((listed(&node), node.naming.counters().unchecked), (vec![(false, 0)], vec![]));

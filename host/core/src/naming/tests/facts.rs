@@ -226,7 +226,7 @@ fn bound(bindings: &[(&str, &str)]) -> CheckRules {
 #[test]
 fn exact_name_beats_longer_pattern_beats_shorter_pattern() {
     let rules = bound(&[("db-1", "A"), ("db-1*", "B"), ("db-*", "C")]);
-    let kind = |name| rules.select(&ServiceKey::new("", "", name), "DEFAULT", None).settings.checker.kind;
+    let kind = |name| rules.select(&ServiceKey::new("", "", name), &at(80), None).settings.checker.kind;
     assert_eq!(["db-1", "db-12", "db-2", "web"].map(kind), ["A", "B", "C", "TCP"]);
 }
 

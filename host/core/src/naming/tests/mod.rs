@@ -10,6 +10,7 @@ use crate::plugin::{Outcome, Verdict};
 use crate::service::{CheckerSettings, ClusterSettings, ServiceMetadata};
 use arcstr::ArcStr;
 
+mod bindings;
 mod check_rules;
 mod denied_targets;
 mod ephemeral_checks;
@@ -17,6 +18,7 @@ mod facts;
 mod fitness;
 mod flapping;
 mod last_known;
+mod outage;
 mod parked;
 mod precedence;
 mod quotas;
@@ -90,6 +92,7 @@ impl TestNode {
             Effect::Switches(_)
             | Effect::Plugin(..)
             | Effect::Lost(..)
+            | Effect::CheckRules(_)
             | Effect::Labels(_)
             | Effect::Send { .. }
             | Effect::Loaded => {}
@@ -720,7 +723,7 @@ fn node_with_second_opinions_and(overrides: CheckOverrides) -> TestNode {
     let mut node = TestNode::new(NamingOptions { rules, ..NamingOptions::default() });
     node.naming.join(NodeId(1));
     let others = [NodeId(2), NodeId(3)].map(|id| (id, true)).into();
-    node.step(|naming, now| naming.set_view(now, MemberView { others }));
+    node.step(|naming, now| naming.set_view(now, MemberView { suspected: Default::default(), others }));
     let is_owned = |port: &u16| node.naming.owns(&ClientId::address(IP, *port, false));
     let port = (80..).find(is_owned).unwrap();
     node.register_persistent(persistent(port));
@@ -743,7 +746,7 @@ fn second_opinions_can_overrule_a_failure() {
     assert_eq!(members.iter().copied().collect::<BTreeSet<_>>(), [NodeId(2), NodeId(3)].into());
     fail_twice(&mut node);
     assert!(node.opinion_requests.is_empty(), "only one request is pending at a time");
-    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Passed, Outcome::Inconclusive]));
+    node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Passed, Outcome::Inconclusive]));
     assert!(node.listed()[0].1);
     let port = node.listed()[0].0;
     assert_eq!(
@@ -753,9 +756,9 @@ fn second_opinions_can_overrule_a_failure() {
 
     fail_twice(&mut node);
     let (id, _) = node.opinion_requests.pop().unwrap();
-    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Passed, Outcome::Failed]));
+    node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Passed, Outcome::Failed]));
     assert!(!node.listed()[0].1, "two of three see it fail");
-    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Failed]));
+    node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Failed]));
     (0..3).for_each(|_| {
         run_until_probe(&mut node);
         node.report(Outcome::Passed);
@@ -777,7 +780,7 @@ fn lost_opinion_request_is_retried_and_node_without_serving_peers_decides_alone(
 
     let mut isolated = node_with_second_opinions();
     let others = [NodeId(2), NodeId(3)].map(|id| (id, false)).into();
-    isolated.step(|naming, now| naming.set_view(now, MemberView { others }));
+    isolated.step(|naming, now| naming.set_view(now, MemberView { suspected: Default::default(), others }));
     fail_twice(&mut isolated);
     assert!(isolated.opinion_requests.is_empty());
     assert!(!isolated.listed()[0].1);
@@ -836,7 +839,7 @@ fn a_target_is_never_checked_twice_at_a_time() {
 
 #[test]
 fn overload_delays_checks_without_failing_them() {
-    let limits = ProbeLimits { node: 2, host: 32 };
+    let limits = ProbeLimits { node: 2, host: 32, ..ProbeLimits::default() };
     let mut node = TestNode::new(NamingOptions { probe_limits: limits, ..NamingOptions::default() });
     (0..20).for_each(|port| node.register_persistent(persistent(port)));
     node.run_to(20_000);
@@ -853,7 +856,7 @@ fn overload_delays_checks_without_failing_them() {
 
 #[test]
 fn one_host_cannot_take_all_checks() {
-    let limits = ProbeLimits { node: 100, host: 3 };
+    let limits = ProbeLimits { node: 100, host: 3, ..ProbeLimits::default() };
     let mut node = TestNode::new(NamingOptions { probe_limits: limits, ..NamingOptions::default() });
     (0..10).for_each(|port| node.register_persistent(persistent(port)));
     node.register_persistent(Instance { ip: "10.0.0.6".into(), ..persistent(80) });

@@ -138,6 +138,7 @@ impl World {
             | Effect::Switches(_)
             | Effect::Plugin(..)
             | Effect::Lost(..)
+            | Effect::CheckRules(_)
             | Effect::Labels(_) => {}
         }
     }

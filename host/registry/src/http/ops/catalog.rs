@@ -202,6 +202,7 @@ mod tests {
                 ..ServiceMetadata::default()
             })),
             instances: healthy.iter().enumerate().map(instance).collect(),
+            checks: Default::default(),
         }
     }
 

@@ -7,7 +7,7 @@ use super::checker_policy;
 use crate::http::NamingApi;
 use crate::http::call::Call;
 use crate::http::error::ApiError;
-use muster_api::naming::HealthChecker;
+use muster_api::naming::{CheckType, HealthChecker};
 use muster_core::named_check::{CheckSource, SelectedCheck};
 use muster_core::persist::{MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
 use muster_core::plugin::{Descriptor, PluginKind, SettingError, SettingKind, Settings};
@@ -92,6 +92,42 @@ pub(crate) async fn parse(
     Ok(checker)
 }
 
+/// Checks that the caller may replace the `stored` checker by the `previous` one, which was validated when it was set.
+pub(crate) async fn authorize_undo(
+    call: &Call<'_>,
+    previous: &CheckerSettings,
+    stored: Option<&CheckerSettings>,
+) -> Result<(), ApiError> {
+    if previous.is_none() {
+        return Ok(());
+    }
+    let missing = || {
+        ApiError::illegal(format!(
+            "the previous check needs the plugin {}, which is not loaded",
+            previous.kind
+        ))
+    };
+    let plugin = call.app.plugins.health_check(&previous.kind).ok_or_else(missing)?;
+    let stored = stored.filter(|stored| stored.kind == previous.kind).map(|stored| &stored.settings);
+    checker_policy::authorize(call, &plugin, &previous.settings, stored).await
+}
+
+/// Describes the loaded health checks.
+pub(crate) async fn types(call: &Call<'_>) -> Result<Vec<CheckType>, ApiError> {
+    let is_administrator = checker_policy::is_administrator(call).await;
+    let types = kinds(call.app).into_iter().filter_map(|name| {
+        let plugin = call.app.plugins.health_check(&name)?;
+        let descriptor = plugin.descriptor();
+        Some(CheckType {
+            name,
+            summary: descriptor.summary.clone(),
+            settings: descriptor.settings.iter().map(Into::into).collect(),
+            forbidden: if is_administrator { Vec::new() } else { plugin.privileged_settings() },
+        })
+    });
+    Ok(types.collect())
+}
+
 fn invalid_settings(kind: &str, problems: &[SettingError]) -> ApiError {
     let list: Vec<String> = problems.iter().map(ToString::to_string).collect();
     ApiError::illegal(format!("health checker {kind}: {}", list.join("; ")))
@@ -159,12 +195,17 @@ pub(crate) fn redacted_view(plugins: &PluginHost, checker: &CheckerSettings) -> 
 }
 
 /// Renders the check of a service cluster for a caller. The settings of a named check belong to the node's
-/// operator, so only its type is shown.
+/// operator, and those of a binding to the owner of its scope, so only their types are shown.
 pub(crate) fn selected_view(plugins: &PluginHost, check: &SelectedCheck, may_write: bool) -> HealthChecker {
     let checker = &check.settings.checker;
-    if matches!(check.source, CheckSource::Named { .. }) {
+    if matches!(check.source, CheckSource::Named { .. } | CheckSource::Binding { .. }) {
         return HealthChecker { kind: checker.kind.clone(), settings: Map::new() };
     }
+    view_for(plugins, checker, may_write)
+}
+
+/// Renders a stored checker for a caller.
+pub(crate) fn view_for(plugins: &PluginHost, checker: &CheckerSettings, may_write: bool) -> HealthChecker {
     let mut view = redacted_view(plugins, checker);
     if !may_write {
         redact_request(plugins, &mut view);

@@ -39,7 +39,7 @@ pub(super) async fn authorize(
 
 /// Returns whether the caller is an administrator, a key that imports, or a local program while no administrator exists.
 /// The route itself may be open to anonymous clients.
-async fn is_administrator(call: &Call<'_>) -> bool {
+pub(super) async fn is_administrator(call: &Call<'_>) -> bool {
     call.identify().await.is_ok_and(|principal| match principal.account {
         Some(account) => {
             account.is_admin || account.permissions.allows_any(Action::Write, ResourceKind::Migration)

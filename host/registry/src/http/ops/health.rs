@@ -17,9 +17,16 @@ pub(crate) async fn set(call: &Call<'_>) -> HttpResult {
     let healthy = healthy(call)?;
     let cluster = forms::cluster(call);
     let published = call.app.lists.current(&service)?;
-    let metadata = published.as_ref().and_then(|published| published.snapshot.metadata.as_ref());
-    let check = call.app.published().check_rules().select(&service, cluster, metadata.map(AsRef::as_ref));
-    if published.is_none() || !check.settings.checker.is_none() {
+    let is_manual = published.is_some_and(|published| {
+        let rules = call.app.published().check_rules();
+        let snapshot = &published.snapshot;
+        let check = match snapshot.find(ip, port, cluster) {
+            Some(instance) => rules.select(&service, instance, snapshot.metadata.as_deref()),
+            None => snapshot.check_of(&rules, cluster),
+        };
+        check.settings.checker.is_none()
+    });
+    if !is_manual {
         let grouped = service.grouped();
         let text = format!("health check is still working, service: {grouped}, cluster: {cluster}");
         return Err(ApiError::bad_request(codes::SERVER_ERROR, text));

@@ -17,7 +17,7 @@ use muster_core::health::CheckRules;
 use muster_core::ids::ServiceKey;
 use muster_core::instance::Metadata;
 use muster_core::naming::ServiceSnapshot;
-use muster_core::service::{CheckerSettings, ClusterSettings, KEY_KEEP, ServiceMetadata};
+use muster_core::service::{CheckerSettings, ClusterSettings, KEY_BATCHES, KEY_KEEP, ServiceMetadata};
 use muster_protocols::http::HttpResult;
 use muster_wasm::PluginHost;
 use std::sync::Arc;
@@ -43,15 +43,17 @@ fn split(form: ServiceForm) -> Result<(ServiceKey, ServiceMetadata), ApiError> {
         let names = facts::split(metadata.get(key).unwrap_or_default());
         facts::validate(names).map_err(|error| ApiError::illegal(format!("metadata {key}: {error}")))?;
     }
-    for key in [KEY_SINGLE_PRIMARY, KEY_KEEP] {
-        if metadata.get(key).is_some_and(|value| !matches!(value, "true" | "false")) {
-            return Err(ApiError::illegal(format!("metadata {key}: must be true or false")));
-        }
-    }
+    validate_flags(&metadata, &[KEY_SINGLE_PRIMARY, KEY_KEEP])?;
     Ok((
         service,
         ServiceMetadata { ephemeral, protect_threshold, metadata, selector, ..ServiceMetadata::default() },
     ))
+}
+
+fn validate_flags(metadata: &Metadata, keys: &[&str]) -> Result<(), ApiError> {
+    let invalid =
+        keys.iter().find(|key| metadata.get(key).is_some_and(|value| !matches!(value, "true" | "false")));
+    invalid.map_or(Ok(()), |key| Err(ApiError::illegal(format!("metadata {key}: must be true or false"))))
 }
 
 /// Removes an empty service (N130, N131).
@@ -150,7 +152,7 @@ pub(crate) fn detail_for(
     let may_write = principal.allows(Action::Write, &(&snapshot.key).into());
     let stored = snapshot.metadata.clone().unwrap_or_default();
     let clusters = snapshot.clusters().into_keys().map(|name| {
-        let check = rules.select(&snapshot.key, name, Some(&stored));
+        let check = snapshot.check_of(rules, name);
         let checker = checker::selected_view(plugins, &check, may_write);
         ClusterDetail { name: name.to_owned(), settings: check.settings, checker }
     });
@@ -194,6 +196,7 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
 pub(crate) fn cluster_metadata(call: &Call<'_>) -> Result<Metadata, ApiError> {
     let metadata = forms::metadata(call.params.get("metadata"))?;
     check_timing::validate(&metadata).map_err(|error| ApiError::illegal(error.to_string()))?;
+    validate_flags(&metadata, &[KEY_BATCHES])?;
     Ok(metadata)
 }
 

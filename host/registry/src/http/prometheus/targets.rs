@@ -20,9 +20,11 @@ impl TargetGroups {
 
 impl Serialize for TargetGroups {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(self.0.iter().flat_map(|service| {
-            service.instances.iter().map(|instance| TargetGroup::new(&service.key, instance))
-        }))
+        serializer.collect_seq(
+            self.0.iter().flat_map(|service| {
+                service.served().map(|instance| TargetGroup::new(&service.key, instance))
+            }),
+        )
     }
 }
 

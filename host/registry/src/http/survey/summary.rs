@@ -35,10 +35,10 @@ pub(crate) fn is_probed(snapshot: &ServiceSnapshot, check: &SelectedCheck) -> bo
 
 fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> {
     let stored = snapshot.metadata.as_deref();
-    if snapshot.ephemeral && stored.is_none() && rules.checks().is_empty() {
+    if snapshot.ephemeral && stored.is_none() && !rules.may_cover(&snapshot.key) {
         return BTreeSet::new();
     }
-    let checks = snapshot.clusters().into_keys().map(|name| rules.select(&snapshot.key, name, stored));
+    let checks = snapshot.clusters().into_keys().flat_map(|name| snapshot.checks_of(rules, name));
     checks.filter(|check| is_probed(snapshot, check)).map(|check| check.settings.checker.kind).collect()
 }
 

@@ -72,7 +72,8 @@ fn list(call: &Call<'_>) -> HttpResult {
     let key = forms::service(call)?;
     let mut found = catalog::instances_of_cluster(call, &key, forms::cluster(call))?;
     if call.params.flag("healthyOnly", call.bool_syntax())?.unwrap_or(false) {
-        found.retain(|instance| instance.healthy);
+        let snapshot = service::existing(call, &key)?;
+        found.retain(|instance| instance.healthy || snapshot.is_spared(instance));
     }
     reply::data(&Hosts { service: &key, instances: &found, all_healthy: false })
 }

@@ -2,8 +2,10 @@
 
 mod address;
 mod admin;
+mod bindings;
 mod client;
 pub(super) mod clients;
+mod comparison;
 pub(super) mod explain;
 mod filters;
 mod imported;
@@ -27,6 +29,7 @@ pub(crate) fn routes(table: &mut Table<'_>) {
     client::routes(table);
     address::routes(table);
     admin::routes(table);
+    bindings::routes(table);
     explain::routes(table);
     imported::routes(table);
     overrides::routes(table);

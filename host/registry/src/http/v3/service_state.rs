@@ -6,8 +6,8 @@ use crate::http::ops::{checker, instance, service};
 use crate::http::router::{HttpResult, Table};
 use crate::http::{forms, long_reply, reply};
 use muster_api::naming::{
-    CheckState, GetServiceState, InstanceState, RemoveCheck, ServiceState, ValidateCheck, ValidatedCheck,
-    pairs,
+    CheckState, GetServiceState, InstanceState, ListCheckTypes, RemoveCheck, ServiceState, UndoCheck,
+    ValidateCheck, ValidatedCheck, pairs,
 };
 use muster_core::access::Action;
 use muster_core::instance::Instance;
@@ -22,6 +22,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
     table.route::<GetServiceState>(V3, async_handler!(state));
     route!(table, V3, untyped ValidateCheck => async validate_check);
     table.route::<RemoveCheck>(V3, async_handler!(remove_check));
+    table.route::<UndoCheck>(V3, async_handler!(undo_check));
+    route!(table, V3, untyped ListCheckTypes => async checker::types);
 }
 
 /// Encodes the instances one at a time.
@@ -90,7 +92,7 @@ fn checks(call: &Call<'_>, snapshot: &ServiceSnapshot) -> Vec<CheckState> {
     let configured = stored.into_iter().flat_map(|stored| stored.clusters.keys().map(String::as_str));
     let clusters: BTreeSet<&str> = snapshot.clusters().into_keys().chain(configured).collect();
     let view = |cluster: &str| {
-        let check = call.app.published().check_rules().select(&snapshot.key, cluster, stored);
+        let check = snapshot.check_of(&call.app.published().check_rules(), cluster);
         CheckState {
             cluster_name: cluster.to_owned(),
             health_checker: checker::selected_view(&call.app.plugins, &check, may_write),
@@ -122,5 +124,27 @@ async fn remove_check(call: &Call<'_>) -> HttpResult {
     let key = forms::service(call)?;
     service::existing(call, &key)?;
     call.app.naming.remove_cluster(key, forms::cluster(call).to_owned()).await?;
+    Ok(reply::data_ok())
+}
+
+/// Restores the settings that a service cluster had before their last change.
+async fn undo_check(call: &Call<'_>) -> HttpResult {
+    let key = forms::service(call)?;
+    let cluster = forms::cluster(call).to_owned();
+    call.app.naming.read_barrier().await?;
+    let stored = service::existing(call, &key)?.metadata.clone().unwrap_or_default();
+    match stored.previous.get(&cluster) {
+        Some(Some(previous)) => {
+            let current = stored.clusters.get(&cluster).map(|current| &current.checker);
+            checker::authorize_undo(call, &previous.checker, current).await?;
+            call.app.naming.update_cluster(key, cluster, previous.clone()).await?;
+        }
+        Some(None) => call.app.naming.remove_cluster(key, cluster).await?,
+        None => {
+            return Err(ApiError::illegal(format!(
+                "no change of the check of cluster {cluster} is recorded; for a binding, use `muster check undo`"
+            )));
+        }
+    }
     Ok(reply::data_ok())
 }

@@ -47,7 +47,8 @@ async fn detail(call: &Call<'_>) -> HttpResult {
         enabled: instance.enabled,
         ephemeral: instance.ephemeral,
         healthy: instance.healthy,
-        effective_healthy: instance.is_shown_healthy(instance.enabled && summary.health.protected),
+        effective_healthy: snapshot.is_spared(instance)
+            || instance.is_shown_healthy(instance.enabled && summary.health.protected),
         metadata: instance.metadata.clone(),
         cause: causes.value.of(instance),
     });
@@ -78,13 +79,15 @@ fn clusters(
     let mut sizes: BTreeMap<&str, usize> = stored.clusters.keys().map(|name| (name.as_str(), 0)).collect();
     sizes.extend(snapshot.clusters());
     let view = |(name, instances): (&str, usize)| {
-        let check = call.app.published().check_rules().select(&snapshot.key, name, Some(stored));
+        let check = snapshot.check_of(&call.app.published().check_rules(), name);
         ServiceCluster {
             name: name.to_owned(),
             instances,
             checked: summary::is_probed(snapshot, &check),
             health_checker: checker::selected_view(&call.app.plugins, &check, may_write),
             source: check.source.into(),
+            probes_batches: check.probes_batches,
+            undoable: stored.previous.contains_key(name),
             check_port: check.settings.check_port,
             use_instance_port: check.settings.use_instance_port,
             metadata: check.settings.metadata,

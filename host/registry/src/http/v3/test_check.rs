@@ -59,10 +59,11 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
         let result = Some(run(call, &key, &instance, settings).await?);
         return Ok(CheckTest { errors: Vec::new(), result, current: None, changes: None, faults });
     }
-    let check =
-        call.app.published().check_rules().select(&key, &instance.cluster, snapshot.metadata.as_deref());
+    let check = call.app.published().check_rules().select(&key, &instance, snapshot.metadata.as_deref());
     let is_checked = crate::http::survey::summary::is_probed(&snapshot, &check);
-    let current = OptionFuture::from(is_checked.then(|| run(call, &key, &instance, check.settings)));
+    let port = check.port_of(&instance);
+    let current = check.settings.with_port(Some(port));
+    let current = OptionFuture::from(is_checked.then(|| run(call, &key, &instance, current)));
     let (result, current) = join(run(call, &key, &instance, settings), current).await;
     let (result, current) = (result?, current.transpose()?);
     // Two probes without a verdict do not agree.

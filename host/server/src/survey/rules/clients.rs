@@ -27,6 +27,11 @@ pub(crate) fn of_service(
     let failing =
         || format!("has unhealthy instances: {} of {}", health.unhealthy(), health.total - health.disabled);
     let (code, state, advice) = match health.status {
+        _ if health.spared.is_some() => (
+            Code::ServiceSpared,
+            format!("{}; clients still get them, because none passes the check of their binding", failing()),
+            format!("{}; if the check is wrong, see `muster check list`", explain()),
+        ),
         ServiceStatus::Down => (Code::ServiceDown, "has no healthy instance".to_owned(), explain()),
         ServiceStatus::Degraded if health.protected => (
             Code::ServiceProtected,
@@ -66,6 +71,19 @@ pub(crate) fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
         ),
     };
     Some(service_problem(service, code, &state, &advice))
+}
+
+/// Returns the problem of a service whose check leaves out batches, as those of releases before 0.6.0 do.
+pub(crate) fn of_batches(service: &ServiceSummary) -> Option<Problem> {
+    service.health.skips_batches.then(|| {
+        let advice = format!(
+            "try `muster service check {} --batches --dry-run`, or set `batches = true` in the named check; \
+             the value false ends this warning too",
+            arguments(service)
+        );
+        let state = "has instances that are registered in a batch, which its check does not probe";
+        service_problem(service, Code::BatchesSkipped, state, &advice)
+    })
 }
 
 fn arguments(service: &ServiceSummary) -> String {

@@ -4,9 +4,10 @@ mod clients;
 mod differences;
 mod group;
 mod member;
+mod plugin_files;
 mod plugins;
 
-pub(crate) use clients::{of_configs, of_primaries, of_service};
+pub(crate) use clients::{of_batches, of_configs, of_primaries, of_service};
 pub(crate) use group::of_quorum;
 pub use member::format_size;
 pub(crate) use plugins::{of_plugins, of_rollouts};
@@ -22,6 +23,7 @@ pub(crate) fn of_members(survey: &ClusterSurvey) -> Vec<Problem> {
     for member in members {
         problems.extend(member::problems(survey, member));
         problems.extend(differences::problems(survey, member));
+        problems.extend(plugin_files::problems(survey, member));
     }
     problems.extend(group::problems(survey));
     problems

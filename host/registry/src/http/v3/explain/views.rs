@@ -56,6 +56,9 @@ pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Instanc
         judged_by: None,
         checker: found.checker.clone(),
         check_source: Some(found.check_source.clone().into()),
+        check_port: found.check_port.filter(|port| *port != found.instance.port),
+        skipped_batch: found.is_skipped_batch,
+        spared: false,
         published_facts: facts.collect(),
         facts_stale: metadata.get(KEY_STALE).is_some(),
         overrides: None,
@@ -118,7 +121,8 @@ pub(super) fn add_list_state(
     let Some((listed, excluded_by)) = entries.find(|(other, _)| is_same_instance(other)) else { return };
     let protected = trace.threshold.is_some_and(|threshold| threshold.reached);
     view.protection = Some(protection(query.protection, trace.threshold));
-    view.effective_healthy = Some(listed.is_shown_healthy(protected));
+    view.spared = snapshot.is_spared(listed);
+    view.effective_healthy = Some(view.spared || listed.is_shown_healthy(protected));
     view.list = Some(ListPresence { shown: excluded_by.is_none(), left_out_by: excluded_by.map(step_kind) });
 }
 
@@ -168,7 +172,9 @@ fn instances(snapshot: &ServiceSnapshot, explanation: &ListExplanation) -> Vec<E
             healthy: instance.healthy,
             enabled: instance.enabled,
             shown: excluded_by.is_none(),
-            shown_healthy: excluded_by.is_none().then_some(instance.is_shown_healthy(protected)),
+            shown_healthy: excluded_by
+                .is_none()
+                .then_some(snapshot.is_spared(instance) || instance.is_shown_healthy(protected)),
             left_out_by: excluded_by,
         }
     };
@@ -244,6 +250,8 @@ mod tests {
         let found = HealthExplanation {
             instance: Arc::new(Instance::new("10.0.0.5", 3306)),
             checker: Some("TCP".into()),
+            is_skipped_batch: false,
+            check_port: None,
             check_source: muster_core::named_check::CheckSource::Default,
             profile,
             origins,
@@ -298,6 +306,7 @@ mod tests {
             revision: 1,
             metadata: Some(Arc::new(metadata)),
             instances: instances.map(instance).into_iter().collect(),
+            checks: Default::default(),
         }
     }
 

@@ -1,0 +1,84 @@
+//! The check bindings of a file.
+
+use super::plan::Action;
+use crate::naming::check::{changes, warn_of_gaps};
+use crate::node_api::NodeClient;
+use crate::{Failure, warn};
+use muster_api::naming::{BindCheck, BindingComparison, CompareCheckBinding};
+use muster_core::check_binding::{BindingScope, BoundCheck};
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Maximum number of services that the warnings about one binding name.
+const MAX_NAMED_SERVICES: usize = 10;
+
+/// A declared binding that differs from the stored one.
+pub(super) struct BindingChange {
+    action: Action,
+    pub request: BindCheck,
+}
+
+async fn compare(
+    server: &NodeClient,
+    request: &BindCheck,
+    time_limit: Duration,
+) -> Result<BindingComparison, Failure> {
+    let BindCheck { scope, check, .. } = request.clone();
+    let request =
+        CompareCheckBinding { scope, check, time_limit_millis: time_limit.as_millis().try_into().ok() };
+    Ok(server.send(&request, |request| request.read_only()).await?.data)
+}
+
+impl BindingChange {
+    /// Has the node validate a binding, and returns the change that it needs.
+    pub(super) async fn plan(
+        server: &NodeClient,
+        scope: &BindingScope,
+        check: &BoundCheck,
+    ) -> Result<Option<Self>, Failure> {
+        let request = BindCheck { scope: scope.clone(), check: check.into(), force: true };
+        let invalid = |reason| Failure::failed(format!("binding {scope}: {reason}\nnothing was changed"));
+        let current = compare(server, &request, Duration::ZERO).await.map_err(invalid)?;
+        let action = if current.exists { Action::Update } else { Action::Create };
+        Ok((!current.stored).then_some(Self { action, request }))
+    }
+
+    /// Probes the instances for at most `time_limit`, and warns unless the healthy ones pass. Returns whether they do.
+    pub(super) async fn passes_or_warn(&self, server: &NodeClient, time_limit: Duration) -> bool {
+        let scope = &self.request.scope;
+        let comparison = match compare(server, &self.request, time_limit).await {
+            Ok(comparison) => comparison,
+            Err(reason) => {
+                warn(format!("binding {scope} could not be tried: {reason}"));
+                return false;
+            }
+        };
+        let lacks_verdicts = warn_of_gaps(scope, &comparison);
+        let objection =
+            comparison.objection().inspect(|objection| warn(format!("binding {scope}: {objection}")));
+        for service in comparison.services.iter().filter(|one| one.example.is_some()).take(MAX_NAMED_SERVICES)
+        {
+            warn(format!("service {}: {}", service.service_name, changes(service)));
+        }
+        !lacks_verdicts && objection.is_none()
+    }
+
+    pub(super) fn describe(&self) -> String {
+        let BindCheck { scope, check, .. } = &self.request;
+        format!("{} binding {scope}: {}", self.action.as_str(), check.health_checker.kind)
+    }
+
+    pub(super) fn report(&self, status: &str) -> Value {
+        let BindCheck { scope, check, .. } = &self.request;
+        json!({
+            "action": self.action,
+            "kind": "binding",
+            "namespaceId": scope.namespace,
+            "groupName": scope.group,
+            "serviceName": scope.service,
+            "name": scope.to_string(),
+            "details": [check.health_checker.kind],
+            "status": status,
+        })
+    }
+}

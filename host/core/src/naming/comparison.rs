@@ -1,0 +1,73 @@
+//! Finds the instances that a binding would check, so that they can be probed before it is stored.
+
+use super::Naming;
+use crate::check_binding::BindingScope;
+use crate::health::{CheckProfile, CheckRules};
+use crate::ids::ServiceKey;
+use crate::instance::Instance;
+use crate::named_check::SelectedCheck;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// An instance that a binding would check.
+#[derive(Debug)]
+pub struct CoveredInstance {
+    /// The instance as it was registered.
+    pub instance: Arc<Instance>,
+    /// Whether clients get it as healthy now.
+    pub is_served: bool,
+    /// Whether passing the check would make it healthy.
+    pub can_recover: bool,
+    /// The parameters that its check would have.
+    pub profile: CheckProfile,
+}
+
+/// The instances of one service in the scope of a binding.
+#[derive(Debug, Default)]
+pub struct BindingCoverage {
+    /// The binding's check, if it covers any.
+    pub check: Option<SelectedCheck>,
+    /// Those that it would check.
+    pub covered: Vec<CoveredInstance>,
+    /// Number of those for which another check takes precedence.
+    pub overridden: usize,
+}
+
+impl Naming {
+    /// Returns what the binding of `scope` would cover of a service, if `rules` were in effect.
+    pub fn binding_coverage(
+        &self,
+        key: &ServiceKey,
+        rules: &CheckRules,
+        scope: &BindingScope,
+    ) -> BindingCoverage {
+        let mut coverage = BindingCoverage::default();
+        let service = self.registry.view(key);
+        let binding = rules.bindings().iter().find(|binding| binding.stored.scope == *scope);
+        let Some((entry, binding)) = service.entry.zip(binding) else { return coverage };
+        let mut profiles = BTreeMap::new();
+        let mut seen = BTreeSet::new();
+        for instance in entry.newest_first().flat_map(|(_, publication)| publication.instances.iter()) {
+            let is_in_scope =
+                binding.clusters.covers_cluster(key, &instance.cluster) && binding.selects(instance);
+            if !seen.insert(instance.sort_key()) || !is_in_scope {
+                continue;
+            }
+            let check = rules.select(key, instance, service.metadata);
+            if !check.binding.as_ref().is_some_and(|winner| Arc::ptr_eq(winner, binding)) {
+                coverage.overridden += 1;
+                continue;
+            }
+            let profile = || self.checks.profile(key, &instance.cluster, &check.settings).0;
+            let is_healthy = self.as_listed(key, instance).healthy;
+            coverage.covered.push(CoveredInstance {
+                instance: instance.clone(),
+                is_served: is_healthy || entry.snapshot.as_ref().is_some_and(|list| list.is_spared(instance)),
+                can_recover: !is_healthy && (instance.healthy || !instance.ephemeral),
+                profile: *profiles.entry(&instance.cluster).or_insert_with(profile),
+            });
+            coverage.check = Some(check);
+        }
+        coverage
+    }
+}

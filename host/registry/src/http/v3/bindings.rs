@@ -1,0 +1,163 @@
+//! `/v3/admin/muster/check/bindings`: lists and changes the checks that are bound to scopes.
+
+use super::comparison;
+use crate::http::call::Call;
+use crate::http::codes;
+use crate::http::error::ApiError;
+use crate::http::ops::checker;
+use crate::http::router::Table;
+use http::StatusCode;
+use muster_api::naming::{
+    BindCheck, BindingComparison, CheckBinding, CheckDefinition, CompareCheckBinding, ListCheckBindings,
+    UnbindCheck, UndoCheckBinding,
+};
+use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_core::check_binding::{
+    BindingScope, BoundCheck, MAX_CHECK_BINDINGS, MAX_NAME_BYTES, StoredBinding,
+};
+use muster_core::check_timing;
+use muster_core::health::CheckRules;
+use muster_core::persist::{Command, MAX_COMMAND_LEVEL, PREVIOUS_RELEASE};
+use muster_core::service::{CheckerSettings, ClusterSettings};
+use muster_protocols::http::V3;
+use muster_protocols::route;
+use serde_json::json;
+
+pub(super) fn routes(table: &mut Table<'_>) {
+    route!(table, V3, ListCheckBindings => list);
+    route!(table, V3, CompareCheckBinding => async compare);
+    route!(table, V3, BindCheck => async bind);
+    route!(table, V3, UnbindCheck => async unbind);
+    route!(table, V3, UndoCheckBinding => async undo);
+}
+
+/// Only a wildcard of a permission matches a `*` in these names, so a permission that matches covers the whole scope.
+fn resource(scope: &BindingScope) -> ResourceRef<'_> {
+    ResourceRef {
+        kind: ResourceKind::Services,
+        namespace: &scope.namespace,
+        group: &scope.group,
+        name: &scope.service,
+    }
+}
+
+fn view(call: &Call<'_>, stored: &StoredBinding) -> CheckBinding {
+    let writable = call.principal.allows(Action::Write, &resource(&stored.scope));
+    let redacted = |check: &BoundCheck| CheckDefinition {
+        health_checker: checker::view_for(&call.app.plugins, &check.settings.checker, writable),
+        ..check.into()
+    };
+    CheckBinding {
+        scope: stored.scope.clone(),
+        check: stored.check.as_ref().map(redacted),
+        previous: stored.previous.as_ref().map(redacted),
+        writable,
+    }
+}
+
+fn list(call: &Call<'_>, _: ListCheckBindings) -> Result<Vec<CheckBinding>, ApiError> {
+    call.app.lists.ensure_all_current()?;
+    let rules = call.app.published().check_rules();
+    let visible = rules.bindings().iter().filter(|binding| call.may_read(resource(&binding.stored.scope)));
+    Ok(visible.map(|binding| view(call, &binding.stored)).collect())
+}
+
+/// Authorizes a change of the binding of `scope`, and returns its latest row.
+async fn begin(call: &Call<'_>, scope: &BindingScope) -> Result<Option<StoredBinding>, ApiError> {
+    scope.validate().map_err(|error| ApiError::illegal(error.to_string()))?;
+    call.authorize_action(Action::Write, resource(scope))?;
+    call.app.naming.read_barrier().await?;
+    if !call.app.naming.all_members_support(MAX_COMMAND_LEVEL) {
+        return Err(ApiError::illegal(format!(
+            "check bindings need a release after {PREVIOUS_RELEASE} on all members; upgrade or start the others, \
+             and see `muster status`"
+        )));
+    }
+    Ok(call.app.published().check_rules().binding(scope).cloned())
+}
+
+fn checker_of(stored: Option<&StoredBinding>) -> Option<&CheckerSettings> {
+    Some(&stored?.check.as_ref()?.settings.checker)
+}
+
+async fn parse(
+    call: &Call<'_>,
+    scope: &BindingScope,
+    check: CheckDefinition,
+) -> Result<BoundCheck, ApiError> {
+    let stored = begin(call, scope).await?;
+    let metadata =
+        check_timing::to_metadata([check.interval_millis, check.timeout_millis, check.rise, check.fall]);
+    check_timing::validate(&metadata).map_err(|error| ApiError::illegal(error.to_string()))?;
+    if check.port == Some(0) {
+        return Err(ApiError::illegal("port: must be from 1 to 65535"));
+    }
+    if check.port_key.as_ref().is_some_and(|key| !(1..=MAX_NAME_BYTES).contains(&key.len())) {
+        return Err(ApiError::illegal(format!("portKey: must have 1 to {MAX_NAME_BYTES} bytes")));
+    }
+    let checker =
+        checker::parse(call, &json!(check.health_checker).to_string(), checker_of(stored.as_ref())).await?;
+    let settings = ClusterSettings { checker, metadata, ..ClusterSettings::default() }.with_port(check.port);
+    Ok(BoundCheck { settings, port_key: check.port_key, allow_empty: check.allow_empty })
+}
+
+async fn compare(call: &Call<'_>, request: CompareCheckBinding) -> Result<BindingComparison, ApiError> {
+    let check = parse(call, &request.scope, request.check).await?;
+    comparison::run(call, &request.scope, &check, request.time_limit_millis).await
+}
+
+async fn bind(
+    call: &Call<'_>,
+    BindCheck { scope, check, force }: BindCheck,
+) -> Result<CheckBinding, ApiError> {
+    let check = parse(call, &scope, check).await?;
+    if !force && let Some(objection) = comparison::run(call, &scope, &check, None).await?.objection() {
+        let text = format!("{objection}; nothing was saved. Correct the check, or set force");
+        return Err(ApiError::coded(StatusCode::CONFLICT, codes::RESOURCE_CONFLICT, text));
+    }
+    commit(call, scope, Some(check)).await
+}
+
+async fn unbind(call: &Call<'_>, UnbindCheck { scope }: UnbindCheck) -> Result<CheckBinding, ApiError> {
+    begin(call, &scope).await?.and_then(|stored| stored.check).ok_or_else(|| unknown(&scope))?;
+    commit(call, scope, None).await
+}
+
+async fn undo(
+    call: &Call<'_>,
+    UndoCheckBinding { scope }: UndoCheckBinding,
+) -> Result<CheckBinding, ApiError> {
+    let stored = begin(call, &scope).await?.ok_or_else(|| unknown(&scope))?;
+    if let Some(previous) = &stored.previous {
+        checker::authorize_undo(call, &previous.settings.checker, checker_of(Some(&stored))).await?;
+    }
+    commit(call, scope, stored.previous).await
+}
+
+fn unknown(scope: &BindingScope) -> ApiError {
+    ApiError::illegal(format!("no check is bound to exactly {scope}; see `muster check list`"))
+}
+
+/// Returns the removed binding that has to make room for that of `scope`, if any.
+fn make_room(rules: &CheckRules, scope: &BindingScope) -> Result<Option<String>, ApiError> {
+    if rules.bindings().len() < MAX_CHECK_BINDINGS || rules.binding(scope).is_some() {
+        return Ok(None);
+    }
+    let removed = rules.bindings().iter().find(|binding| binding.stored.check.is_none());
+    let full =
+        || ApiError::illegal(format!("there are already {MAX_CHECK_BINDINGS} check bindings; unbind one"));
+    Ok(Some(removed.ok_or_else(full)?.stored.scope.id()))
+}
+
+async fn commit(
+    call: &Call<'_>,
+    scope: BindingScope,
+    check: Option<BoundCheck>,
+) -> Result<CheckBinding, ApiError> {
+    // Otherwise, concurrent requests would all find room.
+    let _guard = call.app.naming.lock_bindings().await;
+    let evict = make_room(&call.app.published().check_rules(), &scope)?;
+    let command = Command::BindCheck { scope: Box::new(scope.clone()), check: check.map(Box::new), evict };
+    call.app.naming.propose::<()>(command).await?;
+    Ok(view(call, call.app.published().check_rules().binding(&scope).ok_or_else(|| unknown(&scope))?))
+}
