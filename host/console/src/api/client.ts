@@ -107,6 +107,10 @@ export interface Options {
   signal?: AbortSignal;
 }
 
+export function jsonBody(body: object): Options {
+  return { body: new Blob([JSON.stringify(body)], { type: 'application/json' }) };
+}
+
 /** Sends a request and returns the successful response. Throws `ApiError`. */
 export async function request<M extends Method, P extends PathOf<M>>(
   method: M,

@@ -22,6 +22,14 @@ export const problems = {
     (name: string, count: number) => `${name} has ${plural(count, 'subscriber')} but no instance`,
     (name, count) => `${name} 有 ${count} 个订阅者，但没有实例`,
   ),
+  spared: tr(
+    (name: string) => `No instance of ${name} passes its bound check`,
+    (name) => `${name} 没有实例通过绑定的检查`,
+  ),
+  batchesSkipped: tr(
+    (name: string) => `The check of ${name} skips instances that are registered in a batch`,
+    (name) => `${name} 的检查跳过了批量注册的实例`,
+  ),
   noPrimary: tr(
     (name: string) => `${name} has no confirmed primary`,
     (name) => `${name} 没有已确认的主实例`,
@@ -121,6 +129,10 @@ export const namedProblems = {
     (n) => `The last reload of ${n} failed`,
     (n) => `${n} 上次重新加载失败`,
   ),
+  'checks-late': sentence(
+    (n) => `Health checks on ${n} are late`,
+    (n) => `${n} 上的健康检查出现延迟`,
+  ),
   'provider-unavailable': sentence(
     (n) => `${n} cannot use an identity provider`,
     (n) => `${n} 无法使用身份提供方`,
@@ -160,6 +172,10 @@ export const namedProblems = {
   'plugins-differ': sentence(
     (n) => `${n} runs different plugin versions`,
     (n) => `${n} 的插件版本与其他节点不一致`,
+  ),
+  'plugin-skipped': sentence(
+    (n) => `${n} skips a plugin file`,
+    (n) => `${n} 跳过了一个插件文件`,
   ),
   'settings-differ': sentence(
     (n) => `${n} has different settings`,

@@ -25,6 +25,8 @@ export function describeProblem(problem: Schemas['Problem']): Described {
       'service-no-primary': problems.noPrimary(serviceName),
       'service-multiple-primaries': problems.multiplePrimaries(serviceName, primaries ?? 0),
       'service-protected': failing,
+      'service-spared': problems.spared(serviceName),
+      'batches-skipped': problems.batchesSkipped(serviceName),
       'service-degraded': failing,
     };
     return { title: titles[problem.code], tone, href: serviceHref(serviceOf(problem.service)) };

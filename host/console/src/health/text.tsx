@@ -1,6 +1,10 @@
 import { plural, tr } from '../lib/i18n';
 
 export const health = {
+  spared: tr(
+    'No instance passes the check of the binding, so clients still get the failing ones.',
+    '没有实例通过绑定的检查，因此客户端仍会拿到检查失败的实例。',
+  ),
   healthy: tr('Healthy', '健康'),
   unhealthy: tr('Unhealthy', '不健康'),
   disabled: tr('Disabled', '已下线'),

@@ -10,6 +10,10 @@ export function serviceHref({ namespace, group, name }: Named, params: Params = 
   return href('services/detail', { ns: namespace, group, name, ...params });
 }
 
+export function bindingsHref(namespace?: string): string {
+  return href('services/bindings', { ns: namespace });
+}
+
 export function addressHref(ip: string): string {
   return href('services/address', { ip });
 }

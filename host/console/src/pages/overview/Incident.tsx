@@ -40,6 +40,7 @@ function Cause({ incident }: Props): JSX.Element | null {
 function Impact({ incident: { service, subscribers } }: Props): JSX.Element {
   const link = serviceHref(serviceOf(service), { tab: 'subscribers' });
   if (subscribers === 0) return <dd>{t.noSubscribers}</dd>;
+  if (service.spared) return <dd>{health.spared}</dd>;
   return (
     <dd>
       {service.protected ? t.protectedImpact(subscribers, link) : t.reducedImpact(subscribers, link, service.healthy)}

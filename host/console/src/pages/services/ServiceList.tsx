@@ -1,4 +1,4 @@
-import { Boxes, Plus } from 'lucide-preact';
+import { Boxes, HeartPulse, Plus } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import type { Schemas } from '../../api/client';
@@ -8,6 +8,7 @@ import { usePermission } from '../../api/session';
 import { Page } from '../../app/Page';
 import { pageTitles } from '../../app/text';
 import { health } from '../../health/text';
+import { bindingsHref } from '../../lib/links';
 import { useNamespace, useParam } from '../../lib/router';
 import { matcher } from '../../lib/search';
 import { Async } from '../../ui/Async';
@@ -20,6 +21,7 @@ import { Heading } from '../../ui/Heading';
 import { Unanswered } from '../../ui/Notice';
 import { Segmented } from '../../ui/Segmented';
 import { common } from '../../ui/text';
+import { t as bindingText } from './bindings/text';
 import { CreateService } from './CreateService';
 import { ServiceTable, WORST_FIRST } from './ServiceTable';
 import { t } from './text';
@@ -80,6 +82,9 @@ export function ServiceList(): JSX.Element {
           )
         }
       >
+        <Button icon={HeartPulse} href={bindingsHref(namespaceId)}>
+          {bindingText.title}
+        </Button>
         {all.length > 0 && (
           <Button icon={Plus} missing={missing} onClick={() => setCreating(true)}>
             {t.create}

@@ -82,6 +82,7 @@ export function ServiceTable({ rows, empty }: { rows: Service[]; empty: JSX.Elem
           cell: (row) => (
             <span class="row nowrap">
               <ServiceStatus status={row.status} />
+              {!!row.spared && <Shield class="warning" role="img" aria-label={health.spared} />}
               {row.protected && <Shield class="warning" role="img" aria-label={t.threshold} />}
             </span>
           ),

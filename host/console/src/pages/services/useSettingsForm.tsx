@@ -39,6 +39,8 @@ interface Options {
 
 interface SettingsForm {
   submit: (event: SubmitEvent) => void;
+  /** Makes another change, and loads its result into the form. */
+  replace: (change: () => Promise<unknown>, confirmation: string) => void;
   isPending: boolean;
   /** Conflicts and errors. */
   notices: JSX.Element;
@@ -87,5 +89,8 @@ export function useSettingsForm({ id, original, onReset }: SettingsFormProps, op
       <ErrorNotice error={action.error} />
     </>
   );
-  return { submit: action.submits(save), isPending: action.isPending, notices };
+  function replace(change: () => Promise<unknown>, confirmation: string): void {
+    void action.run(() => change().then(() => reset().finally(() => toast(confirmation))));
+  }
+  return { submit: action.submits(save), replace, isPending: action.isPending, notices };
 }

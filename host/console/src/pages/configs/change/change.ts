@@ -1,5 +1,5 @@
 // Every write of the console is a change: a list of edits that the node checks, and then applies or stores as a proposal.
-import { ApiError, call, type Options, type Schemas } from '../../../api/client';
+import { ApiError, call, jsonBody, type Options, type Schemas } from '../../../api/client';
 import type { paths } from '../../../api/schema';
 import { proposalHref } from '../../../lib/links';
 import { navigate } from '../../../lib/router';
@@ -29,7 +29,7 @@ const VERSION_CONFLICT = 60001;
 
 function asJson(change: Change): Options {
   const body = { ...change, comment: change.comment?.trim() || undefined };
-  return { body: new Blob([JSON.stringify(body)], { type: 'application/json' }) };
+  return jsonBody(body);
 }
 
 export function checkChange(change: Change, signal?: AbortSignal): Promise<Review> {

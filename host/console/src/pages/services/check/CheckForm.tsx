@@ -1,18 +1,17 @@
+import { Undo2 } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { call, type Schemas } from '../../../api/client';
-import { label, tr } from '../../../lib/i18n';
+import { bindingsHref } from '../../../lib/links';
 import { Button } from '../../../ui/Button';
 import { Checkbox, Field, fieldText } from '../../../ui/Field';
 import { Notice } from '../../../ui/Notice';
-import { Summary } from '../../../ui/Summary';
 import { MetadataField } from '../MetadataField';
 import { parseMetadata } from '../metadata';
 import { useWritePermission } from '../service';
 import { type Fields, metadataFields, metadataOf, type SettingsFormProps, useSettingsForm } from '../useSettingsForm';
-import type { CheckType, Setting } from './checkTypes';
-import { SUMMARIES } from './chinese';
-import { SettingField } from './SettingField';
+import { CheckerFields } from './CheckerFields';
+import { type CheckType, filled, storedValues } from './checkTypes';
 import { TestCheck } from './TestCheck';
 import { splitTiming, TimingFields } from './TimingFields';
 import { t } from './text';
@@ -26,6 +25,8 @@ export const NEW_CLUSTER: Schemas['ServiceCluster'] = {
   name: 'DEFAULT',
   instances: 0,
   checked: false,
+  probesBatches: false,
+  undoable: false,
   healthChecker: { type: 'TCP' },
   source: { kind: 'default' },
   checkPort: 80,
@@ -33,25 +34,14 @@ export const NEW_CLUSTER: Schemas['ServiceCluster'] = {
   metadata: {},
 };
 
-function storedValues({ healthChecker }: Schemas['ServiceCluster']): Record<string, string> {
-  const entries = Object.entries(healthChecker).filter(([key, value]) => key !== 'type' && value != null);
-  return Object.fromEntries(entries.map(([key, value]) => [key, String(value)]));
-}
-
-function filled(values: Record<string, string>): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(values)
-      .filter(([, value]) => value !== '')
-      .toSorted(),
-  );
-}
+const BATCHES = 'muster.check.batches';
 
 function checkerJson(type: string, values: Record<string, string>): string {
   return JSON.stringify({ type, ...filled(values) });
 }
 
 function storedFields(cluster: Schemas['ServiceCluster']): Fields {
-  const checker = checkerJson(cluster.healthChecker.type, storedValues(cluster));
+  const checker = checkerJson(cluster.healthChecker.type, storedValues(cluster.healthChecker));
   return {
     checker,
     port: cluster.useInstancePort ? '' : String(cluster.checkPort),
@@ -65,22 +55,24 @@ export function CheckForm(props: Props): JSX.Element {
     clusters.find(({ name }) => name === props.cluster.name) ?? { ...NEW_CLUSTER, name: props.cluster.name };
   const cluster = clusterIn(props.original);
   const [type, setType] = useState(cluster.healthChecker.type);
-  const [valuesByType, setValues] = useState({ [type]: storedValues(cluster) });
+  const [valuesByType, setValues] = useState({ [type]: storedValues(cluster.healthChecker) });
   const [usesOwnPort, setUsesOwnPort] = useState(cluster.useInstancePort);
   const [port, setPort] = useState(String(cluster.checkPort));
   const [errors, setErrors] = useState<Schemas['CheckTest']['errors']>([]);
-  const [storedTiming, metadata] = splitTiming(cluster.metadata);
+  const [storedTiming, { [BATCHES]: storedBatches, ...metadata }] = splitTiming(cluster.metadata);
   const [timing, setTiming] = useState(storedTiming);
+  // A check of an earlier release skips batches, and saving it would end that unless the form says so.
+  const skipsBatches = detail.service.ephemeral && cluster.checked && !cluster.probesBatches;
+  const [batches, setBatches] = useState(storedBatches ?? (skipsBatches ? 'false' : ''));
   const missing = useWritePermission(id);
 
-  const plugin = types.find(({ name }) => name === type);
   const { source } = props.cluster;
   const values = valuesByType[type] ?? {};
   const target = { ...id, clusterName: cluster.name };
   const entered = {
     checker: checkerJson(type, values),
     port: usesOwnPort ? '' : port,
-    ...metadataFields(filled(timing)),
+    ...metadataFields(filled({ ...timing, [BATCHES]: batches })),
   };
   const request = (fields: Fields) => ({
     ...target,
@@ -94,37 +86,30 @@ export function CheckForm(props: Props): JSX.Element {
     entered: (form) => ({ ...metadataFields(parseMetadata(fieldText(form, 'metadata'))), ...entered }),
     write: (fields, expectedVersion) => call('put', '/v3/admin/ns/cluster', { ...request(fields), expectedVersion }),
   });
-  const usesTls = !['false', 'off', 'disabled'].includes(
-    values.tls || (plugin?.settings.find(({ key }) => key === 'tls')?.default ?? ''),
-  );
-  const isRelevant = ({ key }: Setting): boolean => usesTls || !key.startsWith('tls-') || !!values[key];
-  const names = [...new Set([...types.map(({ name }) => name), cluster.healthChecker.type, 'NONE'])];
   const instances = detail.instances.filter(({ clusterName }) => clusterName === cluster.name);
   return (
     <div class="columns main-and-side check">
       <form class="stack" onSubmit={form.submit}>
         {detail.service.ephemeral && !props.cluster.checked && <Notice tone="accent">{t.notChecked}</Notice>}
         {source.kind === 'named' && <Notice tone="accent">{t.named(source.name ?? '')}</Notice>}
-        <Field
-          label={t.type}
-          name="type"
-          hint={plugin && <Summary text={tr(plugin.summary, label(SUMMARIES, plugin.summary))} />}
-          value={type}
-          onInput={setType}
-          choices={names.map((id) => ({ id, label: id === 'NONE' ? t.noCheck : id }))}
-        />
-        {type !== 'NONE' && <TimingFields timing={timing} onInput={setTiming} />}
-        <div class="columns">
-          {plugin?.settings.filter(isRelevant).map((setting) => (
-            <SettingField
-              key={`${type} ${setting.key}`}
-              setting={setting}
-              value={values[setting.key] ?? ''}
-              error={errors.find(({ key }) => key === setting.key)?.message}
-              onInput={(value) => setValues({ ...valuesByType, [type]: { ...values, [setting.key]: value } })}
-            />
-          ))}
-        </div>
+        {source.kind === 'binding' && (
+          <Notice tone="accent" action={<a href={bindingsHref(id.namespaceId)}>{t.showBindings}</a>}>
+            {t.bound(source.rule ?? '')}
+          </Notice>
+        )}
+        <CheckerFields
+          types={types}
+          type={type}
+          onType={setType}
+          values={values}
+          onValues={(next) => setValues({ ...valuesByType, [type]: next })}
+          errors={errors}
+        >
+          <TimingFields timing={timing} onInput={setTiming} />
+        </CheckerFields>
+        {detail.service.ephemeral && (
+          <Checkbox label={t.batches} checked={batches !== 'false'} onChange={(isOn) => setBatches(String(isOn))} />
+        )}
         <Checkbox label={t.ownPort} checked={usesOwnPort} onChange={setUsesOwnPort} />
         {!usesOwnPort && (
           <Field
@@ -144,6 +129,16 @@ export function CheckForm(props: Props): JSX.Element {
           <Button submit variant="primary" missing={missing} disabled={form.isPending}>
             {t.save(cluster.name)}
           </Button>
+          {props.cluster.undoable && (
+            <Button
+              icon={Undo2}
+              missing={missing}
+              disabled={form.isPending}
+              onClick={() => form.replace(() => call('post', '/v3/admin/muster/check/undo', target), t.restored)}
+            >
+              {t.restore}
+            </Button>
+          )}
         </div>
       </form>
       {type !== 'NONE' && (

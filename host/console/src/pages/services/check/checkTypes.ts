@@ -1,42 +1,26 @@
-import { type UseQueryResult, useQuery } from '@tanstack/preact-query';
-import { call, type Schemas } from '../../../api/client';
-import { usePermission } from '../../../api/session';
+import type { UseQueryResult } from '@tanstack/preact-query';
+import type { Schemas } from '../../../api/client';
+import { useApi } from '../../../api/query';
 
 export type Setting = Schemas['PluginSetting'];
-
-export interface CheckType {
-  name: string;
-  summary: string;
-  settings: Setting[];
-}
-
-async function fromPlugins(): Promise<CheckType[]> {
-  const plugins = await call('get', '/v3/admin/muster/plugins', {});
-  return plugins.filter(({ kind }) => kind === 'health-check');
-}
-
-/** Without the permission to read plugins, only the names and defaults of settings are known. */
-async function fromDefaults(): Promise<CheckType[]> {
-  const checkers = Object.values(await call('get', '/v3/admin/ns/health/checkers', {}));
-  return checkers
-    .filter(({ type }) => type !== 'NONE')
-    .map(({ type, ...defaults }) => ({
-      name: type,
-      summary: '',
-      settings: Object.entries(defaults).map(([key, value]) => ({
-        key,
-        kind: 'text',
-        required: false,
-        default: String(value ?? ''),
-        summary: '',
-      })),
-    }));
-}
+export type CheckType = Schemas['CheckType'];
+export type Values = Record<string, string>;
 
 export function useCheckTypes(): UseQueryResult<CheckType[]> {
-  const readsPlugins = !usePermission('read', 'plugins');
-  return useQuery({
-    queryKey: ['/plugins/check-types', readsPlugins],
-    queryFn: readsPlugins ? fromPlugins : fromDefaults,
-  });
+  return useApi('/v3/admin/muster/check/types', {});
+}
+
+/** Returns the settings of a checker as the values of a form. */
+export function storedValues(checker: Schemas['HealthChecker']): Values {
+  const entries = Object.entries(checker).filter(([key, value]) => key !== 'type' && value != null);
+  return Object.fromEntries(entries.map(([key, value]) => [key, String(value)]));
+}
+
+/** Omits empty values, which stand for the defaults. */
+export function filled(values: Values): Values {
+  return Object.fromEntries(
+    Object.entries(values)
+      .filter(([, value]) => value !== '')
+      .toSorted(),
+  );
 }

@@ -26,6 +26,19 @@ export const t = {
     (name: string) => `This is the check ${name} from the node’s settings file. Saving overrides it for this cluster.`,
     (name) => `这是节点设置文件中的检查 ${name}。保存后将对此集群覆盖它。`,
   ),
+  bound: tr(
+    (scope: string) =>
+      `The check comes from the binding ${scope}, whose settings are not shown here. Saving overrides it for this cluster.`,
+    (scope) => `此检查来自绑定 ${scope}，这里不显示它的设置。保存后将对此集群覆盖它。`,
+  ),
+  showBindings: tr('Show bindings', '查看绑定'),
+  forbidden: tr(
+    (keys: string[]) => `Only an administrator can save a check that uses these settings: ${keys.join(', ')}.`,
+    (keys) => `只有管理员才能保存使用以下设置的检查：${keys.join('、')}。`,
+  ),
+  batches: tr('Also probe instances that are registered in a batch', '同时检查批量注册的实例'),
+  restore: tr('Restore previous check', '恢复上一个检查'),
+  restored: tr('The previous check is restored', '已恢复上一个检查'),
   save: tr(
     (cluster: string) => `Save for ${cluster}`,
     (cluster) => `保存到 ${cluster}`,

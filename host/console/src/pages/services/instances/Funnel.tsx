@@ -18,7 +18,8 @@ function Steps({ instances, steps }: Schemas['ListExplanation']): JSX.Element {
   const inClusters = instances.filter(({ leftOutBy }) => leftOutBy !== 'clusters');
   const enabled = inClusters.filter(({ enabled }) => enabled);
   const healthy = enabled.filter(({ healthy }) => healthy);
-  const usable = steps.some(({ step, reached }) => step === 'protection' && reached) ? enabled : healthy;
+  const served = enabled.filter(({ healthy, shownHealthy }) => healthy || shownHealthy);
+  const usable = steps.some(({ step, reached }) => step === 'protection' && reached) ? enabled : served;
   const filter = steps.find(({ step }) => step === 'filter');
   const stages: [label: string, left: Listed, note?: string][] = [
     [t.registered, instances],

@@ -2,6 +2,7 @@ import { Boxes, Shield } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { health } from '../../../health/text';
+import { bindingsHref } from '../../../lib/links';
 import { hrefWith, useParam } from '../../../lib/router';
 import { matcher } from '../../../lib/search';
 import { Empty, NoMatch } from '../../../ui/Empty';
@@ -9,6 +10,7 @@ import { FilterInput } from '../../../ui/FilterInput';
 import { Notice } from '../../../ui/Notice';
 import { Segmented } from '../../../ui/Segmented';
 import { common } from '../../../ui/text';
+import { t as checkText } from '../check/text';
 import { type Instance, instanceKey, type ServiceProps } from '../service';
 import { Funnel } from './Funnel';
 import { InstanceTable } from './InstanceTable';
@@ -50,6 +52,15 @@ export function InstancesTab({ id, detail }: ServiceProps): JSX.Element {
     );
   return (
     <div class="stack">
+      {!!service.spared && (
+        <Notice
+          tone="warning"
+          icon={Shield}
+          action={<a href={bindingsHref(id.namespaceId)}>{checkText.showBindings}</a>}
+        >
+          {health.spared}
+        </Notice>
+      )}
       {service.protected && (
         <Notice
           tone="warning"

@@ -39,18 +39,19 @@ function CheckSteps({ healthy, probe, profile, judgedBy, time }: Explanation): J
   );
 }
 
-function ClientView({ enabled, healthy, effectiveHealthy, protection }: Explanation): JSX.Element {
+function ClientView({ enabled, healthy, effectiveHealthy, protection, spared, list }: Explanation): JSX.Element {
   if (!enabled)
     return (
       <Step tone="muted" title={t.hidden}>
         {t.hiddenText}
       </Step>
     );
+  if (list?.leftOutBy === 'unhealthy') return <Step tone="bad" title={t.hidden} />;
   if (effectiveHealthy && !healthy && protection) {
     const share = (protection.healthy ?? 0) / (protection.of || 1);
     return (
       <Step tone="warning" icon={Shield} title={t.protected}>
-        {t.protectedText(percent(share), percent(protection.threshold ?? 0))}
+        {spared ? health.spared : t.protectedText(percent(share), percent(protection.threshold ?? 0))}
       </Step>
     );
   }
@@ -59,13 +60,19 @@ function ClientView({ enabled, healthy, effectiveHealthy, protection }: Explanat
 
 /** The steps from the last check or heartbeat to what clients see. */
 export function Reasons(explanation: Explanation): JSX.Element {
-  const { ephemeral, healthy, checker, silentMillis } = explanation;
+  const { ephemeral, healthy, checker, silentMillis, checkSource, skippedBatch } = explanation;
   const isSilent = !healthy && !checker && silentMillis !== null;
   return (
     <Timeline>
       {ephemeral && (
         <Step tone={isSilent ? 'bad' : 'good'} title={isSilent ? causes.heartbeat : t.clientKeeps}>
           {silentMillis !== null && t.lastHeard(duration(silentMillis))} {t.clientKeepsText}
+        </Step>
+      )}
+      {skippedBatch && <Step tone="warning" title={t.skippedBatch} />}
+      {checkSource?.kind === 'binding' && (
+        <Step tone="muted" title={checker ? t.bound : t.exempted}>
+          <code>{checkSource.rule}</code>
         </Step>
       )}
       {checker ? (

@@ -1,1 +1,0 @@
-import{gn as e,hn as n}from"./index-BD0MbHQw.js";import{t}from"./Editor-CaguV-Y6.js";function r({value:r,error:i,onInput:a}){let o=e(()=>{let e=Number(i?.match(/^line (\d+): /)?.[1]??1);return i?[{tone:`bad`,message:i.replace(/^line \d+: /,``),line:e}]:[]},[i]);return n(t,{layout:`edit`,type:`rhai`,value:r,problems:o,onChange:a})}export{r as ScriptEditor};
