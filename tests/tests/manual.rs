@@ -89,6 +89,7 @@ task_pages! {
     other_languages: "sdk/docs/other-languages.md",
     plugins: "host/docs/operations/plugins.md",
     push_filters: "host/docs/operations/push-filters.md",
+    check_bindings: "host/docs/operations/check-bindings.md",
     script_checks: "host/docs/operations/script-checks.md",
     script_recipes: "host/docs/operations/script-recipes.md",
     secrets: "host/docs/applications/secrets.md",
