@@ -1,6 +1,7 @@
 //! Command-line tests: settings validation, probes and plugin commands.
 
 mod approval;
+mod bindings;
 mod config;
 mod config_apply;
 mod config_archives;

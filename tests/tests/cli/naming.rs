@@ -41,7 +41,7 @@ fn hosts(node: &Node, service: &str) -> Value {
     node.get(format!("/nacos/v1/ns/instance/list?serviceName={service}")).json()["hosts"].clone()
 }
 
-fn write(node: &Node, text: &str) {
+pub(super) fn write(node: &Node, text: &str) {
     std::fs::write(node.directory().join("services.toml"), text).expect("written");
 }
 
@@ -240,7 +240,8 @@ fn apply_reports_errors_and_partial_failures() {
 
     let example = include_str!("../../../examples/services.toml");
     write(&node, example);
-    prints(&node, 0, "apply services.toml", "6 changes made");
+    prints(&node, 0, "apply services.toml", "7 changes made");
+    assert_eq!(json(&node, "service show cart")["metadata"], json!({"muster.keep": "true"}));
     prints(&node, 0, "apply services.toml", "no changes");
 
     write(&node, SERVICES);

@@ -97,6 +97,10 @@ fn rolling_upgrade_from_the_previous_release() {
                     .node(0)
                     .post(validate)
                     .has(if node < 2 { 400 } else { 200 }, if node < 2 { "upgrade all" } else { "stored" });
+                let binding = serde_json::json!({"scope": {"namespace": "bound"}, "check": {"healthChecker": {"type": "TCP"}}});
+                let bind = Request::new("POST", "/nacos/v3/admin/muster/check/bindings/bind").json(&binding);
+                let (status, text) = if node < 2 { (400, "on all members") } else { (200, "TCP") };
+                cluster.node(0).send(&bind).has(status, text);
                 assert_eq!(publish_everywhere(cluster), PUBLISHES);
                 wait_history_len(cluster, PUBLISHES * (node + 2));
             }
