@@ -118,7 +118,9 @@ impl LocalCandidate {
     pub(crate) fn effective_decisions(&self) -> RolloutDecisions {
         match self.scope {
             RolloutScope::Local => {
-                RolloutDecisions { activated: self.rollout.ready() == Some(true), ..self.decisions }
+                // A member without targets relies on another one that was given the same file.
+                let is_proven = |exercised: bool| exercised || self.decisions.passed_elsewhere;
+                RolloutDecisions { activated: self.rollout.ready().is_some_and(is_proven), ..self.decisions }
             }
             RolloutScope::Cluster(_) => self.decisions,
             RolloutScope::CatchUp(_) => {

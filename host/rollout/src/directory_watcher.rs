@@ -1,10 +1,12 @@
-//! Watches `plugins.directory` for new and changed files.
+//! Watches `plugins.directory` for new and changed files, and remembers why a file is skipped.
 
 use crate::package::PluginPackage;
-use crate::plugins::{PluginIdentity, PluginsError};
+use crate::plugins::{PluginIdentity, component_files};
 use muster_core::rollout::PluginDigests;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
@@ -12,58 +14,104 @@ use std::time::{Duration, SystemTime};
 /// noticed within two intervals.
 pub(crate) const SCAN_INTERVAL: Duration = Duration::from_millis(700);
 
-/// Size and modification time of a component, its manifest and its signature file, where they exist.
-type FileStamps = [Option<(u64, Option<SystemTime>)>; 3];
+/// Maximum length of a reason, which may quote a manifest.
+const MAX_REASON_CHARS: usize = 1_000;
+
+/// Changes when a file needs to be read again.
+#[derive(Debug, PartialEq)]
+struct FileStamp {
+    size: u64,
+    modified: Option<SystemTime>,
+    /// Mode, owner and group, whose change can make the file readable.
+    access: [u32; 3],
+}
 
 /// Tracks the files in the plugin directory.
 #[derive(Debug)]
 pub(crate) struct DirectoryWatcher {
     path: PathBuf,
     files: BTreeMap<PathBuf, WatchedFile>,
+    /// Why the latest scan could not list the directory.
+    error: Option<String>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct WatchedFile {
-    stamps: FileStamps,
+    /// Of the component, its manifest and its signature file, where they exist.
+    stamps: [Option<FileStamp>; 3],
     /// Whether the file has been read since it last changed.
     is_read: bool,
+    status: FileStatus,
+}
+
+/// The result of reading a file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FileStatus {
     /// The version it contained, if it was usable.
-    version: Option<(PluginIdentity, PluginDigests)>,
+    pub(crate) version: Option<(PluginIdentity, PluginDigests)>,
+    /// Why no rollout was started for it.
+    pub(crate) refusal: Option<String>,
+}
+
+/// The plugin directory at the latest scan.
+#[derive(Debug, Default)]
+pub(crate) struct DirectoryStatus {
+    pub(crate) path: PathBuf,
+    pub(crate) error: Option<String>,
+    pub(crate) files: Vec<(PathBuf, FileStatus)>,
 }
 
 impl DirectoryWatcher {
     pub(crate) fn new(path: &Path) -> Self {
-        Self { path: path.to_owned(), files: BTreeMap::new() }
+        Self { path: path.to_owned(), files: BTreeMap::new(), error: None }
     }
 
-    /// Reads the complete files that are new or changed. Blocks on the disk.
-    pub(crate) fn scan(&mut self) -> Vec<Result<PluginPackage, PluginsError>> {
-        let Ok(entries) = fs::read_dir(&self.path) else { return Vec::new() };
-        let mut current = BTreeMap::new();
-        for path in entries.flatten().map(|entry| entry.path()) {
-            if path.extension().is_some_and(|extension| extension == "wasm") {
-                let (manifest, signature_file) = (path.with_extension("toml"), path.with_extension("sig"));
-                let stamps = [&path, &manifest, &signature_file].map(|file| stamp(file));
-                current.insert(path, stamps);
-            }
-        }
-        self.files.retain(|path, _| current.contains_key(path));
+    /// Reads the complete files that are new or changed, and skips the unreadable ones. Blocks on the disk.
+    pub(crate) fn scan(&mut self) -> Vec<PluginPackage> {
+        let listed = component_files(&self.path);
+        self.error = listed.as_ref().err().map(ToString::to_string);
+        let Ok(paths) = listed else { return Vec::new() };
+        let known = self.files.len();
+        self.files.retain(|path, _| paths.binary_search(path).is_ok());
+        // A file may have been skipped because the removed one had its plugin's name.
+        let retries_skipped = self.files.len() < known;
         let mut found = Vec::new();
-        for (path, stamps) in current {
-            match self.files.get_mut(&path) {
-                Some(watched) if watched.stamps == stamps => {
-                    if !std::mem::replace(&mut watched.is_read, true) {
-                        let package = PluginPackage::read(&path);
-                        let version =
-                            |package: &PluginPackage| (package.component.identity(), package.digests());
-                        watched.version = package.as_ref().ok().map(version);
-                        found.push(package);
-                    }
+        for path in paths {
+            let stamps = ["wasm", "toml", "sig"].map(|extension| stamp(&path.with_extension(extension)));
+            let Some(watched) = self.files.get_mut(&path).filter(|watched| watched.stamps == stamps) else {
+                self.files.insert(path, WatchedFile { stamps, ..WatchedFile::default() });
+                continue;
+            };
+            let is_due = !watched.is_read || (retries_skipped && watched.status.refusal.is_some());
+            if !is_due {
+                continue;
+            }
+            watched.is_read = true;
+            match PluginPackage::read(&path) {
+                Ok(package) => {
+                    let version = Some((package.component.identity(), package.digests()));
+                    watched.status = FileStatus { version, refusal: None };
+                    found.push(package);
                 }
-                _ => drop(self.files.insert(path, WatchedFile { stamps, is_read: false, version: None })),
+                Err(error) => self.skip(&path, &error),
             }
         }
         found
+    }
+
+    /// Logs why a file is not used, and reports that until the file changes.
+    pub(crate) fn skip(&mut self, path: &Path, error: &dyn Display) {
+        tracing::warn!(file = %path.display(), %error, "skipping file in plugins.directory");
+        if let Some(watched) = self.files.get_mut(path) {
+            watched.status.refusal = Some(
+                error.to_string().trim_start_matches("plugins: ").chars().take(MAX_REASON_CHARS).collect(),
+            );
+        }
+    }
+
+    pub(crate) fn status(&self) -> DirectoryStatus {
+        let files = self.files.iter().map(|(path, watched)| (path.clone(), watched.status.clone()));
+        DirectoryStatus { path: self.path.clone(), error: self.error.clone(), files: files.collect() }
     }
 
     /// Treats a file as new, so that it is read again.
@@ -71,31 +119,24 @@ impl DirectoryWatcher {
         self.files.remove(path);
     }
 
-    /// Returns a file other than `path` that contains this version.
-    pub(crate) fn find_other_file(
-        &self,
-        path: &Path,
-        identity: &PluginIdentity,
-        version: &PluginDigests,
-    ) -> Option<&Path> {
-        let matches = |watched: &WatchedFile| {
-            watched.version.as_ref().is_some_and(|(name, digests)| (name, digests) == (identity, version))
-        };
-        self.files
-            .iter()
-            .find(|(file, watched)| *file != path && matches(watched))
-            .map(|(file, _)| file.as_path())
+    /// Returns the first file that contains this version.
+    pub(crate) fn find(&self, version: &PluginDigests) -> Option<PathBuf> {
+        let has_version =
+            |status: &FileStatus| status.version.as_ref().is_some_and(|(_, own)| own == version);
+        self.files.iter().find(|(_, watched)| has_version(&watched.status)).map(|(path, _)| path.clone())
     }
 }
 
-fn stamp(path: &Path) -> Option<(u64, Option<SystemTime>)> {
+fn stamp(path: &Path) -> Option<FileStamp> {
     let found = fs::metadata(path).ok()?;
-    Some((found.len(), found.modified().ok()))
+    let access = [found.mode(), found.uid(), found.gid()];
+    Some(FileStamp { size: found.len(), modified: found.modified().ok(), access })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::PermissionsExt;
 
     const MANIFEST: &str = "[plugin]\nname = \"OWN\"\nkind = \"health-check\"\n";
 
@@ -112,26 +153,34 @@ mod tests {
         assert!(watcher.scan().is_empty(), "it has grown");
         let found = watcher.scan();
         assert_eq!(found.len(), 1);
-        assert_eq!(found[0].as_ref().unwrap().component.wasm, b"one"[..]);
+        assert_eq!(found[0].component.wasm, b"one"[..]);
         assert!(watcher.scan().is_empty(), "it was read");
         put("own.toml", &format!("{MANIFEST}[limits]\nmemory = \"1MiB\"\n"));
         watcher.scan();
         assert_eq!(watcher.scan().len(), 1, "another manifest is another version");
+        fs::set_permissions(directory.path().join("own.wasm"), fs::Permissions::from_mode(0o444)).unwrap();
+        watcher.scan();
+        assert_eq!(watcher.scan().len(), 1, "it may have become readable");
     }
 
     #[test]
-    fn missing_manifest_is_reported_once() {
+    fn missing_manifest_or_directory_is_reported_while_it_lasts() {
         let directory = tempfile::tempdir().unwrap();
         let mut watcher = DirectoryWatcher::new(directory.path());
         fs::write(directory.path().join("own.wasm"), "one").unwrap();
         watcher.scan();
-        let found = watcher.scan();
-        assert!(matches!(found[..], [Err(PluginsError::Package(_))]), "{found:?}");
         assert!(watcher.scan().is_empty());
+        assert!(watcher.status().files[0].1.refusal.as_ref().unwrap().contains("has no manifest"));
+        fs::remove_dir_all(directory.path()).unwrap();
+        watcher.scan();
+        assert!(watcher.status().error.unwrap().contains("create this directory"));
+        fs::create_dir(directory.path()).unwrap();
+        watcher.scan();
+        assert_eq!((watcher.status().error, watcher.status().files.len()), (None, 0));
     }
 
     #[test]
-    fn other_file_with_the_same_version_is_found() {
+    fn skipped_duplicate_is_read_again_when_the_first_file_is_removed() {
         let directory = tempfile::tempdir().unwrap();
         let mut watcher = DirectoryWatcher::new(directory.path());
         for name in ["a", "b"] {
@@ -139,14 +188,13 @@ mod tests {
             fs::write(directory.path().join(format!("{name}.toml")), MANIFEST).unwrap();
         }
         watcher.scan();
-        let found: Vec<PluginPackage> = watcher.scan().into_iter().map(Result::unwrap).collect();
-        let (first, second) = (&found[0], &found[1]);
-        let identity = first.component.identity();
-        let (path, other) = (&first.component.origin, &second.component.origin);
-        assert_eq!(watcher.find_other_file(other, &identity, &first.digests()), Some(path.as_path()));
-        assert_eq!(watcher.find_other_file(path, &identity, &first.digests()), None);
-        fs::remove_file(path).unwrap();
-        watcher.scan();
-        assert_eq!(watcher.find_other_file(other, &identity, &first.digests()), None);
+        let [first, second]: [PluginPackage; 2] = watcher.scan().try_into().unwrap();
+        assert_eq!(watcher.find(&first.digests()).unwrap(), first.component.origin);
+        watcher.skip(&second.component.origin, &"the name is taken");
+        assert!(watcher.scan().is_empty());
+        fs::remove_file(&first.component.origin).unwrap();
+        assert_eq!(watcher.scan(), [second]);
+        assert_eq!(watcher.find(&first.digests()), None);
+        assert_eq!(watcher.status().files[0].1.refusal, None);
     }
 }

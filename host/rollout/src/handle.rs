@@ -1,5 +1,6 @@
 //! The handle through which other tasks send commands to the rollout task and read its status.
 
+use crate::directory_watcher::DirectoryStatus;
 use crate::error::RolloutError;
 use crate::package::PluginPackage;
 use crate::plugins::PluginIdentity;
@@ -8,6 +9,7 @@ use crate::trial::ActiveTrials;
 use arc_swap::ArcSwap;
 use muster_core::audit::AuditActor;
 use muster_raft::AuditContext;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -66,6 +68,7 @@ impl RolloutHandle {
         let shared = RolloutShared {
             commands,
             views: ArcSwap::default(),
+            directory: ArcSwap::default(),
             trials: ActiveTrials::default(),
             counts: RolloutCounts::default(),
         };
@@ -75,6 +78,16 @@ impl RolloutHandle {
     /// Returns the status of every plugin with an installed version.
     pub fn views(&self) -> Arc<Vec<RolloutView>> {
         self.0.views.load_full()
+    }
+
+    /// Returns the digests of the active versions that are not bundled, in the form that members compare.
+    pub fn active_digests(&self) -> BTreeMap<String, String> {
+        let digests = |view: &RolloutView| {
+            let active = view.active.as_ref()?;
+            let plugin = format!("{} ({})", view.name, view.kind.world());
+            Some((plugin, format!("{}-{}", active.component, active.manifest)))
+        };
+        self.views().iter().filter_map(digests).collect()
     }
 
     /// Returns the candidates that take part in calls.
@@ -119,6 +132,7 @@ impl RolloutHandle {
 pub(crate) struct RolloutShared {
     commands: mpsc::Sender<RolloutCommand>,
     pub(crate) views: ArcSwap<Vec<RolloutView>>,
+    pub(crate) directory: ArcSwap<DirectoryStatus>,
     pub(crate) trials: ActiveTrials,
     pub(crate) counts: RolloutCounts,
 }

@@ -7,7 +7,7 @@
 //! A version installed through the API is replicated through Raft (`muster_core::rollout::DesiredPlugin`).
 //! Members fetch its files from each other and evaluate it independently, and it becomes active once it is
 //! ready on every live member. A standalone node acts as a cluster of one, but rolls out the files in its own
-//! `plugins.directory` locally, without Raft.
+//! `plugins.directory` locally, without Raft. So does a member whose trust policy accepts no installations.
 //!
 //! - `plugins`, `package`: read components, manifests and signatures, and verify them before compilation.
 //! - `version_store`, `selection`: installed versions in the data directory, and the versions that a node
@@ -63,7 +63,7 @@ pub use file_transfer::{FETCH_FILE, PluginChunkRequest, PluginFileChunk};
 pub use handle::{RolloutHandle, RolloutInbox, RolloutRequest};
 pub use package::PluginPackage;
 pub use registry::{RolloutConfigs, RolloutRegistry};
-pub use report::{PLUGIN_VERSIONS, VersionReporter, VersionsRequest};
+pub use report::{PLUGIN_VERSIONS, SKIPPED_FILES, VersionReporter, VersionsRequest};
 pub use selection::{PluginSelection, SkippedFile};
 pub use status::{CandidateView, MembersView, RollbackRecord, RolloutView};
 pub use task::RolloutContext;

@@ -10,7 +10,6 @@ use muster_wasm::{
 };
 use std::collections::BTreeMap;
 use std::io;
-use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
 /// Error returned when plugins cannot be loaded.
@@ -19,10 +18,22 @@ pub enum PluginsError {
     /// The plugin host failed to start.
     #[error("plugins: {0}")]
     Host(#[from] HostError),
-    /// A file or directory cannot be read.
+    /// The plugin directory cannot be listed.
+    #[error(
+        "plugins: cannot read {}: {source}; create this directory and let the node's user read it, or change \
+         plugins.directory",
+        path.display()
+    )]
+    Directory {
+        /// The directory.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// A file cannot be read.
     #[error("plugins: cannot read {}: {source}", path.display())]
     Unreadable {
-        /// The file or directory.
+        /// The file.
         path: PathBuf,
         /// The cause.
         source: io::Error,
@@ -176,11 +187,10 @@ impl PluginComponent {
 /// Returns the plugin host options for `settings`.
 pub fn host_options(settings: &settings::Settings) -> PluginHostOptions {
     let plugins = &settings.plugins;
-    let cores = std::thread::available_parallelism().map_or(2, NonZeroUsize::get);
     PluginHostOptions {
         cache_dir: Some(settings.plugin_cache()),
         pool: u32::try_from(plugins.pool.get()).unwrap_or(u32::MAX),
-        guest_threads: plugins.guest_threads.map_or(cores.div_ceil(2), NonZeroUsize::get),
+        guest_threads: plugins.threads(),
         max_in_flight: plugins.max_in_flight.get(),
         hosts: plugins.granted_hosts(),
         limit_caps: plugins.bounds(),
@@ -291,6 +301,20 @@ pub fn bundled() -> Result<Vec<PluginComponent>, PluginsError> {
         Ok(PluginComponent { origin: plugin.name.into(), wasm: Bytes::from_static(plugin.wasm), manifest })
     };
     muster_plugins_bundle::plugins().iter().map(component).collect()
+}
+
+/// Returns the `.wasm` files of a plugin directory, sorted by name.
+pub(crate) fn component_files(directory: &Path) -> Result<Vec<PathBuf>, PluginsError> {
+    let unreadable = |source| PluginsError::Directory { path: directory.to_owned(), source };
+    let mut files = Vec::new();
+    for entry in std::fs::read_dir(directory).map_err(unreadable)? {
+        let path = entry.map_err(unreadable)?.path();
+        if path.extension().is_some_and(|extension| extension == "wasm") {
+            files.push(path);
+        }
+    }
+    files.sort();
+    Ok(files)
 }
 
 /// Reads a component and the manifest next to it. For tools: the trust policy is not checked.

@@ -1,6 +1,7 @@
 //! Status of plugin versions, for the HTTP API and for other members.
 
 use crate::RolloutHandle;
+use crate::directory_watcher::FileStatus;
 use crate::history::describe_reason;
 use crate::status::{CandidateView, RollbackRecord, RolloutView};
 use crate::version_store::signing_statement;
@@ -18,6 +19,12 @@ use std::sync::Arc;
 
 /// Request for the status of plugin versions. Supported by all releases.
 pub const PLUGIN_VERSIONS: RequestKind = RequestKind { name: "versions" };
+
+/// Request for the unused files of the plugin directory. Supported since 0.6.0.
+pub const SKIPPED_FILES: RequestKind = RequestKind { name: "skipped-files" };
+
+/// Maximum number of skipped files in a report.
+const MAX_SKIPPED_FILES: usize = 100;
 
 /// Selects the plugins to report on.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -84,6 +91,47 @@ impl VersionReporter {
             views.iter().filter(|view| !is_loaded(view)).map(|view| ((view.kind, &*view.name), None));
         let requested = loaded.chain(others).filter(|((_, item), _)| name.is_none_or(|name| name == *item));
         requested.map(|(identity, info)| self.status(identity, info, &views)).collect()
+    }
+
+    /// Returns the files of the plugin directory that are not used: all, or those of the plugin `name`.
+    pub fn skipped_files(&self, name: Option<&str>) -> Vec<api::SkippedPluginFile> {
+        let directory = self.rollouts.0.directory.load_full();
+        if let Some(reason) = directory.error.clone() {
+            return vec![api::SkippedPluginFile {
+                path: directory.path.display().to_string(),
+                plugin: None,
+                reason,
+            }];
+        }
+        let views = self.rollouts.views();
+        let skipped = directory.files.iter().filter_map(|(path, file)| {
+            let reason = self.skip_reason(file, &views)?;
+            let declared = file.version.as_ref().map(|((_, name), _)| name.clone());
+            let plugin = declared.or_else(|| Some(path.file_stem()?.to_string_lossy().into_owned()));
+            Some(api::SkippedPluginFile { path: path.display().to_string(), plugin, reason })
+        });
+        skipped
+            .filter(|file| name.is_none() || file.plugin.as_deref() == name)
+            .take(MAX_SKIPPED_FILES)
+            .collect()
+    }
+
+    /// Returns why a file was refused or rolled back. One that a later version has replaced is no problem.
+    fn skip_reason(&self, file: &FileStatus, views: &[RolloutView]) -> Option<String> {
+        let known = file.version.as_ref().and_then(|((kind, name), digests)| {
+            Some((views.iter().find(|view| view.kind == *kind && view.name == *name)?, digests))
+        });
+        let Some((view, digests)) = known else { return file.refusal.clone() };
+        let is_candidate = view.candidate.as_ref().is_some_and(|candidate| candidate.digests == *digests);
+        if is_candidate || view.active.as_ref() == Some(digests) {
+            return None;
+        }
+        file.refusal.clone().or_else(|| {
+            // Unlike the list of rollbacks, the history survives a restart.
+            let history = view.history.iter().find(|history| history.digests == *digests)?;
+            let last = history.story(|id| self.member_name(id)).pop()?;
+            (last.code.as_deref() == Some("rolled-back")).then_some(last.text)
+        })
     }
 
     fn status(

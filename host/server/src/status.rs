@@ -19,8 +19,8 @@ use muster_core::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::rollout::RolloutStage;
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
 use muster_registry::naming::NamingHandle;
-use muster_rollout::RolloutHandle;
 use muster_rollout::plugin_failures::PluginFailures;
+use muster_rollout::{RolloutHandle, VersionReporter};
 use muster_wasm::{PluginHost, PluginState};
 use parking_lot::{Mutex, MutexGuard};
 use std::path::PathBuf;
@@ -124,6 +124,8 @@ impl StatusCollector {
             seconds_left: not_after.since(clock.date()).0.div_ceil(1_000),
         });
         let quarantined = plugins.list().into_iter().filter(|info| info.state != PluginState::Ready);
+        let versions =
+            VersionReporter::new(plugins.clone(), rollouts.clone(), members.clone(), clock.clone());
         let views = rollouts.views();
         let paused = views.iter().filter(|view| {
             view.candidate.as_ref().is_some_and(|candidate| candidate.rollout.stage() == RolloutStage::Paused)
@@ -150,6 +152,8 @@ impl StatusCollector {
             plugin_failures: self.plugin_failures(counters),
             quarantined_plugins: quarantined.map(|info| info.name).collect(),
             paused_rollouts: paused.map(|view| view.name.clone()).collect(),
+            own_plugins: Some(rollouts.active_digests()),
+            skipped_plugin_files: Some(versions.skipped_files(None)),
         }
     }
 
@@ -251,5 +255,6 @@ pub(crate) fn corruption(store: &Store) -> Option<RaftCorruption> {
 fn registry_counts(counters: &NamingCounters) -> RegistryCounts {
     let NamingCounters { services, instances, clients, subscriptions, .. } = *counters;
     let warnings = counters.warned.iter().map(|(service, count)| (service.to_string(), *count)).collect();
-    RegistryCounts { services, instances, clients, subscriptions, warnings }
+    let checks_late_ms = counters.checks_late_by.map(|delay| delay.0);
+    RegistryCounts { checks_late_ms, services, instances, clients, subscriptions, warnings }
 }

@@ -36,6 +36,13 @@ pub enum TrustError {
          --key KEY; or allow unsigned plugins in [plugins]: unsigned = \"warn\""
     )]
     Unsigned,
+    /// The plugin is not signed, which is accepted only for a file in the plugin directory.
+    #[error(
+        "it is not signed, and this node takes unsigned plugins only from plugins.directory. Copy its files \
+         there; or sign it with a trusted key: muster plugin sign FILE --key KEY; or allow unsigned \
+         installations in [plugins]: unsigned = \"warn\""
+    )]
+    UnsignedInstallation,
     /// No signer is trusted.
     #[error(
         "it is signed by {}, which is not in plugins.trust-keys. If you trust this key, add it to \
@@ -117,12 +124,21 @@ impl TrustPolicy {
             PluginOrigin::Directory => self.unsigned,
             PluginOrigin::Installed => self.installed,
         };
+        let is_file_tolerated = self.unsigned != UnsignedPolicy::Deny;
         match policy {
+            UnsignedPolicy::Deny if signers.is_empty() && is_file_tolerated => {
+                Err(TrustError::UnsignedInstallation)
+            }
             UnsignedPolicy::Deny if signers.is_empty() => Err(TrustError::Unsigned),
             UnsignedPolicy::Deny => Err(TrustError::UntrustedSigner { signers }),
             UnsignedPolicy::Warn => Ok(TrustStatus::Tolerated { signers, warn: true }),
             UnsignedPolicy::Allow => Ok(TrustStatus::Tolerated { signers, warn: false }),
         }
+    }
+
+    /// Returns whether any plugin can be installed over the API, or taken from another member.
+    pub fn accepts_installations(&self) -> bool {
+        !self.keys.is_empty() || self.installed != UnsignedPolicy::Deny
     }
 
     /// Returns the configured name of a key, or `None` if it is not trusted.
@@ -236,6 +252,21 @@ mod tests {
         assert_eq!(warned(UnsignedPolicy::Warn, PluginOrigin::Directory), Some(true));
         assert_eq!(warned(UnsignedPolicy::Allow, PluginOrigin::Directory), Some(false));
         assert_eq!(warned(UnsignedPolicy::Deny, PluginOrigin::Directory), None);
+    }
+
+    #[test]
+    fn without_settings_only_the_directory_supplies_plugins() {
+        for is_clustered in [false, true] {
+            let trust = TrustPolicy::new(Vec::new(), None, is_clustered);
+            assert!(!trust.accepts_installations());
+            assert!(trust.admit(&signed(&[]), PluginOrigin::Directory).is_ok());
+            assert_eq!(
+                trust.admit(&signed(&[]), PluginOrigin::Installed),
+                Err(TrustError::UnsignedInstallation)
+            );
+        }
+        assert!(trust(&[&key()], UnsignedPolicy::Deny).accepts_installations());
+        assert!(trust(&[], UnsignedPolicy::Warn).accepts_installations());
     }
 
     #[test]

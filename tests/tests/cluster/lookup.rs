@@ -309,7 +309,7 @@ pub(crate) fn lookup_command(node: &Node, args: &[&str]) -> (Option<i32>, String
     muster(node, &[&["lookup"], args].concat())
 }
 
-fn muster(node: &Node, args: &[&str]) -> (Option<i32>, String) {
+pub(crate) fn muster(node: &Node, args: &[&str]) -> (Option<i32>, String) {
     let mut command = std::process::Command::new(muster_tests::node::binary());
     command.args(args).env("MUSTER_SERVER", format!("http://{}", node.addr));
     let output = command.output().expect("muster runs");

@@ -1,13 +1,15 @@
-//! A node starts with the plugins that it was running, and `check-config` and the lookup switch agree with the start.
+//! The plugin directory: the running node, its start, `check-config` and the lookup switch agree.
 
 use crate::list_rollouts::wait_writable;
-use crate::lookup::member_config;
+use crate::lookup::{self, member_config};
+use crate::plugins::short_stages;
 use muster_test_guests::component;
 use muster_tests::node::{START_DEADLINE, binary, command};
 use muster_tests::process::Process;
 use muster_tests::wait::ensure;
-use muster_tests::{Config, Node, Reply, Request, encode, eventually};
+use muster_tests::{Cluster, Config, Node, Reply, Request, encode, eventually};
 use serde_json::Value;
+use std::cell::Cell;
 use std::path::Path;
 use std::process::Command;
 use tempfile::TempDir;
@@ -54,6 +56,69 @@ fn muster(subcommand: &[&str], dir: &Path) -> (Option<i32>, String) {
     (status.code(), output)
 }
 
+/// Waits until a command has this exit code and prints all of `texts`.
+#[track_caller]
+fn wait_output(node: &Node, command: &str, code: i32, texts: &[&str]) -> String {
+    eventually(START_DEADLINE, || {
+        let (found, output) = lookup::muster(node, &command.split(' ').collect::<Vec<_>>());
+        let is_expected = found == Some(code) && texts.iter().all(|text| output.contains(text));
+        if is_expected { Ok(output) } else { Err(format!("{command}: {found:?} {output}")) }
+    })
+}
+
+#[test]
+fn an_unsigned_file_loads_only_on_its_member_and_the_others_are_named() {
+    let directories = [(); 2].map(|()| TempDir::new().expect("a temporary directory"));
+    let next = Cell::new(0);
+    let mut cluster = Cluster::start_with(2, |config| {
+        short_stages(config).text(
+            "plugins",
+            "directory",
+            &directories[next.replace(1)].path().to_string_lossy(),
+        )
+    });
+    cluster.all().for_each(wait_writable);
+    let members = cluster.node(0).get("/nacos/v3/admin/muster/plugins/versions?scope=cluster").data();
+    let other = members[1]["member"].as_str().expect("the address of its proxy");
+    let inactive = format!("guest is not active on {other}");
+    write_plugin(&directories[0], CHECK, "connects");
+    wait_output(cluster.node(0), "plugin status guest", 0, &["the first version", &inactive]);
+    wait_output(cluster.node(0), "status", 0, &[&format!("{other} lacks guest (health-check)")]);
+    cluster.node(0).post("/nacos/v1/ns/service?serviceName=cache").ok();
+    wait_output(cluster.node(0), "service check cache guest", 0, &[&inactive]);
+
+    let skips = format!("{other} skips ");
+    for (manifest, reason) in
+        [("[plugin", "dropped.toml: manifest"), (LOOKUP, "the component is a health-check")]
+    {
+        write_plugin(&directories[1], manifest, "connects");
+        wait_output(cluster.node(0), "plugin status", 0, &[&skips, reason]);
+        wait_output(cluster.node(0), "status", 0, &[&skips, reason]);
+    }
+
+    write_plugin(&directories[1], CHECK, "connects");
+    wait_output(cluster.node(1), "plugin status guest", 0, &["the first version"]);
+    cluster.kill(0);
+    cluster.revive(0);
+    cluster.all().for_each(wait_writable);
+    let output = wait_output(cluster.node(0), "plugin status guest", 0, &["the first version"]);
+    assert!(!output.contains(&inactive) && !output.contains(&skips), "{output}");
+
+    // Only one member probes the instance, but both finish the rollout of a new version.
+    let port = cluster.node(0).port();
+    cluster
+        .node(0)
+        .post(format!("/nacos/v1/ns/instance?serviceName=cache&ip=127.0.0.1&port={port}&ephemeral=false"))
+        .ok();
+    for (node, directory) in cluster.all().zip(&directories) {
+        wait_output(node, "instance list cache", 0, &[&format!("127.0.0.1:{port}")]);
+        write_plugin(directory, &format!("{CHECK}# the second version"), "connects");
+    }
+    for node in cluster.all() {
+        wait_output(node, "plugin status guest", 0, &["shadow: runs", "active, replacing"]);
+    }
+}
+
 #[test]
 fn a_member_starts_with_the_lookup_that_it_was_switched_to() {
     let (config, address) = member_config();
@@ -64,7 +129,6 @@ fn a_member_starts_with_the_lookup_that_it_was_switched_to() {
     let mut node = Node::with(from_file.text("lookup.settings", "file", &list.to_string_lossy()));
     wait_writable(&node);
     write_plugin(&directory, LOOKUP, "names_members:honest");
-    wait_refused(&node);
 
     node.write_settings(config.text("lookup", "type", "guest"));
     assert_eq!(switch(&node).data(), true);
@@ -83,6 +147,7 @@ fn switch_startup_and_check_config_name_a_skipped_file() {
     let mut node = Node::with(config.clone());
     write_plugin(&directory, LOOKUP, "names_members:honest");
     wait_refused(&node);
+    wait_output(&node, "plugin status guest", 1, &["dropped.wasm", "it is not signed"]);
     let (code, output) = muster(&["check-config"], node.directory());
     assert!(code == Some(0) && output.contains("warning: the node will skip this file"), "{output}");
 

@@ -21,16 +21,19 @@ const INSTANCES: u16 = 12;
 /// Timeout for a command to complete on a busy machine.
 const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// One verdict causes a health transition, so that a single wrong one is visible. A few probes complete each
-/// rollout stage.
+/// One verdict causes a health transition, so that a single wrong one is visible.
 fn fast_rollout(config: Config) -> Config {
-    let mut config = config
+    short_stages(config)
         // The test plugins are unsigned.
         .text("plugins", "unsigned", "warn")
         .set("plugins", "cluster-grants", "true")
         .text("secrets", "probe", "Marked-Secret-of-the-check")
         .set("health", "rise", "1")
-        .set("health", "fall", "1");
+        .set("health", "fall", "1")
+}
+
+/// A few probes complete each rollout stage.
+pub(crate) fn short_stages(mut config: Config) -> Config {
     for (key, value) in
         [("first-delay", "100ms"), ("first-spread", "500ms"), ("max-interval", "500ms"), ("timeout", "30s")]
     {

@@ -4,6 +4,7 @@ use super::{RaftCorruption, RaftMember};
 use crate::access::AccessStatus;
 use crate::common::is_default;
 use crate::migration::MigrationSummary;
+use crate::plugins::SkippedPluginFile;
 use muster_core::cluster::lag::Lag;
 use muster_core::cluster::{MemberState, NodeId};
 use muster_core::plugin_failure::LastingFailures;
@@ -130,6 +131,11 @@ types! {
         pub plugin_failures: LastingFailures,
         pub quarantined_plugins: Vec<String>,
         pub paused_rollouts: Vec<String>,
+        /// The digests of the active plugins that are not bundled, by `NAME (KIND)`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub own_plugins: Option<BTreeMap<String, String>>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub skipped_plugin_files: Option<Vec<SkippedPluginFile>>,
     }
 
     #[derive(Default)]
@@ -183,6 +189,9 @@ types! {
         pub subscriptions: usize,
         /// The number of instances whose health check passes with a warning, by service.
         pub warnings: BTreeMap<String, usize>,
+        /// How much later than their settings allow health checks have recently started, for lack of capacity.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub checks_late_ms: Option<u64>,
     }
 
     /// The settings by which a member accepts registrations, and those that it refused.

@@ -49,6 +49,19 @@ types! {
         pub state: Option<String>,
         pub plugins: Option<Vec<PluginVersions>>,
         pub error: Option<String>,
+        /// Null if the member did not report them; releases before 0.6.0 do not.
+        #[serde(default)]
+        pub skipped_files: Option<Vec<SkippedPluginFile>>,
+    }
+
+    /// A file in `plugins.directory` that is not used. A member lists at most 100.
+    pub struct SkippedPluginFile {
+        /// The component, or the directory if that cannot be read.
+        pub path: String,
+        /// The name in its manifest, or else the name of the file. Null for the directory.
+        pub plugin: Option<String>,
+        /// The cause and its fix, in English.
+        pub reason: String,
     }
 
     /// The versions and the rollout of one plugin on one member.

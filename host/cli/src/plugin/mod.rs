@@ -1,10 +1,13 @@
 //! `muster plugin`: manages the plugins of a running node. The tools for authors are in `muster-authoring`.
 
+mod availability;
 mod filters;
 mod grants;
 mod labels;
 mod version_text;
 mod versions;
+
+pub(crate) use availability::warn_of_missing_checks;
 
 use super::Failure;
 use crate::columns::table;

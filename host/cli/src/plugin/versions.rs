@@ -1,7 +1,8 @@
 //! `muster plugin install|accept|rollout|rollback|quarantine|status`: manages plugin versions on a running node.
 
 use super::super::node_api::NodeClient;
-use super::super::{Failure, exit, print_line, runtime};
+use super::super::{Failure, exit, print_line, runtime, warn};
+use super::availability::{self, is_in_use};
 use super::version_text::{
     all_as_text, as_text, decision_lines, history_lines, members_as_text, rollback_reason, waiting_for,
 };
@@ -216,19 +217,27 @@ pub(super) fn quarantine(QuarantineArgs { plugin, release }: &QuarantineArgs) ->
 }
 
 pub(super) fn status(status: &PluginStatusArgs) -> Result<u8, Failure> {
-    let request =
-        ListPluginVersions { name: status.name.clone(), scope: status.cluster.then(|| "cluster".into()) };
+    // The warnings below the text concern all members.
+    let asks_all = status.cluster || status.output.is_table();
+    let request = ListPluginVersions { name: status.name.clone(), scope: asks_all.then(|| "cluster".into()) };
     let list = runtime()?.block_on(status.server.call(&request))?;
     if status.output.print(&list.json)? {
         return Ok(exit::OK);
     }
-    let text = match &list.data {
-        PluginVersionList::Node(plugins) => all_as_text(plugins),
-        PluginVersionList::Cluster(members) => members_as_text(members),
+    let PluginVersionList::Cluster(members) = &list.data else {
+        return Err(Failure::failed("the node listed plugins instead of members"));
     };
-    if text.is_empty() {
-        return Err(unknown_plugin(status.name.as_deref().unwrap_or_default()));
+    let own = members.first().map(availability::plugins).unwrap_or_default();
+    let text = if status.cluster { members_as_text(members) } else { all_as_text(own) };
+    if !text.is_empty() {
+        print_line(&text);
     }
-    print_line(&text);
-    Ok(exit::OK)
+    availability::warnings(members).into_iter().for_each(warn);
+    match status.name.as_deref().filter(|_| !status.cluster) {
+        Some(name) if own.is_empty() => Err(unknown_plugin(name)),
+        Some(name) if !own.iter().any(is_in_use) => {
+            Err(Failure::failed(format!("the node runs no version of {name:?}")))
+        }
+        _ => Ok(exit::OK),
+    }
 }

@@ -1,7 +1,7 @@
 //! `/v3/admin/muster/plugins`: lists plugins and controls their rollouts.
 
 use super::PluginApi;
-use crate::{PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, VersionsRequest};
+use crate::{PLUGIN_VERSIONS, PluginPackage, RolloutError, RolloutRequest, SKIPPED_FILES, VersionsRequest};
 use bytes::Bytes;
 use muster_api::plugins::{
     AcceptPlugin, InstallPlugin, InstalledPlugin, ListPluginVersions, ListPlugins, MemberPlugins, Plugin,
@@ -55,15 +55,22 @@ async fn cluster_versions(
 ) -> Vec<MemberPlugins> {
     let (members, request) = (call.app.members.members(|_| true), VersionsRequest { name });
     let requests = members.iter().skip(1).map(async |member| {
-        let plugins = match call.app.context.links.as_ref().zip(member.id) {
-            Some((links, id)) => links.request(id, PLUGIN_VERSIONS, &request, MEMBER_TIMEOUT).await.ok(),
-            None => None,
+        let (plugins, skipped_files) = match call.app.context.links.as_ref().zip(member.id) {
+            Some((links, id)) => {
+                let (plugins, skipped_files) = tokio::join!(
+                    links.request(id, PLUGIN_VERSIONS, &request, MEMBER_TIMEOUT),
+                    links.request(id, SKIPPED_FILES, &request, MEMBER_TIMEOUT),
+                );
+                (plugins.ok(), skipped_files.ok())
+            }
+            None => (None, None),
         };
         MemberPlugins {
             member: member.address.clone(),
             state: Some(member.state.as_str().into()),
             error: plugins.is_none().then(|| "unreachable or not responding".into()),
             plugins,
+            skipped_files,
         }
     });
     let others = futures_util::future::join_all(requests).await;
@@ -72,6 +79,7 @@ async fn cluster_versions(
         state: members.first().map(|member| member.state.as_str().into()),
         plugins: Some(local),
         error: None,
+        skipped_files: Some(call.app.plugin_status.skipped_files(request.name.as_deref())),
     };
     std::iter::once(local_entry).chain(others).collect()
 }

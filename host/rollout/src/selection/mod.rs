@@ -157,7 +157,8 @@ impl PluginSelection {
         settings: &Settings,
     ) -> Result<BTreeMap<PluginIdentity, PluginPackage>, PluginsError> {
         let mut packages = Vec::new();
-        for path in component_files(settings)? {
+        let paths = settings.plugins.directory.as_deref().map(plugins::component_files).transpose()?;
+        for path in paths.unwrap_or_default() {
             match PluginPackage::read(&path) {
                 Ok(package) => packages.push(package),
                 Err(error) => self.skipped.push(SkippedFile { plugin: self.identify(&path), path, error }),
@@ -294,21 +295,6 @@ fn named_plugins(settings: &Settings) -> impl Iterator<Item = (&'static str, Plu
     let filters =
         settings.filters.iter().map(|item| ("filter.plugin", (PluginKind::PushFilter, item.plugin.clone())));
     filters.chain([("lookup.type", (PluginKind::MemberLookup, settings.lookup.kind.clone()))])
-}
-
-/// Returns the `.wasm` files of `plugins.directory`, sorted by name.
-fn component_files(settings: &Settings) -> Result<Vec<PathBuf>, PluginsError> {
-    let Some(directory) = &settings.plugins.directory else { return Ok(Vec::new()) };
-    let unreadable = |source| PluginsError::Unreadable { path: directory.clone(), source };
-    let mut files = Vec::new();
-    for entry in std::fs::read_dir(directory).map_err(unreadable)? {
-        let path = entry.map_err(unreadable)?.path();
-        if path.extension() == Some(OsStr::new("wasm")) {
-            files.push(path);
-        }
-    }
-    files.sort();
-    Ok(files)
 }
 
 #[cfg(test)]

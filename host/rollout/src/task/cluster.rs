@@ -127,12 +127,12 @@ impl RolloutTask {
         self.proposing.remove(&identity);
         self.reconcile_all().await;
         self.publish();
+        if let (None, Err(error), PluginOp::Install { version, .. }) = (&reply, &result, &action) {
+            return self.skip_unsent_file(version, error);
+        }
         match (reply, result) {
             // The caller may have gone.
             (Some(reply), result) => drop(reply.send(result.map_err(RolloutError::from))),
-            (None, Err(error)) if matches!(action, PluginOp::Install { .. }) => {
-                tracing::error!(plugin = identity.1, %error, "failed to propose the file to the other members; modify it to retry");
-            }
             (None, Err(error)) if matches!(action, PluginOp::SetDisabled { .. }) => {
                 tracing::error!(plugin = identity.1, %error, "failed to release the new version from quarantine; run `muster plugin quarantine NAME --release`");
             }

@@ -17,6 +17,7 @@ impl RolloutTask {
         &mut self,
         RolloutCommand { identity, request, actor, reply }: RolloutCommand,
     ) {
+        let installers = self.installers.clone();
         let entry = self.request_entry(&identity, &request, actor);
         let action = match request {
             RolloutRequest::Install { package, approved } if self.is_local_file(&identity, &package) => {
@@ -31,6 +32,10 @@ impl RolloutTask {
             RolloutRequest::SetDisabled(disabled) => self.set_disabled(&identity, disabled).map(Some),
             RolloutRequest::Adopt(package) => self.adopt(&identity, &package).await.map(|()| None),
         };
+        if action.is_err() {
+            // A refused installation is not the source of a file that is copied in afterwards.
+            self.installers = installers;
+        }
         if matches!(action, Ok(None)) {
             self.record_request(&identity, entry.clone());
             self.advance(&identity).await;
@@ -53,8 +58,8 @@ impl RolloutTask {
         }
     }
 
-    /// Returns whether the package was found in this standalone node's plugin directory. It is then trusted
-    /// and approved as a local file, whoever sends it.
+    /// Returns whether the package was found in the plugin directory and stays on this node. It is then
+    /// trusted and approved as a local file, whoever sends it.
     fn is_local_file(&self, identity: &PluginIdentity, package: &PluginPackage) -> bool {
         let directory_file = self.store.get(identity).and_then(|entry| entry.directory_file.as_ref());
         self.is_local(identity) && directory_file == Some(&package.digests())
@@ -108,7 +113,7 @@ impl RolloutTask {
         Ok(PluginOp::Install { version, approved, replaces: self.active(identity).is_some() })
     }
 
-    /// Starts the rollout of a version from the plugin directory of a standalone node.
+    /// Starts the rollout of a version from the plugin directory, on this node only.
     pub(crate) async fn install_local(
         &mut self,
         identity: &PluginIdentity,
@@ -135,6 +140,14 @@ impl RolloutTask {
         package: &PluginPackage,
     ) -> Result<(), RolloutError> {
         let version = self.store(package).await?;
+        // The watcher may have found the file too. Its rollout would replace the version with itself.
+        if let Some(plugin) = self.plugins.get_mut(identity) {
+            plugin.candidate.take_if(|candidate| {
+                candidate.scope == RolloutScope::Local
+                    && candidate.digests == version
+                    && candidate.trial.is_none()
+            });
+        }
         let date = self.context.clock.date();
         self.plugins.entry(identity.clone()).or_default().history.record(
             &version,

@@ -5,7 +5,12 @@ use super::cluster::RolloutProposal;
 use crate::RolloutError;
 use crate::package::{PluginPackage, VersionOrigin};
 use crate::plugins::PluginsError;
+use muster_core::rollout::PluginDigests;
+use muster_raft::ProposeError;
+use muster_trust::TrustError;
+use std::fmt::Display;
 use std::path::Path;
+use std::sync::Arc;
 
 impl RolloutTask {
     /// Scans the plugin directory for changes.
@@ -19,10 +24,25 @@ impl RolloutTask {
         let Ok((found, watcher)) = scanned else { return };
         self.watcher = Some(watcher);
         for package in found {
-            match package {
-                Ok(package) => self.handle_file(package).await,
-                Err(error) => tracing::warn!(%error, "skipping file in plugins.directory"),
-            }
+            self.handle_file(package).await;
+        }
+        if let Some(watcher) = &self.watcher {
+            self.shared.0.directory.store(Arc::new(watcher.status()));
+        }
+    }
+
+    fn skip_file(&mut self, path: &Path, error: &dyn Display) {
+        if let Some(watcher) = &mut self.watcher {
+            watcher.skip(path, error);
+        }
+    }
+
+    /// Reports the file of a version whose installation was not committed.
+    pub(super) fn skip_unsent_file(&mut self, version: &PluginDigests, error: &ProposeError) {
+        if let Some(path) = self.watcher.as_ref().and_then(|watcher| watcher.find(version)) {
+            let reason =
+                format!("it could not be sent to the other members: {error}; use `muster plugin install`");
+            self.skip_file(&path, &reason);
         }
     }
 
@@ -34,13 +54,10 @@ impl RolloutTask {
             return;
         }
         let path = package.component.origin.clone();
-        let other_file = last.and_then(|last| {
-            self.watcher.as_ref()?.find_other_file(&path, &identity, &last).map(Path::to_owned)
-        });
-        if let Some(first) = other_file {
-            let error = PluginsError::DuplicateName { name: identity.1, first, second: path };
-            tracing::warn!(%error, "skipping file in plugins.directory");
-            return;
+        let last_file = last.and_then(|last| self.watcher.as_ref()?.find(&last));
+        if let Some(first) = last_file.filter(|first| *first != path) {
+            let error = PluginsError::DuplicateName { name: identity.1, first, second: path.clone() };
+            return self.skip_file(&path, &error);
         }
         let origin = path.display().to_string();
         let installed = if self.is_local(&identity) {
@@ -58,12 +75,18 @@ impl RolloutTask {
             Ok(()) => tracing::info!(file = origin, "found new version in plugins.directory"),
             Err(RolloutError::AlreadyActive { .. }) => {}
             Err(error @ RolloutError::OlderMember { .. }) => {
-                tracing::warn!(file = origin, %error, "postponing file in plugins.directory");
+                self.skip_file(&path, &error);
                 self.postponed_files.insert(path);
                 return;
             }
+            // Its own message would advise to copy the file to where it is.
+            Err(RolloutError::NotTrusted { source: TrustError::UnsignedInstallation, .. }) => {
+                let reason =
+                    "it is not signed, so it cannot replace an installed version; sign it with a trusted key";
+                self.skip_file(&path, &reason);
+            }
             Err(error) => {
-                tracing::warn!(file = origin, %error, "skipping file in plugins.directory");
+                self.skip_file(&path, &error);
                 // An untrusted file prevents startup unless the running node has recorded it.
                 if !is_untrusted {
                     return;

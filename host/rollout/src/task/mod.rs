@@ -250,7 +250,9 @@ impl RolloutTask {
     pub(crate) fn is_local(&self, identity: &PluginIdentity) -> bool {
         let row = self.context.desired.get(identity);
         let is_cluster_managed = row.is_some_and(|row| row.active.is_some() || row.candidate.is_some());
-        self.context.links.is_none() && !is_cluster_managed
+        // The others have the same trust policy, so they would refuse what this one does not take.
+        let shares_files = self.context.links.is_some() && self.trust.accepts_installations();
+        !shares_files && !is_cluster_managed
     }
 
     pub(crate) fn active(&self, identity: &PluginIdentity) -> Option<PluginVersion> {
@@ -261,7 +263,15 @@ impl RolloutTask {
     /// which yields to the user's own.
     pub(crate) fn incumbent(&self, identity: &PluginIdentity) -> Option<PluginVersion> {
         let is_bundled = self.store.get(identity).is_none_or(|entry| entry.active.is_none());
-        self.active(identity).filter(|_| !(is_bundled && plugins::is_overridable(identity)))
+        let yields = is_bundled && plugins::is_overridable(identity);
+        self.active(identity).filter(|_| self.has_recorded_version(identity) && !yields)
+    }
+
+    /// Returns whether a stored or bundled version is active. A lookup switch loads a new file before it is
+    /// recorded, and that file's rollout must not take it for an earlier version.
+    pub(crate) fn has_recorded_version(&self, identity: &PluginIdentity) -> bool {
+        self.bundled.contains(identity)
+            || self.store.get(identity).is_some_and(|entry| entry.active.is_some())
     }
 
     fn needs_observation(&self) -> bool {

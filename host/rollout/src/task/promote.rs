@@ -55,6 +55,9 @@ impl RolloutTask {
         // Shadow calls continue during a pause, to find the remaining differences and any malfunction.
         let has_shadow_calls = matches!(stage, RolloutStage::Shadow | RolloutStage::Paused);
         if has_shadow_calls && candidate.rollout.has_trial() && candidate.trial.is_none() {
+            if candidate.scope == RolloutScope::Local {
+                self.watch_members(identity);
+            }
             self.start_trial(identity, false, self.incumbent(identity));
         }
         match stage {
@@ -126,6 +129,7 @@ impl RolloutTask {
         let is_accepted = candidate.effective_decisions().accepts_differences();
         candidate.decisions.passed_elsewhere = false;
         let previous = self.switch(identity, &version, incumbent.clone()).await;
+        let previous = previous.filter(|_| self.has_recorded_version(identity));
         let entry = self.store.entry(identity, origin);
         entry.origin = origin;
         // A file that was refused earlier must not replace this version after a restart.

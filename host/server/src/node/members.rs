@@ -15,7 +15,7 @@ use muster_config::{ConfigService, KEY_QUERY};
 use muster_core::cluster::NodeId;
 use muster_registry::opinions::{SECOND_OPINION, SecondOpinionProber};
 use muster_registry::shutdown;
-use muster_rollout::{FETCH_FILE, PLUGIN_VERSIONS, VersionsRequest};
+use muster_rollout::{FETCH_FILE, PLUGIN_VERSIONS, SKIPPED_FILES, VersionsRequest};
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
@@ -92,7 +92,12 @@ fn member_handlers(
     clocks::register_handler(&mut handlers, context.clock.clone());
     renewals::register_handler(&mut handlers, context.access.clone());
     let targets = Arc::new(context.settings.health.targets.clone());
-    let prober = SecondOpinionProber::new(registry.plugins.clone(), context.secrets.clone(), targets);
+    let prober = SecondOpinionProber::new(
+        registry.plugins.clone(),
+        context.secrets.clone(),
+        targets,
+        context.settings.probe_limits(),
+    );
     handlers.register_with(
         SECOND_OPINION,
         &prober,
@@ -108,6 +113,10 @@ fn member_handlers(
     let plugin_status = registry.plugin_status.clone();
     handlers.register(PLUGIN_VERSIONS, move |request: VersionsRequest| {
         std::future::ready(Some(plugin_status.versions(request.name.as_deref())))
+    });
+    let plugin_status = registry.plugin_status.clone();
+    handlers.register(SKIPPED_FILES, move |request: VersionsRequest| {
+        std::future::ready(Some(plugin_status.skipped_files(request.name.as_deref())))
     });
     handlers.register_with(STATUS, collector, |collector, ()| async move { Some(collector.report().await) });
     handlers

@@ -122,14 +122,7 @@ impl AgreementMonitor {
             is_reached: index == 0 || !matches!(member.state, MemberState::Suspicious | MemberState::Down),
             address: member.address,
         };
-        let (raft, views) = (store.status(), rollouts.views());
-        let plugins = views.iter().filter_map(|view| {
-            let active = view.active.as_ref()?;
-            Some((
-                format!("{} ({})", view.name, view.kind.world()),
-                format!("{}-{}", active.component, active.manifest),
-            ))
-        });
+        let raft = store.status();
         MemberNotes {
             date: clock.system_date(),
             members: roster.members(|_| true).into_iter().enumerate().map(listed).collect(),
@@ -142,7 +135,7 @@ impl AgreementMonitor {
             applied: raft.last_applied,
             ephemeral: ephemeral.flatten(),
             last_known,
-            plugins: plugins.collect(),
+            plugins: rollouts.active_digests(),
             settings: settings.load().shared_digests(),
         }
     }

@@ -220,6 +220,24 @@ fn problems_of_the_raft_group_are_reported() {
 }
 
 #[test]
+fn members_that_lack_a_plugin_are_named_and_hide_no_other_version() {
+    let warnings = |second: Value| {
+        let health = compared(differing(Topic::Plugins), |all| {
+            all[0]["status"]["ownPlugins"] = json!({});
+            all[1]["status"]["ownPlugins"] = second;
+            all[2]["status"]["ownPlugins"] = json!({"ping": "a"});
+        });
+        assert!(health.well && !health.agreed);
+        health.warnings.into_iter().map(|warning| warning.what).collect::<Vec<_>>()
+    };
+    let lacks = |id: u8| format!("127.0.0.{id}:8848 lacks ping, which another member runs");
+    assert_eq!(warnings(json!({})), [lacks(1), lacks(2)]);
+    for second in [json!({"ping": "b"}), Value::Null] {
+        assert_eq!(warnings(second), [lacks(1), "127.0.0.3:8848 differs from the others: detail".to_owned()]);
+    }
+}
+
+#[test]
 fn a_paused_rollout_is_reported_once() {
     let health =
         health(|all| (0..3).for_each(|index| all[index]["status"]["pausedRollouts"] = json!(["ping"])));

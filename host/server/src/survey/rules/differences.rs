@@ -1,5 +1,6 @@
 //! Problems that follow from comparing the members' notes.
 
+use super::plugin_files;
 use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::Problem;
 use muster_api::overview::ProblemCode as Code;
@@ -14,6 +15,7 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
         Topic::DurableData => status.is_some_and(|status| {
             status.raft.corruption.is_some() || status.lag.is_some_and(|lag| lag != Lag::None)
         }),
+        Topic::Plugins => plugin_files::differ_only_in_presence(survey),
         _ => false,
     };
     let differences = survey.comparison.differences.iter();

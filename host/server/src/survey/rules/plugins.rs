@@ -1,6 +1,6 @@
 //! Problems of plugins.
 
-use crate::survey::cluster::ClusterSurvey;
+use crate::survey::cluster::{ClusterSurvey, SurveyedMember};
 use crate::survey::problem::{Finding, Problem, Subject};
 use muster_api::overview::ProblemCode as Code;
 use muster_base::date::format_utc;
@@ -82,8 +82,15 @@ pub(crate) fn of_rollouts(
 ) -> Vec<Problem> {
     let paused: BTreeSet<_> = survey.statuses().flat_map(|status| &status.paused_rollouts).collect();
     let problems = paused.into_iter().filter(|name| is_visible(name)).map(|name| {
+        // The rollout of a local file needs a decision on each member.
+        let is_paused = |member: &&SurveyedMember| {
+            member.status.iter().any(|own| own.paused_rollouts.contains(name))
+        };
+        let members = survey.members.iter().filter(is_paused).map(|member| member.listed.address.as_str());
+        let members = members.collect::<Vec<_>>().join(", ");
         let finding = Finding::new(
-            format!("the rollout of the plugin {name} is paused: the new version differs from the active one"),
+            format!("the rollout of the plugin {name} is paused on {members}: the new version differs from \
+                     the active one"),
             format!(
                 "review the differences with `muster plugin status {name}`, then run `muster plugin accept {name}` or \
                  `muster plugin rollback {name}`"
