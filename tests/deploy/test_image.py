@@ -31,9 +31,11 @@ class Image(unittest.TestCase):
     def test_a_node_runs_as_process_1_on_a_read_only_root(self):
         volume = new_directory("volume")
         environment = {"MODE": "standalone", "JVM_XMX": "2g", "TZ": "Asia/Shanghai"}
-        node = Container("alone", environment, {"/var/lib/muster": (volume, False)})
+        plugins = new_directory("plugins")
+        node = Container("alone", environment, {"/var/lib/muster": (volume, False), "/etc/muster/plugins": (plugins, True)})
         self.addCleanup(node.stop)
         node.wait_healthy()
+        (plugins / "own.wasm").touch()
         process = Path(f"/proc/{node.pid}")
         self.assertRegex((process / "status").read_text(), rf"NSpid:\t{node.pid}\t1\n")
         self.assertEqual((process / "cmdline").read_text(), "/usr/bin/muster\0serve\0")
@@ -50,6 +52,8 @@ class Image(unittest.TestCase):
         self.assertEqual(http(f"{node.url}/v1/ns/instance", f"{instance}&healthy=false"), (200, "ok"))
         explain = ["muster", "explain", "instance", "own", "127.0.0.1:8848", "-o", "json"]
         eventually(lambda: re.search(r'"outcome": ?"passed"', node.run(*explain)), lambda: node.run(*explain))
+
+        eventually(lambda: "skips /etc/muster/plugins/own.wasm" in node.run("muster", "status"), node.log)
 
         # An import needs a temporary directory and time zones.
         row = "INSERT INTO config_info (data_id, content, gmt_modified) VALUES ('a', 'b', '2024-03-01 10:00:00');"

@@ -58,6 +58,9 @@ MAINPID=$! sh -c "$(sed -n 's/[$][$]/$/; s/^ExecReload=//p' /usr/lib/systemd/sys
 echo 'a long admin password' | /usr/bin/muster access bootstrap
 /usr/bin/muster access user list
 if setpriv --reuid nobody /usr/bin/muster access user list; then exit 1; fi
+install -m 600 /dev/null /etc/muster/plugins/own.wasm
+until /usr/bin/muster status | grep 'own.wasm: Permission denied'; do kill -0 $!; sleep 0.2; done
+rm /etc/muster/plugins/own.wasm
 kill $!
 wait $!
 echo '# edited' >> /etc/muster/muster.toml
@@ -174,7 +177,10 @@ class Packages(unittest.TestCase):
     def test_the_tarball_runs_a_node(self):
         prefix = new_directory("tarball")
         run("tar", "-xzf", artefact(".tar.gz"), "-C", prefix, "--strip-components=1")
-        self.assert_runs_a_node(prefix, prefix / "share/doc/muster/muster.toml")
+        settings = new_directory("etc")
+        (settings / "plugins").mkdir()
+        run("cp", prefix / "share/doc/muster/muster.toml", settings)
+        self.assert_runs_a_node(prefix, settings / "muster.toml")
         self.assertIn("Apache License", (prefix / "share/doc/muster/LICENSE").read_text())
         self.assertIn("ExecStart=/usr/local/bin/muster ", (prefix / "lib/systemd/system/muster.service").read_text())
 

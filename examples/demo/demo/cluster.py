@@ -31,6 +31,7 @@ token-ttl = "24h"
 bootstrap-password = "secret:administrator"
 
 [plugins]
+directory = "plugins"
 unsigned = "warn"
 
 [secrets]
@@ -45,6 +46,7 @@ def run_nodes(muster: str, directory: Path, port: int, password: str) -> Iterato
     for name, secret in (("cluster.secret", secrets.token_urlsafe(32)), ("password", password)):
         (directory / name).touch(mode=0o600)
         (directory / name).write_text(secret)
+    (directory / "plugins").mkdir(exist_ok=True)
     (directory / "cluster.conf").write_text("".join(f"{host}:{port}\n" for host in HOSTS))
     nodes: list[subprocess.Popen[bytes]] = []
     try:

@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 
 const REFERENCE: &str = include_str!("../../server/reference.toml");
 const SETTINGS_FILE: &str = "muster.toml";
+const PLUGIN_DIRECTORY: &str = "plugins";
 const DEFAULT_PORT: u16 = 8848;
 
 #[derive(Debug, clap::Args)]
@@ -91,6 +92,10 @@ pub(super) fn run(init: &InitArgs) -> Result<u8, Failure> {
         let reason = format!("{} exists; remove it, or choose another directory", file.path.display());
         return Err(Failure::failed(reason));
     }
+    for file in files.iter().filter(|file| file.path.ends_with(SETTINGS_FILE)) {
+        let plugins = file.path.with_file_name(PLUGIN_DIRECTORY);
+        fs::create_dir_all(&plugins).map_err(Failure::file("create", &plugins))?;
+    }
     for (index, file) in files.iter().enumerate() {
         if let Err(error) = create(file) {
             // A second attempt generates another secret, so leave no part of this one.
@@ -104,7 +109,6 @@ pub(super) fn run(init: &InitArgs) -> Result<u8, Failure> {
 }
 
 fn create(NewFile { path, text, mode }: &NewFile) -> io::Result<()> {
-    path.parent().map_or(Ok(()), fs::create_dir_all)?;
     let mut file = OpenOptions::new().write(true).create_new(true).mode(*mode).open(path)?;
     file.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(path)))
 }
@@ -227,6 +231,10 @@ data-dir = "data"
 [http]
 # Serves the HTTP APIs and the console; gRPC uses this port plus 1000. 127.0.0.1 accepts only this machine, 0.0.0.0 all.
 bind = "{bind}"
+
+[plugins]
+# Copy a plugin's NAME.wasm and NAME.toml here. The node loads them without a restart.
+directory = "{PLUGIN_DIRECTORY}"
 
 [access]
 # "open" (the default): anyone who reaches the ports can register services, and read and change configurations.

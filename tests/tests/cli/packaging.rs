@@ -168,6 +168,11 @@ fn init_writes_a_single_node() {
     let node = serve(&[("MUSTER_CONFIG", &file)]);
     assert!(node.log.text().contains(&format!("http={bind}")));
     assert!(Path::new(&root).join("new/data/muster.redb").exists());
+    std::fs::write(format!("{root}/new/plugins/own.wasm"), "").expect("a plugin directory");
+    muster_tests::eventually(DEADLINE, || {
+        let log = node.log.text();
+        muster_tests::wait::ensure(log.contains("own.wasm has no manifest"), || log.clone())
+    });
     assert_outcome(&[], &["init", "--reference"], 0, "[http.tls]");
 }
 

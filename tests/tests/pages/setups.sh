@@ -27,9 +27,9 @@ await() {
 
 is_listening() { : < "/dev/tcp/127.0.0.1/$1"; }
 
-# Starts a node with the settings in muster.toml.
+# serve FILE: starts a node with these settings.
 serve() {
-    MUSTER_HTTP__BIND=127.0.0.1:8848 MUSTER_NODE__DATA_DIR=data muster serve --config muster.toml > node.log 2>&1 &
+    MUSTER_HTTP__BIND=127.0.0.1:8848 MUSTER_NODE__DATA_DIR=data muster serve --config "$1" > node.log 2>&1 &
     await curl -fs "$MUSTER_SERVER/actuator/health/readiness"
 }
 
@@ -42,7 +42,14 @@ setup_node() { :; }
 # A new standalone node, with the page's first `toml` block as its muster.toml.
 setup_settings() {
     cp page/toml muster.toml
-    serve
+    serve muster.toml
+}
+
+# A copy of examples/standalone is running.
+setup_example() {
+    mkdir -p examples/standalone/plugins
+    cp "$REPOSITORY/examples/standalone/muster.toml" examples/standalone
+    serve examples/standalone/muster.toml
 }
 
 # The node has an administrator, who is logged in.
@@ -55,7 +62,7 @@ setup_administrator() {
 setup_cluster() {
     local node port
     cp "$REPOSITORY/examples/three-nodes/run" .
-    mkdir data
+    mkdir data plugins
     head -c 32 /dev/urandom | base64 > data/secret
     for node in 1 2 3; do ./run $node > data/$node.log 2>&1 & done
     for port in 8848 8858 8868; do
@@ -128,7 +135,7 @@ setup_trusted() {
     muster plugin keygen team.key --name 'our team'
     muster plugin sign dist/ping.wasm --key team.key
     printf '[plugins]\ntrust-keys = ["%s"]\n' "$(cat team.key.pub)" > muster.toml
-    serve
+    serve muster.toml
 }
 
 # An OCI registry with a certificate from session.rs, and the user `me` with the password in `token`.

@@ -20,6 +20,7 @@ const SWITCH: &str = "MUSTER_CONTAINER";
 const DATA_DIR: &str = "/var/lib/muster";
 /// Exists once a node has stored data in [`DATA_DIR`].
 const DATA_FILE: &str = "/var/lib/muster/muster.redb";
+const PLUGIN_DIR: &str = "/etc/muster/plugins";
 /// Where deployments of Nacos mount their volume.
 const NACOS_DATA_DIR: &str = "/home/nacos/data";
 /// Base64 digits of the shortest token secret, 32 bytes.
@@ -60,6 +61,10 @@ pub(super) fn apply(
     let is_access_chosen = tree::get(image.table, "access.clients").is_some();
     if image.flag(SWITCH) == Some(true) {
         image.data_dir(machine);
+        // A mount at /etc/muster hides the image's directory, and a missing one would stop the start.
+        if (machine.exists)(PLUGIN_DIR) {
+            image.set_default(SWITCH, "plugins.directory", PLUGIN_DIR);
+        }
         let port = image.http((machine.addresses)().iter().any(IpAddr::is_ipv6));
         image.access();
         logins::check(&mut image, Some(machine), is_access_chosen);

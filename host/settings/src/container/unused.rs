@@ -47,7 +47,7 @@ pub(super) const REPLACED: &[(&[&str], &str)] = &[
     ),
     (&["NACOS_DEBUG"], "set MUSTER_LOG=debug for a detailed log"),
     (&["TOMCAT_ACCESSLOG_ENABLED"], "set MUSTER_LOG__ACCESS=true for an access log"),
-    (&["NACOS_EXT_PLUGIN_DIRS"], "plugins are WebAssembly components in MUSTER_PLUGINS__DIRECTORY"),
+    (&["NACOS_EXT_PLUGIN_DIRS"], "plugins are WebAssembly components in /etc/muster/plugins"),
     (&["TIME_ZONE"], "logs are in UTC, and the console shows the reader's time zone"),
 ];
 

@@ -359,7 +359,7 @@ fn rotate_key_without(site: &Site, applications: &Applications<'_>, absent: usiz
 fn start_spare(site: &Site) {
     let (deployment, address) = (&site.deployment, site.deployment.address_of(SPARE));
     let spare = deployment.path(SPARE);
-    std::fs::create_dir(&spare).expect("a directory");
+    std::fs::create_dir_all(spare.join("plugins")).expect("a directory");
     for entry in std::fs::read_dir(site.file(0, "")).expect("the member's files").flatten() {
         if entry.path().is_file() {
             std::fs::copy(entry.path(), spare.join(entry.file_name())).expect("the file is copied");
