@@ -72,6 +72,14 @@ fn to_f64(number: impl TryInto<u64>) -> f64 {
     number.try_into().unwrap_or_default() as f64
 }
 
+/// Returns the memory that this process may use, in bytes.
+pub fn memory_size() -> Option<u64> {
+    let text = |path| fs::read_to_string(path).unwrap_or_default();
+    let machine = field(&text("/proc/meminfo"), "MemTotal").map(|kib| kib.saturating_mul(1_024));
+    let cgroup = Cgroup::new(Path::new("/sys/fs/cgroup"), &text("/proc/self/cgroup"));
+    machine.into_iter().chain(cgroup.memory_limit()).min()
+}
+
 /// Candidate directories of this process's cgroup. Inside a container it is often the root.
 struct Cgroup([PathBuf; 4]);
 
@@ -101,10 +109,14 @@ impl Cgroup {
         new().or_else(|| Some(self.number("cpuacct.usage")? / 1_000))
     }
 
+    fn memory_limit(&self) -> Option<u64> {
+        self.number("memory.max").or_else(|| self.number("memory.limit_in_bytes"))
+    }
+
     /// Returns memory usage as a fraction of the limit, excluding reclaimable page cache, or `None` without a
     /// limit.
     fn memory(&self) -> Option<f64> {
-        let max = self.number("memory.max").or_else(|| self.number("memory.limit_in_bytes"))?;
+        let max = self.memory_limit()?;
         let used_bytes = self.number("memory.current").or_else(|| self.number("memory.usage_in_bytes"))?;
         let stat = self.read("memory.stat").unwrap_or_default();
         let reclaimable = field(&stat, "total_inactive_file").or_else(|| field(&stat, "inactive_file"));

@@ -1,31 +1,28 @@
 //! Second opinions: other members probe a target before it is marked unhealthy.
 
 use crate::naming::{NamingHandle, OpinionRequest};
-use crate::probe::{ProbeContext, ProbeRunner};
+use crate::probe::{ProbeContext, ProbeRunner, pacing};
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, RequestKind};
 use muster_core::Millis;
-use muster_core::naming::{MAX_SAVED_STATE_BYTES, ProbeReport};
+use muster_core::health::is_failure_certain;
+use muster_core::naming::{MAX_ACCEPTED_OPINIONS, MAX_SAVED_STATE_BYTES, ProbeLimits, ProbeReport};
 use muster_core::plugin::{Outcome, Target};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
-/// Maximum number of targets with requests in flight. Further ones wait.
-const MAX_OUTBOUND_REQUESTS: usize = 64;
-/// Capacity of the queue of waiting requests.
-pub const OPINION_QUEUE_CAPACITY: usize = 1_024;
-/// Maximum number of concurrent probes for other members: all that four can request.
-const MAX_INBOUND_PROBES: usize = 4 * MAX_OUTBOUND_REQUESTS;
-/// Time added to the probe timeout for the network round trip.
+/// Time beyond its timeout for which a probe may wait for those of other requests.
+const QUEUE_ALLOWANCE: Duration = Duration::from_secs(4);
+/// Time for the network round trip.
 const NETWORK_ALLOWANCE: Duration = Duration::from_secs(2);
 
 /// Request to probe a target that the sender found unhealthy.
@@ -42,7 +39,7 @@ pub struct SecondOpinionRequest {
     state: Vec<u8>,
 }
 
-/// Starts the executor that requests second opinions.
+/// Starts the executor that requests second opinions. The naming state limits their number.
 pub fn start(
     tasks: &Tasks,
     links: MemberLinks,
@@ -54,7 +51,7 @@ pub fn start(
         loop {
             tokio::select! {
                 Some(()) = running.next() => {}
-                Some(request) = requests.recv(), if running.len() < MAX_OUTBOUND_REQUESTS => running.push(collect_opinions(&links, &naming, request)),
+                Some(request) = requests.recv() => running.push(collect_opinions(&links, &naming, request)),
                 () = stop.cancelled() => return Ok(()),
             }
         }
@@ -63,80 +60,81 @@ pub fn start(
 
 async fn collect_opinions(links: &MemberLinks, naming: &NamingHandle, request: OpinionRequest) {
     let OpinionRequest { job, members } = request;
-    let time_limit = Duration::from_millis(job.timeout.0) + NETWORK_ALLOWANCE;
-    let responses = members.into_iter().map(|member| {
-        let checker = CheckerSettings::clone(&job.checker);
-        let probe = SecondOpinionRequest {
-            target: job.target.clone(),
-            checker,
-            timeout: job.timeout,
-            state: job.state.clone(),
-        };
-        async move { links.request(member, SECOND_OPINION, &probe, time_limit).await }
-    });
-    let outcomes: Vec<Outcome> = join_all(responses).await.into_iter().flatten().collect();
+    let time_limit = 2 * Duration::from_millis(job.timeout.0) + QUEUE_ALLOWANCE + NETWORK_ALLOWANCE;
     let id = job.id;
-    if naming.step(move |naming, _| naming.receive_opinions(id, &outcomes)).await.is_err() {
+    let checker = CheckerSettings::clone(&job.checker);
+    let probe = SecondOpinionRequest { target: job.target, checker, timeout: job.timeout, state: job.state };
+    let mut responses: FuturesUnordered<_> = members
+        .into_iter()
+        .map(|member| links.request::<Outcome>(member, SECOND_OPINION, &probe, time_limit))
+        .collect();
+    let mut outcomes = Vec::new();
+    // A member that has failed together with the target must not delay the decision.
+    while !is_failure_certain(&outcomes, responses.len())
+        && let Some(response) = responses.next().await
+    {
+        outcomes.extend(response);
+    }
+    if naming.deliver(move |naming, now| naming.receive_opinions(now, id, &outcomes)).await.is_err() {
         tracing::debug!("failed to deliver second opinions to the naming loop");
     }
 }
 
-/// Runs single probes, for other members and for operators who test a checker. Cheap to clone.
+/// Runs probes for other members. Cheap to clone.
 #[derive(Clone)]
-pub struct SecondOpinionProber {
-    context: ProbeContext,
-    permits: Arc<Semaphore>,
+pub struct SecondOpinionProber(Arc<ProberState>);
+
+struct ProberState {
+    plugins: PluginHost,
+    runner: Mutex<ProbeRunner>,
+    /// Permits for requests, whether they wait or run.
+    accepted: Semaphore,
+    running: Semaphore,
+    /// See [`ProbeLimits::busy`].
+    busy: Semaphore,
 }
 
 impl SecondOpinionProber {
     /// Creates a prober with this node's plugins, secrets and target allow-list.
-    pub fn new(plugins: PluginHost, secrets: SecretStore, targets: Arc<TargetAllowList>) -> Self {
+    pub fn new(
+        plugins: PluginHost,
+        secrets: SecretStore,
+        targets: Arc<TargetAllowList>,
+        limits: ProbeLimits,
+    ) -> Self {
         // Without trials, only the active versions run.
-        let context = ProbeContext { plugins, secrets, targets, trials: Default::default() };
-        Self { context, permits: Arc::new(Semaphore::new(MAX_INBOUND_PROBES)) }
-    }
-
-    /// Returns what a probe needs and the permit for one, or `None` if the concurrency limit is reached.
-    pub(crate) fn reserve(&self) -> Option<(ProbeContext, tokio::sync::OwnedSemaphorePermit)> {
-        Some((self.context.clone(), self.permits.clone().try_acquire_owned().ok()?))
+        let context = ProbeContext { plugins: plugins.clone(), secrets, targets, trials: Default::default() };
+        Self(Arc::new(ProberState {
+            plugins,
+            runner: Mutex::new(ProbeRunner::new(context)),
+            accepted: Semaphore::new(MAX_ACCEPTED_OPINIONS),
+            running: Semaphore::new(limits.opinion_probes()),
+            busy: Semaphore::new(limits.busy),
+        }))
     }
 
     /// Gives a second opinion, or `None` if this node is too busy or still compiling the check. An inconclusive one
     /// would leave the decision to the member that asks.
     pub async fn probe(&self, request: SecondOpinionRequest) -> Option<Outcome> {
-        let SecondOpinionRequest { target, checker, timeout, state } = request;
-        if state.len() > MAX_SAVED_STATE_BYTES {
+        if request.state.len() > MAX_SAVED_STATE_BYTES {
             return None;
         }
-        let ProbeReport { verdict, .. } = self.run_from(target, Arc::new(checker), timeout, state).await?;
+        let _accepted = self.0.accepted.try_acquire().ok()?;
+        let prober = self.0.clone();
+        // Like every probe, it runs on the guest threads.
+        let task = self.0.plugins.guest_runtime().spawn(async move { prober.run(request).await });
+        let ProbeReport { verdict, .. } = task.await.ok()??;
         (verdict.code != "plugin.overloaded").then_some(verdict.outcome)
     }
+}
 
-    /// Runs one probe without a state, or returns `None` if the concurrency limit is reached.
-    pub(crate) async fn run(
-        &self,
-        target: Arc<Target>,
-        checker: Arc<CheckerSettings>,
-        timeout: Millis,
-    ) -> Option<ProbeReport> {
-        self.run_from(target, checker, timeout, Vec::new()).await
-    }
-
-    async fn run_from(
-        &self,
-        target: Arc<Target>,
-        checker: Arc<CheckerSettings>,
-        timeout: Millis,
-        state: Vec<u8>,
-    ) -> Option<ProbeReport> {
-        // The probe outlives a caller that goes away, so it holds the permit itself.
-        let permit = self.permits.clone().try_acquire_owned().ok()?;
-        let report = ProbeRunner::new(self.context.clone()).probe(target, checker, timeout, state);
-        // Like every probe, it runs on the guest threads.
-        let task = self.context.plugins.guest_runtime().spawn(async move {
-            let _permit = permit;
-            report.await
-        });
-        task.await.ok()
+impl ProberState {
+    async fn run(&self, request: SecondOpinionRequest) -> Option<ProbeReport> {
+        let SecondOpinionRequest { target, checker, timeout, state } = request;
+        let permits = async { Some((self.running.acquire().await.ok()?, self.busy.acquire().await.ok()?)) };
+        let patience = Duration::from_millis(timeout.0) + QUEUE_ALLOWANCE;
+        let (_running, busy) = tokio::time::timeout(patience, permits).await.ok()??;
+        let report = self.runner.lock().probe(target, Arc::new(checker), timeout, state);
+        Some(pacing::run(&self.plugins, Box::pin(report), async move { drop(busy) }).await)
     }
 }

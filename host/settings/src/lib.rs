@@ -433,6 +433,11 @@ impl Settings {
     pub fn plugin_cache(&self) -> PathBuf {
         self.plugins.cache_dir.clone().unwrap_or_else(|| self.node.data_dir.join("plugin-cache"))
     }
+
+    /// Returns the limits on concurrent health checks.
+    pub fn probe_limits(&self) -> muster_core::naming::ProbeLimits {
+        self.health.limits(self.plugins.threads())
+    }
 }
 
 /// Returns the process environment, without variables that are not Unicode.

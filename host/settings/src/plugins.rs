@@ -78,6 +78,12 @@ impl PluginSettings {
         self.grants.iter().map(|(name, grants)| (name.clone(), grants.bounds)).collect()
     }
 
+    /// Returns the number of threads that run plugins.
+    pub fn threads(&self) -> usize {
+        let cores = std::thread::available_parallelism().map_or(2, NonZeroUsize::get);
+        self.guest_threads.map_or(cores.div_ceil(2), NonZeroUsize::get)
+    }
+
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
         let max_pool = count(4_096); // Beyond this, the kernel runs out of memory mappings.
         let settings = Self {

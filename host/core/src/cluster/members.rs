@@ -195,6 +195,10 @@ impl MemberList {
                 *view.others.entry(id).or_default() |= peer.state.is_serving() && !peer.is_withdrawn;
             }
         }
+        let in_state = |state: MemberState| -> BTreeSet<NodeId> {
+            self.peers.values().filter(|peer| peer.state == state).filter_map(|peer| peer.id).collect()
+        };
+        view.suspected = &in_state(MemberState::Suspicious) - &in_state(MemberState::Up);
         view
     }
 }

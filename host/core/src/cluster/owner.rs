@@ -29,6 +29,8 @@ impl fmt::Debug for NodeId {
 pub struct MemberView {
     /// Listed members that have been reached; `true` for those that are UP or SUSPICIOUS, and not withdrawn.
     pub others: BTreeMap<NodeId, bool>,
+    /// The members that are SUSPICIOUS.
+    pub suspected: BTreeSet<NodeId>,
 }
 
 impl MemberView {

@@ -2,6 +2,7 @@
 
 use crate::ids::ServiceKey;
 use crate::plugin_failure::LastingFailures;
+use crate::time::Millis;
 
 /// Statistics of the naming state.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -26,6 +27,8 @@ pub struct NamingCounters {
     pub checks_running: usize,
     /// Probes queued behind a concurrency limit.
     pub checks_waiting: usize,
+    /// How much later than their settings allow queued checks have recently started; `None` if they are on time.
+    pub checks_late_by: Option<Millis>,
     /// Targets held unhealthy by flap damping.
     pub damped: usize,
     /// Number of times that suppression began.

@@ -46,7 +46,10 @@ impl Pair {
     }
 
     fn set_peer_serving(&mut self, node: usize, is_serving: bool) {
-        let view = MemberView { others: BTreeMap::from([(IDS[1 - node], is_serving)]) };
+        let view = MemberView {
+            suspected: Default::default(),
+            others: BTreeMap::from([(IDS[1 - node], is_serving)]),
+        };
         self.step(node, |naming, now| naming.set_view(now, view));
     }
 

@@ -102,6 +102,7 @@ impl Trio {
         for node in 0..3 {
             let others = (0..3).filter(|other| *other != node);
             let view = MemberView {
+                suspected: Default::default(),
                 others: others.map(|other| (IDS[other], !self.broken.contains(&(node, other)))).collect(),
             };
             self.step(node, |naming, now| naming.set_view(now, view));

@@ -24,7 +24,7 @@ pub(crate) use muster_protocols::http::{codes, error, params, reply};
 use crate::filters::FilterBinder;
 use crate::lists::ListBuilder;
 use crate::naming::{NamingHandle, PublishedServices};
-use crate::opinions::SecondOpinionProber;
+use crate::probe::TestProber;
 use crate::udp::UdpPush;
 use muster_base::clock::Clock;
 use muster_base::machine::LoadSampler;
@@ -79,7 +79,7 @@ pub struct NamingApi {
     /// The advertised HTTP port.
     pub port: u16,
     /// Runs unsaved checkers.
-    pub prober: SecondOpinionProber,
+    pub prober: TestProber,
     /// Caches the subscriber counts of the other members.
     pub subscriber_counts: survey::SubscriberCountCache,
 }

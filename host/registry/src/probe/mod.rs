@@ -3,21 +3,23 @@
 //! Concurrency limits and queueing are decided by the naming loop. Failures that are not the target's fault
 //! (a missing, broken or rejected plugin, an unreadable secret) are inconclusive.
 
+pub(crate) mod pacing;
+mod proposals;
+mod test_prober;
 mod trial;
 
-use crate::naming::{NamingHandle, Proposal};
+pub use proposals::start_proposals;
+pub use test_prober::TestProber;
+
+use crate::naming::NamingHandle;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
-use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
 use muster_core::Millis;
 use muster_core::naming::{ProbeJob, ProbeReport, TargetId};
-use muster_core::persist::outcome::DeleteOutcome;
 use muster_core::plugin::{Descriptor, Outcome, PluginKind, Settings, Target, Verdict};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
-use muster_raft::AuditContext;
 use muster_rollout::ActiveTrials;
 use muster_settings::plugin_secrets::{SecretGrants, SecretStore};
 use muster_wasm::{CheckCall, HealthCheck, PluginError, PluginHost, resolve_target};
@@ -31,8 +33,6 @@ use trial::{ObservedProbe, Trial};
 
 /// Maximum number of cached resolved settings. When it is reached, the cache is cleared.
 const MAX_CACHED_SETTINGS: usize = 1_024;
-/// Maximum number of durable writes in flight.
-const MAX_CONCURRENT_PROPOSALS: usize = 64;
 
 // The naming state keeps whatever a plugin may save.
 const _: () = assert!(muster_wasm::MAX_STATE_BYTES == muster_core::naming::MAX_SAVED_STATE_BYTES);
@@ -59,6 +59,7 @@ pub fn start(
 ) {
     let guest_runtime = context.plugins.guest_runtime();
     tasks.spawn_on("probes", &guest_runtime, |stop| async move {
+        let shared = Arc::new((naming.clone(), context.plugins.clone()));
         let mut runner = ProbeRunner::new(context);
         let mut running = JoinSet::new();
         loop {
@@ -67,11 +68,12 @@ pub fn start(
                 job = jobs.recv() => match job {
                     Some(job) => {
                         naming.check_lateness().observe(Duration::from_millis(job.lateness.0));
-                        let (run, naming) = (runner.run(*job), naming.clone());
+                        let id = job.id;
+                        let run = runner.run(*job);
                         if let Some(shadow) = run.shadow {
                             running.spawn(shadow);
                         }
-                        running.spawn(async move { submit_report(&naming, run.report.await).await });
+                        running.spawn(run_and_report(shared.clone(), id, run.report));
                     }
                     None => return Ok(()),
                 },
@@ -81,43 +83,20 @@ pub fn start(
     });
 }
 
-async fn submit_report(naming: &NamingHandle, (id, report): (TargetId, ProbeReport)) {
+async fn run_and_report(
+    shared: Arc<(NamingHandle, PluginHost)>,
+    id: TargetId,
+    probe: BoxFuture<'static, (TargetId, ProbeReport)>,
+) {
+    let (naming, plugins) = &*shared;
+    let on_idle = async {
+        // It fails only if the loop has stopped, which is logged below.
+        let _ = naming.deliver(move |naming, now| naming.mark_probe_idle(now, id)).await;
+    };
+    let (_, report) = pacing::run(plugins, probe, on_idle).await;
     if naming.complete_probe(id, report).await.is_err() {
         tracing::warn!("failed to deliver probe result to the naming loop");
     }
-}
-
-/// Starts the executor for durable writes proposed by the naming loop, which also retries failed ones.
-pub fn start_proposals(
-    tasks: &Tasks,
-    naming: NamingHandle,
-    clock: Clock,
-    mut proposals: mpsc::Receiver<Proposal>,
-) {
-    tasks.spawn("proposals", |stop| async move {
-        let mut running = FuturesUnordered::new();
-        loop {
-            tokio::select! {
-                Some(result) = running.next() => {
-                    if let Err(error) = result {
-                        tracing::warn!(error = &error as &dyn std::error::Error, "durable write failed");
-                    }
-                }
-                Some(Proposal { command, transitions }) = proposals.recv(), if running.len() < MAX_CONCURRENT_PROPOSALS => {
-                    let (naming, audit) = (naming.clone(), AuditContext::for_health_checks(transitions, clock.date()));
-                    running.push(async move {
-                        let written = naming.propose_raw::<DeleteOutcome>(command);
-                        match audit {
-                            Some(audit) => audit.scope(written).await,
-                            None => written.await,
-                        }
-                        .map(drop)
-                    });
-                }
-                () = stop.cancelled() => return Ok(()),
-            }
-        }
-    });
 }
 
 /// Resolved settings, with the descriptor and grants used to resolve them: another version may have other

@@ -141,7 +141,7 @@ impl Node {
     /// # Errors
     /// After a [`StartError`], the store is closed and no task is running.
     pub async fn start(settings: &Settings, console: crate::ConsoleFiles) -> Result<Self, StartError> {
-        let settings = &file_limit::FileLimit::current().fit(settings);
+        let settings = &file_limit::FileLimit::current().fit(settings, muster_base::machine::memory_size());
         let stages = ShutdownStages::new();
         let (opened, rows) = Box::pin(OpenedNode::open(settings)).await?;
         let store = opened.store.clone();

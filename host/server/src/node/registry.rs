@@ -31,7 +31,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// Capacity of the proposal queue. Further proposals are dropped, and the naming state retries them.
-const MAX_QUEUED_PROPOSALS: usize = 1_024;
+const MAX_QUEUED_PROPOSALS: usize = 16_384;
 
 pub(super) struct RegistryInputs {
     pub(super) rows: InitialRows,
@@ -244,7 +244,7 @@ async fn start_tasks(
     let RegistryParts { naming, push, grpc_naming, binder, .. } = parts;
     let (probes, probe_jobs) = mpsc::channel(settings.health.max_in_flight.get());
     let (proposals, commands) = mpsc::channel(MAX_QUEUED_PROPOSALS);
-    let (opinion_requests, opinion_receiver) = mpsc::channel(opinions::OPINION_QUEUE_CAPACITY);
+    let (opinion_requests, opinion_receiver) = mpsc::channel(settings.probe_limits().opinion_requests());
     let pushers: Vec<Arc<dyn Pusher>> = vec![Arc::new(push.clone()), grpc_naming.clone()];
     let executors = EffectExecutors {
         published: Arc::clone(naming.published()),
@@ -311,7 +311,7 @@ fn naming_api(
         clock: clock.clone(),
         limits: setup::param_limits(settings),
         port: context.port,
-        prober: opinions::SecondOpinionProber::new(
+        prober: probe::TestProber::new(
             plugins.clone(),
             secrets.clone(),
             Arc::new(settings.health.targets.clone()),

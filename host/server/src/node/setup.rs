@@ -332,7 +332,7 @@ pub(super) async fn start_naming(
 ) -> Result<(), OpenError> {
     let NamingInputs { rows, inbox, executors, member } = inputs;
     let options = NamingOptions {
-        probe_limits: settings.health.limits(),
+        probe_limits: settings.probe_limits(),
         rules: settings.health.rules.clone(),
         targets: settings.health.targets.clone(),
         started: clock.now(),

@@ -134,7 +134,7 @@ fn probe_or_second_opinion_that_outlives_its_check_changes_nothing() {
     let (id, _) = node.opinion_requests.pop().unwrap();
     run_until_probe(&mut node);
     node.set_check("NONE", &[]);
-    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Failed; 2]));
+    node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Failed; 2]));
     node.report(Outcome::FailedNow);
     assert!(node.listed()[0].1 && node.opinion_requests.is_empty());
     assert_eq!(node.naming.counters().checks_running, 0);

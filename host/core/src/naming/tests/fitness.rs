@@ -13,7 +13,7 @@ impl TestNode {
 
     fn set_peers_serving(&mut self, is_serving: bool) {
         let others = [NodeId(2), NodeId(3)].map(|id| (id, is_serving)).into();
-        self.step(|naming, now| naming.set_view(now, MemberView { others }));
+        self.step(|naming, now| naming.set_view(now, MemberView { suspected: Default::default(), others }));
     }
 
     fn receive_from_peer(&mut self, client: &ClientId, port: u16) {
@@ -85,7 +85,7 @@ fn failure_that_no_member_responds_to_changes_nothing() {
     let mut node = node_with_second_opinions();
     fail_twice(&mut node);
     let (id, _) = node.opinion_requests.pop().unwrap();
-    node.step(|naming, _| naming.receive_opinions(id, &[]));
+    node.step(|naming, now| naming.receive_opinions(now, id, &[]));
     assert!(node.listed()[0].1);
 }
 
@@ -100,7 +100,7 @@ fn instance_recovers_although_its_member_cannot_reach_it() {
             node.report(Outcome::Failed);
         }
         let (id, _) = node.opinion_requests.pop().unwrap();
-        node.step(|naming, _| naming.receive_opinions(id, &outcomes));
+        node.step(|naming, now| naming.receive_opinions(now, id, &outcomes));
         seen.push((node.now, node.listed()[0].1));
     }
     assert_eq!(seen.iter().map(|(_, healthy)| *healthy).collect::<Vec<_>>(), [false, false, true]);

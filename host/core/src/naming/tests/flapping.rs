@@ -83,7 +83,7 @@ fn unconfirmed_failures_add_no_penalty() {
     for _ in 0..10 {
         fail_twice(&mut node);
         let (id, _) = node.opinion_requests.pop().unwrap();
-        node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Passed, Outcome::Passed]));
+        node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Passed, Outcome::Passed]));
         assert!(node.listed()[0].1);
     }
     let explained = node.naming.explain(node.now, &web(), IP, port).unwrap();
@@ -93,7 +93,7 @@ fn unconfirmed_failures_add_no_penalty() {
 
     fail_twice(&mut node);
     let (id, _) = node.opinion_requests.pop().unwrap();
-    node.step(|naming, _| naming.receive_opinions(id, &[Outcome::Failed, Outcome::Failed]));
+    node.step(|naming, now| naming.receive_opinions(now, id, &[Outcome::Failed, Outcome::Failed]));
     assert!(!node.listed()[0].1);
     let state = node.naming.explain(node.now, &web(), IP, port).unwrap().probe.unwrap();
     assert!(

@@ -204,7 +204,7 @@ fn member_that_is_cut_off_marks_the_facts_that_it_cannot_confirm() {
         check(&mut node, port, Passed, REPLICA);
     }
     node.naming.join(NodeId(1));
-    let view = MemberView { others: [(NodeId(2), true)].into() };
+    let view = MemberView { suspected: Default::default(), others: [(NodeId(2), true)].into() };
     node.step(|naming, now| naming.set_view(now, view));
     let stale = |node: &TestNode| -> Vec<u16> {
         ports.clone().filter(|port| listed(node, *port).get("muster.facts.stale").is_some()).collect()

@@ -42,7 +42,7 @@ fn one_instance_without_verdicts_is_reported_within_a_minute_at_any_interval() {
 
 #[test]
 fn probes_that_never_end_or_never_start_are_reported() {
-    let probe_limits = ProbeLimits { node: 1, host: 1 };
+    let probe_limits = ProbeLimits { node: 1, host: 1, ..ProbeLimits::default() };
     let mut node = TestNode::new(NamingOptions { probe_limits, ..NamingOptions::default() });
     (2..=3).for_each(|port| node.register_persistent(persistent(port)));
     node.run_to(45_000);

@@ -342,7 +342,7 @@ impl World {
                 self.probed(node, id, outcome);
             }
             Event::Opinions { node, incarnation, id, outcomes } if self.incarnation(node) == incarnation => {
-                self.step(node, |naming, _| naming.receive_opinions(id, &outcomes));
+                self.step(node, |naming, now| naming.receive_opinions(now, id, &outcomes));
             }
             Event::Probed { .. } | Event::Opinions { .. } => {}
         }

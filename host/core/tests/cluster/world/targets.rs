@@ -188,10 +188,14 @@ impl World {
         }
     }
 
-    /// Returns a node's membership view, or `None` while it is down.
+    /// Returns the members that probe in a node's view, or `None` while it is down. Suspected members do not, unless that
+    /// would leave no majority.
     pub(super) fn ring(&self, node: usize) -> Option<BTreeSet<NodeId>> {
         let sim_node = self.nodes[node].as_ref()?;
-        Some(sim_node.members.view().ring(NodeId(node as u64 + 1)))
+        let view = sim_node.members.view();
+        let serving = view.ring(NodeId(node as u64 + 1));
+        let trusted = &serving - &view.suspected;
+        Some(if trusted.len() > serving.len() / 2 { trusted } else { serving })
     }
 
     pub(super) fn incarnation(&self, node: usize) -> u64 {

@@ -34,7 +34,13 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
         Some(stale) => vec![Some(stale)],
         None => vec![readiness(name, status), writes(survey, name, status), progress(survey, member)],
     };
-    let local = [quarantine(name, status), disk(name, status), lookup(member), reload(name, status)];
+    let local = [
+        quarantine(name, status),
+        disk(name, status),
+        lookup(member),
+        reload(name, status),
+        late_checks(name, status),
+    ];
     let certificates = status.certificates.iter().flatten().map(|one| certificate(name, one));
     let providers = status.access.iter().flat_map(|access| &access.providers).map(|one| provider(name, one));
     replication
@@ -194,6 +200,13 @@ fn reload(name: &str, status: &StatusReport) -> Option<Problem> {
     let advice =
         "it keeps the previous values, but may not start again; fix the error in its log, and send SIGHUP";
     Some(Problem::of_member(Code::ReloadFailed, name, what, advice).with_detail(Some(reason)))
+}
+
+fn late_checks(name: &str, status: &StatusReport) -> Option<Problem> {
+    let seconds = status.registry.as_ref()?.checks_late_ms? / 1_000;
+    let what = format!("health checks on {name} start {seconds} s late, because they wait for other checks");
+    let advice = "lengthen their intervals or shorten their timeouts, or see \"Late checks\" in the manual";
+    Some(Problem::of_member(Code::ChecksLate, name, what, advice))
 }
 
 fn secrets(name: &str, status: &StatusReport) -> [Option<Problem>; 2] {

@@ -1,0 +1,47 @@
+//! A queue in which services take turns, so that a large one cannot starve the others.
+
+use crate::ids::{ServiceKey, ServiceMap};
+use std::collections::VecDeque;
+
+#[derive(Debug)]
+pub(super) struct FairQueue<T> {
+    /// No queue is empty.
+    queues: ServiceMap<VecDeque<T>>,
+    /// The keys of `queues`, in the order in which they are served.
+    turns: VecDeque<ServiceKey>,
+    len: usize,
+}
+
+impl<T> Default for FairQueue<T> {
+    fn default() -> Self {
+        Self { queues: ServiceMap::default(), turns: VecDeque::new(), len: 0 }
+    }
+}
+
+impl<T> FairQueue<T> {
+    pub(super) const fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn push(&mut self, service: &ServiceKey, item: T) {
+        let queue = self.queues.entry(service.clone()).or_default();
+        if queue.is_empty() {
+            self.turns.push_back(service.clone());
+        }
+        queue.push_back(item);
+        self.len += 1;
+    }
+
+    pub(super) fn pop(&mut self) -> Option<T> {
+        let service = self.turns.pop_front()?;
+        let queue = self.queues.get_mut(&service)?;
+        let item = queue.pop_front();
+        if queue.is_empty() {
+            self.queues.remove(&service);
+        } else {
+            self.turns.push_back(service);
+        }
+        self.len -= 1;
+        item
+    }
+}

@@ -1,0 +1,201 @@
+//! How probes and second opinions are scheduled when many targets stop responding at once.
+
+use super::*;
+use crate::scope::{Names, Scope};
+
+const INTERVAL: u64 = 5_000;
+const TIMEOUT: u64 = 2_000;
+/// The time that a target takes to respond, and after which a probe is known to wait.
+const STEP: u64 = 10;
+
+enum Event {
+    Idle,
+    Verdict(Outcome),
+    Opinion,
+}
+
+/// A node and its targets, which are identified by their ports.
+struct Site {
+    node: TestNode,
+    ports: Vec<u16>,
+    /// Targets that let probes time out.
+    dark: BTreeSet<u16>,
+    events: BTreeMap<u64, Vec<(TargetId, Event)>>,
+    /// The targets of all requests for second opinions.
+    asked: Vec<TargetId>,
+    /// By service name.
+    max_lateness: BTreeMap<String, u64>,
+}
+
+impl Site {
+    /// The service `adaptive` has intervals from 100 ms.
+    fn new(probe_limits: ProbeLimits) -> Self {
+        let fixed = CheckOverrides {
+            rise: Some(1),
+            fall: Some(1),
+            min_interval: Some(Millis(INTERVAL)),
+            max_interval: Some(Millis(INTERVAL)),
+            timeout: Some(Millis(TIMEOUT)),
+            ..CheckOverrides::default()
+        };
+        let adaptive = CheckRule {
+            scope: Scope { service: Names::patterns(["adaptive"]), ..Scope::default() },
+            overrides: CheckOverrides { min_interval: Some(Millis(100)), ..CheckOverrides::default() },
+        };
+        let rules = CheckRules::new(vec![CheckRule { overrides: fixed, ..CheckRule::default() }, adaptive]);
+        Self {
+            node: TestNode::new(NamingOptions { rules, probe_limits, ..NamingOptions::default() }),
+            ports: Vec::new(),
+            dark: BTreeSet::new(),
+            events: BTreeMap::new(),
+            asked: Vec::new(),
+            max_lateness: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the first of three members.
+    fn member(limits: ProbeLimits) -> Self {
+        let mut site = Self::new(limits);
+        site.node.naming.join(NodeId(1));
+        site.suspect(&[]);
+        site
+    }
+
+    fn suspect(&mut self, members: &[u64]) {
+        let others = [(NodeId(2), true), (NodeId(3), true)].into();
+        let suspected = members.iter().copied().map(NodeId).collect();
+        self.node.step(|naming, now| naming.set_view(now, MemberView { others, suspected }));
+    }
+
+    /// Registers instances that this node checks, each on a host of its own.
+    fn add(&mut self, service: &str, count: usize) -> Vec<u16> {
+        let host = |port: u16| format!("10.0.{}.{}", port / 256, port % 256);
+        let is_owned = |port: &u16| self.node.naming.owns(&ClientId::address(&host(*port), *port, false));
+        let first = self.ports.last().map_or(1, |last| last + 1);
+        let ports: Vec<u16> = (first..).filter(is_owned).take(count).collect();
+        for port in &ports {
+            let instance = Instance { ip: host(*port).into(), ..persistent(*port) };
+            self.node
+                .commit(&Command::RegisterInstance { service: ServiceKey::new("", "", service), instance });
+        }
+        self.ports.extend(&ports);
+        ports
+    }
+
+    fn run_for(&mut self, duration: u64) {
+        for _ in 0..duration / STEP {
+            let time = self.node.now.0 + STEP;
+            self.node.run_to(time);
+            for (id, event) in self.events.remove(&time).unwrap_or_default() {
+                self.node.step(|naming, now| match event {
+                    Event::Idle => naming.mark_probe_idle(now, id),
+                    Event::Opinion => naming.receive_opinions(now, id, &[Outcome::Failed]),
+                    Event::Verdict(outcome) => {
+                        let verdict = Verdict::from_host(outcome, "test", "");
+                        naming.complete_probe(
+                            now,
+                            id,
+                            ProbeReport { verdict, duration: Millis(STEP), state: None },
+                        );
+                    }
+                });
+            }
+            let mut after =
+                |delay: u64, id, event| self.events.entry(time + delay).or_default().push((id, event));
+            for (_, job) in self.node.probes.drain(..) {
+                let lateness = self.max_lateness.entry(job.target.service.clone()).or_default();
+                *lateness = job.lateness.0.max(*lateness);
+                if self.dark.contains(&job.target.port) {
+                    after(STEP, job.id, Event::Idle);
+                    after(TIMEOUT, job.id, Event::Verdict(Outcome::Failed));
+                } else {
+                    after(STEP, job.id, Event::Verdict(Outcome::Passed));
+                }
+            }
+            for (id, _) in self.node.opinion_requests.drain(..) {
+                self.asked.push(id);
+                after(TIMEOUT, id, Event::Opinion);
+            }
+        }
+    }
+
+    fn unhealthy(&self) -> BTreeSet<u16> {
+        let instances = self.node.published.values().flat_map(|snapshot| snapshot.instances.iter());
+        instances.filter(|instance| !instance.healthy).map(|instance| instance.port).collect()
+    }
+
+    fn is_late(&self) -> bool {
+        self.node.naming.counters().checks_late_by.is_some()
+    }
+}
+
+#[test]
+fn thousands_of_silent_targets_are_noticed_within_their_settings() {
+    let mut site = Site::member(ProbeLimits { busy: 64, ..ProbeLimits::default() });
+    (0..40).for_each(|service| drop(site.add(&service.to_string(), 100)));
+    site.run_for(10_000);
+    site.dark = site.ports.iter().copied().step_by(2).collect();
+    site.run_for(INTERVAL + 2 * TIMEOUT + 100);
+    assert_eq!(site.unhealthy(), site.dark);
+    site.dark.clear();
+    site.run_for(INTERVAL + 100);
+    assert_eq!(site.unhealthy(), site.dark);
+    assert!(!site.is_late());
+}
+
+#[test]
+fn a_backlog_spares_other_services_and_is_reported() {
+    let mut site = Site::member(ProbeLimits { node: 32, ..ProbeLimits::default() });
+    let large = site.add("large", 400);
+    let small = site.add("small", 2)[0];
+    site.run_for(10_000);
+    site.dark.extend(large);
+    site.run_for(20_000);
+    assert!(site.is_late());
+
+    // The probe and the request may each wait for one that is running.
+    site.dark.insert(small);
+    site.run_for(INTERVAL + 4 * TIMEOUT);
+    assert!(site.unhealthy().contains(&small) && site.unhealthy().len() < 300);
+    site.dark.remove(&small);
+    site.run_for(INTERVAL + 2 * TIMEOUT);
+    assert!(!site.unhealthy().contains(&small));
+
+    site.run_for(20_000);
+    assert_eq!(site.unhealthy(), site.dark);
+    assert_eq!(site.asked[..401].iter().collect::<BTreeSet<_>>().len(), 401, "none is asked twice");
+    site.max_lateness.clear();
+    site.run_for(20_000);
+    assert!(site.max_lateness["small"] <= STEP, "unhealthy targets leave sockets to the others");
+
+    site.dark.clear();
+    site.run_for(25_000);
+    assert!(site.unhealthy().is_empty() && !site.is_late());
+}
+
+#[test]
+fn adaptive_intervals_stretch_first() {
+    // 400 probes a second, where the intervals ask for 5,100.
+    let mut site = Site::new(ProbeLimits { busy: 4, ..ProbeLimits::default() });
+    site.add("adaptive", 500);
+    site.add("fixed", 500);
+    site.run_for(30_000);
+    site.max_lateness.clear();
+    site.run_for(10_000);
+    let lateness = &site.max_lateness;
+    assert!(lateness["fixed"] <= 100 && lateness["adaptive"] > 1_000, "{lateness:?}");
+    assert!(!site.is_late(), "they stay below their maximum");
+}
+
+#[test]
+fn a_majority_takes_over_the_checks_of_a_suspected_member() {
+    let mut site = Site::member(ProbeLimits::default());
+    (1..=90).for_each(|port| site.node.register_persistent(persistent(port)));
+    let mut probed_here = |suspected: &[u64]| {
+        site.suspect(suspected);
+        site.node.naming.probed_targets("TCP").ids.len()
+    };
+    let own = probed_here(&[]);
+    assert!(probed_here(&[2]) > own);
+    assert_eq!(probed_here(&[2, 3]), own);
+}
