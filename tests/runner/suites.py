@@ -228,6 +228,7 @@ EXTENDED = [
         Lane.COMPUTING,
         tools=("production", "java-2", "go-grpc"),
         tests=("production::*",),
+        excluded_tests=("production::bindings::*",),
     ),
     Suite(
         "servers",
@@ -310,6 +311,13 @@ LONG = [
         Lane.COMPUTING,
         tools=("production", "java-2", "go-grpc"),
         steps=(scenarios.accident_seeds,),
+    ),
+    Suite(
+        "bindings",
+        "a check binding on examples/production, with Spring Cloud and Dubbo applications",
+        Lane.COMPUTING,
+        tools=("production", "spring-cloud", "dubbo", "spring-actuator"),
+        tests=("production::bindings::*",),
     ),
     Suite(
         "short-bench",
