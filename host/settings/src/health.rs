@@ -53,12 +53,14 @@ impl HealthSettings {
         }
     }
 
-    /// Returns the concurrency limits of probes that run on this many threads.
-    pub fn limits(&self, guest_threads: usize) -> ProbeLimits {
+    /// Returns the concurrency limits of probes that have this many `threads` and plugin `instances`.
+    pub fn limits(&self, threads: usize, instances: usize) -> ProbeLimits {
+        // Waiting probes leave a quarter of the instances free. Busy probes and as many second opinions must fit into it.
+        let spare = instances.div_ceil(8);
         ProbeLimits {
             node: self.max_in_flight.get(),
             host: self.max_in_flight_per_host.get(),
-            busy: guest_threads.saturating_mul(BUSY_PROBES_PER_THREAD).min(ProbeLimits::default().busy),
+            busy: threads.saturating_mul(BUSY_PROBES_PER_THREAD).min(spare),
         }
     }
 }

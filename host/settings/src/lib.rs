@@ -436,7 +436,7 @@ impl Settings {
 
     /// Returns the limits on concurrent health checks.
     pub fn probe_limits(&self) -> muster_core::naming::ProbeLimits {
-        self.health.limits(self.plugins.threads())
+        self.health.limits(self.plugins.threads(), self.plugins.max_in_flight.get())
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 /// Time after which an unfinished probe is taken to be waiting.
-const BUSY_TIME: Duration = Duration::from_millis(10);
+const BUSY_TIME: Duration = Duration::from_millis(5);
 
 /// Runs `probe`, and `on_idle` once it is waiting.
 pub(crate) async fn run<T>(

@@ -3,7 +3,7 @@
 use crate::input::requests::CheckCall;
 use crate::input::sealed_secrets::{SealedSecrets, guest_settings};
 use crate::net::egress::{EgressPolicy, HostGrants};
-use crate::policy::call_scope::EgressContext;
+use crate::policy::call_scope::{CallScope, EgressContext};
 use crate::policy::manifest::{InstanceMode, ManifestLimits, PluginManifest};
 use crate::policy::operator_limits::{CappedLimits, PluginLimitCaps, apply_caps};
 use crate::runtime::circuit_breaker::{CallOutcome, CircuitBreakers, PluginCaller, QuarantineScope};
@@ -34,6 +34,9 @@ use wasmtime::{Engine, Store, UpdateDeadline};
 
 /// Maximum number of bytes that one host call may copy from the guest.
 const MAX_HOSTCALL_BYTES: usize = 1 << 20;
+/// Epochs for which a hook runs before it yields. It then waits behind all busy probes, and has most to deliver in an
+/// outage, when they are many.
+const HOOK_TICKS_PER_TURN: u32 = 10;
 /// Idle time after which an instance is discarded.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -427,6 +430,9 @@ fn tick(call: &mut CallState) -> wasmtime::Result<UpdateDeadline> {
     }
     call.ticks = call.ticks.checked_sub(1).ok_or(OutOfCpu)?;
     call.used_ticks += 1;
+    if matches!(call.scope, CallScope::Hook(..)) && !call.used_ticks.is_multiple_of(HOOK_TICKS_PER_TURN) {
+        return Ok(UpdateDeadline::Continue(1));
+    }
     call.yielded_at = Some(Instant::now());
     Ok(UpdateDeadline::YieldCustom(1, Box::pin(tokio::task::yield_now())))
 }
