@@ -75,6 +75,7 @@ pub(super) fn instance_state(instance: &Instance) -> InstanceState {
         cluster_name: instance.cluster.clone(),
         healthy: true,
         values: InstanceValues { weight, enabled, metadata: own_metadata(&instance.metadata) },
+        spared: false,
         registered: None,
         overrides: None,
     }

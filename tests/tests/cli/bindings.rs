@@ -70,10 +70,25 @@ fn binding_is_compared_forced_and_undone_across_a_restart() {
         "binding (namespace=public)",
     );
 
+    // An edit keeps the verdict. The checks are off, so that no new verdict can hide its loss.
+    let enable_checks = |value: bool| {
+        let path = format!("/nacos/v1/ns/operator/switches?entry=healthCheckEnabled&value={value}");
+        node.send(&Request::new("PUT", path)).has(200, "ok");
+    };
+    enable_checks(false);
+    for method in ["PUT", "PATCH"] {
+        let instance = format!("serviceName=web&ip=127.0.0.1&port={}", targets[1].port);
+        node.send(&Request::new(method, format!("/nacos/v1/ns/instance?{instance}&metadata=a%3Db")))
+            .has(200, "ok");
+        assert_eq!(served(&node), 1, "{method}");
+    }
+    enable_checks(true);
+
     write(&node, "[[binding]]\ntype = 'HTTP'\nsettings = { expect = 'absent' }");
     prints(&node, 1, "apply services.toml --dry-run --exit-code", "1 healthy instance would fail");
     prints(&node, 0, "apply services.toml", "done update binding namespace=public");
     wait_for_status(&node, "2 of 2; clients still get them");
+    prints(&node, 1, "service check web HTTP expect=absent --dry-run --exit-code", "would not pass");
     node.stop();
     node.start_again();
     assert_eq!(served(&node), 2);

@@ -46,6 +46,10 @@ types! {
         pub port: u16,
         pub cluster_name: String,
         pub healthy: bool,
+        /// Whether clients get it although it is unhealthy, because no instance passes the check of its binding. Only
+        /// in the state of a service.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub spared: bool,
         #[serde(flatten)]
         pub values: InstanceValues,
         /// The values without overrides, if requested.
@@ -86,6 +90,11 @@ impl ServiceState {
 }
 
 impl InstanceState {
+    /// Returns whether clients get it as healthy, apart from the protection threshold.
+    pub const fn is_served(&self) -> bool {
+        self.healthy || self.spared
+    }
+
     pub fn address(&self) -> String {
         format_address(&self.ip, self.port)
     }
@@ -108,6 +117,7 @@ impl From<&Instance> for InstanceState {
             cluster_name: instance.cluster.to_string(),
             healthy: instance.healthy,
             values: instance.into(),
+            spared: false,
             registered: None,
             overrides: None,
         }

@@ -30,7 +30,7 @@ pub(super) async fn passes_or_warn(
     if check.checker.is_none() {
         return true;
     }
-    let healthy = state.instances.iter().filter(|one| one.cluster_name == cluster && one.healthy);
+    let healthy = state.instances.iter().filter(|one| one.cluster_name == cluster && one.is_served());
     let probes = stream::iter(healthy.clone()).map(|one| async move {
         Some((one.address(), client.test_check(one, check, false).await.ok()?.result?))
     });
@@ -84,7 +84,7 @@ pub(super) async fn run(
         }
     });
     let tests: Vec<(String, CheckTest)> = stream::iter(probes).buffered(CONCURRENCY).try_collect().await?;
-    let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| instance.healthy);
+    let mut healthy = instances.iter().zip(&tests).filter(|(instance, _)| instance.is_served());
     let all_pass = healthy.all(|(_, (_, test))| test.result.as_ref().is_some_and(is_pass));
     let to_json = |(address, test): &(String, CheckTest)| json!({"address": address, "changes": test.changes, "current": test.current, "new": test.result});
     let results: Vec<_> = tests.iter().map(to_json).collect();

@@ -241,6 +241,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
             enabled: !disabled,
             metadata: metadata.iter().cloned().collect(),
         },
+        spared: false,
         registered: None,
         overrides: None,
     };

@@ -57,6 +57,13 @@ pub(super) fn operator_part(overlay: &Overlay) -> Option<Overlay> {
 }
 
 impl Naming {
+    /// Returns the overlay's metadata that replaces an instance's overrides with `metadata`, and keeps its check's results.
+    pub fn with_check_results(&self, service: &ServiceKey, id: &str, metadata: &Metadata) -> Metadata {
+        let stored = self.registry.overlays.get(service).and_then(|overlays| overlays.get(id));
+        let results = stored.into_iter().flat_map(|overlay| overlay.metadata.iter()).filter(is_check_result);
+        metadata.iter().filter(|pair| !is_check_result(pair)).chain(results).collect()
+    }
+
     /// Returns the instances of a service that have overrides, by [`Instance::metadata_id`].
     pub fn overridden_instances(&self, service: &ServiceKey) -> BTreeMap<String, OverriddenInstance> {
         let overlays = self.registry.overlays.get(service).into_iter().flatten();

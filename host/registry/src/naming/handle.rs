@@ -491,13 +491,14 @@ impl NamingHandle {
         self.propose(Command::RemoveCluster { service, cluster }).await
     }
 
-    /// Replaces an instance's overlay.
+    /// Replaces an instance's overlay, except for the results of its health check.
     pub async fn set_overlay(
         &self,
         service: ServiceKey,
         metadata_id: String,
-        overlay: Overlay,
+        mut overlay: Overlay,
     ) -> Result<(), WriteError> {
+        overlay.metadata = self.with_check_results(&service, &metadata_id, overlay.metadata).await?;
         self.propose(Command::SetOverlay { service, metadata_id, overlay: Some(overlay) }).await
     }
 
@@ -510,7 +511,23 @@ impl NamingHandle {
         weight: Option<f64>,
         metadata: Option<Metadata>,
     ) -> Result<(), WriteError> {
+        let metadata = match metadata {
+            Some(metadata) => Some(self.with_check_results(&service, &metadata_id, metadata).await?),
+            None => None,
+        };
         self.propose(Command::PatchOverlay { service, metadata_id, enabled, weight, metadata }).await
+    }
+
+    /// A result that changes before the write is overwritten, and found again by the next probes.
+    async fn with_check_results(
+        &self,
+        service: &ServiceKey,
+        metadata_id: &str,
+        metadata: Metadata,
+    ) -> Result<Metadata, NamingError> {
+        let service = service.clone();
+        let id = metadata_id.to_owned();
+        self.step(move |naming, _| naming.with_check_results(&service, &id, &metadata)).await
     }
 
     /// Removes operators' overrides of an instance, and keeps the results of its health check.

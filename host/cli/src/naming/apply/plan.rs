@@ -147,6 +147,7 @@ fn instance(declared: &DeclaredInstance, current: Option<&InstanceState>, prune:
             cluster_name: declared.cluster.clone(),
             healthy: current.is_none_or(|current| current.healthy),
             values,
+            spared: false,
             registered: None,
             overrides: None,
         };

@@ -23,6 +23,13 @@ fn takes_traffic(listed: &Instance) -> bool {
     listed.healthy && listed.enabled && listed.weight > 0.0
 }
 
+/// Returns the protocol that an instance has registered. An application may register its web port and its Dubbo port
+/// under one name, and a consumer can use only one of them. So a witness counts only for its own protocol.
+fn protocol(listed: &Instance) -> &str {
+    let is_dubbo_application = || listed.metadata.iter().any(|(key, _)| key.starts_with("dubbo."));
+    listed.metadata.get("protocol").unwrap_or_else(|| if is_dubbo_application() { "dubbo" } else { "" })
+}
+
 /// Returns the listed ephemeral instances that have a stamp under `key`.
 fn stamped<'a>(
     service: ServiceView<'a>,
@@ -78,27 +85,37 @@ impl HealthChecks {
             self.witnesses.remove(service.key);
             return notes;
         }
-        let mut counts: BTreeMap<_, usize> = failed.iter().map(|(stamp, _)| (*stamp, 0)).collect();
-        counts.remove(ALLOW_EMPTY_STAMP);
-        for (stamp, _) in stamped(service, list, KEY_PASSED_BINDING).filter(|(_, one)| takes_traffic(one)) {
-            counts.entry(stamp).and_modify(|count| *count += 1);
+        let guarded = failed.iter().filter(|(stamp, _)| *stamp != ALLOW_EMPTY_STAMP);
+        let mut counts: BTreeMap<_, usize> =
+            guarded.map(|&(stamp, one)| ((stamp, protocol(one)), 0)).collect();
+        for (stamp, one) in stamped(service, list, KEY_PASSED_BINDING).filter(|(_, one)| takes_traffic(one)) {
+            counts.entry((stamp, protocol(one))).and_modify(|count| *count += 1);
         }
-        let unwitnessed = failed.iter().filter(|(stamp, _)| counts.get(stamp) == Some(&0));
+        let unwitnessed =
+            failed.iter().filter(|&&(stamp, one)| counts.get(&(stamp, protocol(one))) == Some(&0));
         let unwitnessed: Vec<_> = unwitnessed.map(|(_, instance)| *instance).collect();
         let spared = spare(service, unwitnessed);
         let all =
             InstanceList::deduplicate(failed.into_iter().map(|(_, instance)| instance.clone()).collect()).0;
         notes.failures = Some(Box::new(BoundFailures { all, spared }));
-        for (stamp, count) in &counts {
-            self.propose_witnesses(service, list, stamp, ENOUGH_WITNESSES.saturating_sub(*count));
+        let mut fewest = BTreeMap::new();
+        for (&(stamp, protocol), &count) in &counts {
+            self.propose_witnesses(service, list, (stamp, protocol), ENOUGH_WITNESSES.saturating_sub(count));
+            let known = fewest.entry(stamp.to_owned()).or_insert(count);
+            *known = count.min(*known);
         }
-        let counts = counts.into_iter().map(|(stamp, count)| (stamp.to_owned(), count));
-        self.witnesses.insert(service.key.clone(), counts.collect());
+        self.witnesses.insert(service.key.clone(), fewest);
         notes
     }
 
     /// Proposes up to `max` witnesses from their last verdicts, so that a failure need not wait for their next probes.
-    fn propose_witnesses(&mut self, service: ServiceView<'_>, list: &InstanceList, stamp: &str, max: usize) {
+    fn propose_witnesses(
+        &mut self,
+        service: ServiceView<'_>,
+        list: &InstanceList,
+        (stamp, wanted_protocol): (&str, &str),
+        max: usize,
+    ) {
         let publications = service.entry.into_iter().flat_map(|entry| entry.publications.iter());
         let targets = publications.flat_map(|(client, one)| self.targets_of(service.key, client, one));
         let passing = targets.filter_map(|(instance, target)| {
@@ -108,7 +125,9 @@ impl HealthChecks {
             let is_current = check.stamp() == Some(stamp) && !self.has_changed(id, subject, check);
             // Only a verdict replaces a stamp. Two registrations with different checks would do so in turn, without end.
             let is_free = subject.stamp(KEY_PASSED_BINDING).is_none();
-            (is_current && is_free && takes_traffic(list.get(instance.sort_key())?)).then_some(subject)
+            let listed = list.get(instance.sort_key())?;
+            (is_current && is_free && takes_traffic(listed) && protocol(listed) == wanted_protocol)
+                .then_some(subject)
         });
         for subject in passing.take(max).collect::<Vec<_>>() {
             self.stamp(subject, KEY_PASSED_BINDING, Some(stamp));

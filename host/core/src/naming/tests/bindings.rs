@@ -113,6 +113,16 @@ fn check_that_nobody_passes_hides_nothing_even_beside_a_new_instance() {
 }
 
 #[test]
+fn passing_instance_hides_only_failures_of_its_own_protocol() {
+    for dubbo in [("dubbo.endpoints", "[]"), ("protocol", "tri")] {
+        let mut node = node();
+        node.publish(3, vec![with(3, &[dubbo]), with(4, &[dubbo])]);
+        assert_eq!(node.run_failing(&[1, 3, 4]), [vec![1, 2, 3, 4], vec![2, 3, 4]]);
+        assert_eq!(node.run_failing(&[1, 3]).pop(), Some(vec![2, 4]));
+    }
+}
+
+#[test]
 fn wrong_check_hides_nothing_while_it_is_set_corrected_or_removed() {
     let repairs: [fn(&mut TestNode); 3] = [
         |node| node.bind(namespace(), Some(check("HTTP"))),

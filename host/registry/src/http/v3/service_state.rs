@@ -44,6 +44,7 @@ impl Serialize for Instances {
             InstanceState {
                 registered: registered.map(|registered| (&**registered).into()),
                 overrides: overridden.map(|one| one.map(|one| (&one.overrides).into()).unwrap_or_default()),
+                spared: self.snapshot.is_spared(instance),
                 ..InstanceState::from(&**instance)
             }
         }))
