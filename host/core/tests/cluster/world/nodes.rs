@@ -143,14 +143,19 @@ impl World {
         }
     }
 
-    pub(super) fn update_view(&mut self, node: usize) {
-        let Some(sim_node) = &self.nodes[node] else { return };
-        let mut view = sim_node.members.view();
-        if self.has_bug(InjectedBug::IgnoresMembers) && node == 0 {
-            view = MemberView::default();
-        }
+    /// Returns a node's view of the members, or `None` while it is down.
+    pub(super) fn view(&self, node: usize) -> Option<MemberView> {
+        let mut view = self.nodes[node].as_ref()?.members.view();
         if self.has_bug(InjectedBug::CountsUnknownMember) {
             view.others.insert(UNKNOWN_MEMBER, true);
+        }
+        Some(view)
+    }
+
+    pub(super) fn update_view(&mut self, node: usize) {
+        let Some(mut view) = self.view(node) else { return };
+        if self.has_bug(InjectedBug::IgnoresMembers) && node == 0 {
+            view = MemberView::default();
         }
         self.step(node, |naming, now| naming.set_view(now, view));
     }

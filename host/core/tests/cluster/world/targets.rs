@@ -160,7 +160,7 @@ impl World {
         let mut outcomes = Vec::new();
         for member in members {
             let other = member.0 as usize - 1;
-            let reached = self.nodes[other].is_some() && !self.is_cut(node, other);
+            let reached = self.nodes.get(other).is_some_and(Option::is_some) && !self.is_cut(node, other);
             outcomes.extend(reached.then(|| self.probe_outcome(other, &address)));
         }
         if self.has_bug(InjectedBug::IgnoresOpinions) {
@@ -191,8 +191,7 @@ impl World {
     /// Returns the members that probe in a node's view, or `None` while it is down. Suspected members do not, unless that
     /// would leave no majority.
     pub(super) fn ring(&self, node: usize) -> Option<BTreeSet<NodeId>> {
-        let sim_node = self.nodes[node].as_ref()?;
-        let view = sim_node.members.view();
+        let view = self.view(node)?;
         let serving = view.ring(NodeId(node as u64 + 1));
         let trusted = &serving - &view.suspected;
         Some(if trusted.len() > serving.len() / 2 { trusted } else { serving })
