@@ -244,7 +244,17 @@ fn c088_c091_listener_is_notified_of_every_change_without_reregistering() {
 
 #[test]
 fn go_client_is_reminded_of_a_change_until_a_listen_response_names_it() {
-    let (client, id, other) = (client(), name("app"), name("other"));
+    assert_is_reminded("Nacos-Go-Client");
+}
+
+#[test]
+fn python_client_is_reminded_of_a_change_until_a_listen_response_names_it() {
+    assert_is_reminded("Nacos-Python-Client");
+}
+
+fn assert_is_reminded(agent: &str) {
+    let client = Grpc::connect(node().grpc()).set_up(&SETUP.replace("Nacos-Go-Client", agent));
+    let (id, other) = (name("app"), name("other"));
     listen(&client, &id, None, "");
     publish(&id, "", "a");
     eventually(SHORT_TIMEOUT, || ensure(notifications(&client, &id).len() > 1, || "no reminder".to_owned()));

@@ -1,8 +1,8 @@
-//! Changes that a Go client may have forgotten.
+//! Changes that a Go or Python client may have forgotten.
 //!
-//! After each listen request, the Go SDK marks every configuration that the response does not name as current, even
-//! if a notification arrived meanwhile. It would then keep the old content until its full check, five minutes later.
-//! So a change counts as known only once a listen request or response has named it.
+//! Both SDKs mark a configuration as current even if a notification has arrived meanwhile: Go after a listen response
+//! that does not name it, and Python after fetching it. The client would then keep the old content until its full
+//! check, five minutes later. So a change counts as known only once a listen request or response has named it.
 
 use super::MAX_NOTIFY_ATTEMPTS;
 use arcstr::ArcStr;
@@ -22,7 +22,7 @@ pub(super) struct UnconfirmedChanges {
 
 impl UnconfirmedChanges {
     pub(super) fn are_needed_by(agent: &str) -> bool {
-        agent.starts_with("Nacos-Go-Client")
+        agent.starts_with("Nacos-Go-Client") || agent.starts_with("Nacos-Python-Client")
     }
 
     pub(super) fn insert(&mut self, key: ConfigKey, tenant: Option<ArcStr>) {

@@ -140,7 +140,7 @@ fn consumers_move_from_nacos_before_their_providers() {
         crate::changes::subscribe_and_wait(client, SERVICE, &consumers.hosts).unwrap();
         client.call_ok("listen", json!({"config": CONFIG})).unwrap();
     }
-    consumers.check_until(|| Ok(()));
+    consumers.wait_config("version-1");
     assert!(NACOS_LOGINS.load(Ordering::Relaxed) >= clients.len(), "every client holds a token of Nacos");
 
     let cluster = Cluster::start_with(3, accepting);
