@@ -171,3 +171,18 @@ fn read_overrides(section: &mut SectionReader<'_>) -> CheckOverrides {
 pub fn millis(duration: Duration) -> Millis {
     Millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn busy_probes_and_opinions_fit_into_the_spare_plugin_instances() {
+        let busy = |threads, instances| HealthSettings::default().limits(threads, instances).busy;
+        for instances in [8, 32, 512] {
+            assert_eq!(2 * busy(16, instances), instances / 4);
+        }
+        assert_eq!(busy(1, 1), 1);
+        assert_eq!(busy(1, 4_096), BUSY_PROBES_PER_THREAD);
+    }
+}

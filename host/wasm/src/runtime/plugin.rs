@@ -436,3 +436,21 @@ fn tick(call: &mut CallState) -> wasmtime::Result<UpdateDeadline> {
     call.yielded_at = Some(Instant::now());
     Ok(UpdateDeadline::YieldCustom(1, Box::pin(tokio::task::yield_now())))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hook_yields_less_often_within_the_same_cpu_budget() {
+        for (scope, expected_yields) in [(CallScope::Nothing, 30), (CallScope::Hook(Arc::default(), None), 3)]
+        {
+            let mut call = CallState::without_budget(Instant::now());
+            call.scope = scope;
+            call.ticks = 30;
+            let updates: Vec<_> = std::iter::from_fn(|| tick(&mut call).ok()).collect();
+            let yields = updates.iter().filter(|update| matches!(update, UpdateDeadline::YieldCustom(..)));
+            assert_eq!((updates.len(), yields.count()), (30, expected_yields));
+        }
+    }
+}

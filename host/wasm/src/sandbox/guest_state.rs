@@ -305,7 +305,7 @@ impl CallState {
     }
 
     /// Returns the state between calls.
-    fn without_budget(deadline: Instant) -> Self {
+    pub(crate) fn without_budget(deadline: Instant) -> Self {
         Self {
             scope: CallScope::Nothing,
             deadline,
