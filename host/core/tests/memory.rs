@@ -1,8 +1,11 @@
 //! Measures the registry and the health history with a counting allocator, which is why this is a program of its own.
 
+use muster_core::cluster::{
+    DistroMessage, MemberView, NodeId, PublicationKey, PublicationRecord, PublicationState, Version,
+};
 use muster_core::events::{HealthHistory, Reason, ServiceTracker, ServiceUpdate};
 use muster_core::instance::Cause;
-use muster_core::naming::{Naming, ServiceSnapshot};
+use muster_core::naming::{Effect, Naming, ServiceSnapshot};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
@@ -88,4 +91,94 @@ fn service_of_one_instance_takes_at_most_700_bytes_of_the_naming_state() {
     let bytes = ALLOCATED.get().wrapping_sub(before) / usize::from(SERVICES);
     println!("{bytes} bytes per service");
     assert!((300..=700).contains(&bytes), "{bytes} bytes per service");
+}
+
+/// A member whose peer is played by the test.
+struct Survivor {
+    naming: Naming,
+    now: Millis,
+}
+
+impl Survivor {
+    const CLIENTS: u16 = 200;
+    const SERVICES_PER_CLIENT: u16 = 50;
+    const PEER: NodeId = NodeId(2);
+
+    fn new() -> Self {
+        let mut member = Self { naming: Naming::default(), now: Millis(1) };
+        member.naming.join(NodeId(1));
+        member.naming.load(member.now);
+        member.see_peer(true);
+        member
+    }
+
+    fn see_peer(&mut self, is_serving: bool) {
+        let view = MemberView { others: [(Self::PEER, is_serving)].into(), ..MemberView::default() };
+        self.naming.set_view(self.now, view);
+    }
+
+    /// Returns the registrations of all clients over their `attempt`th connections. Ten provide the same services.
+    fn registrations(attempt: u8) -> impl Iterator<Item = (PublicationKey, Instance)> {
+        (0..Self::CLIENTS).flat_map(move |port| {
+            let client = ClientId::Connection(format!("{attempt}_127.0.0.1_{port}").into());
+            (0..Self::SERVICES_PER_CLIENT).map(move |number| {
+                let service = ServiceKey::new("", "", &format!("orders-{}-{number}", port / 10));
+                (PublicationKey::new(&client, &service), Instance::new("127.0.0.1", port))
+            })
+        })
+    }
+
+    fn receive_all(&mut self) {
+        for (key, instance) in Self::registrations(1) {
+            let version = Version { stamp: 1, node: Self::PEER };
+            let state = PublicationState::Live(vec![Arc::new(instance)]);
+            let records = vec![PublicationRecord { key, version, state, disconnected: false }];
+            self.naming.receive(self.now, Self::PEER, DistroMessage::Sync { seq: 1, records });
+        }
+    }
+
+    fn register_all(&mut self) {
+        for (key, instance) in Self::registrations(2) {
+            assert_eq!(self.naming.register(self.now, &key.client, &key.service, instance), Ok(()));
+        }
+    }
+
+    fn advance(&mut self, seconds: u64) {
+        for _ in 0..seconds {
+            self.now = self.now + Millis::from_secs(1);
+            self.naming.tick(self.now);
+            for effect in self.naming.take_effects(self.now) {
+                if let Effect::Send { message, .. } = effect
+                    && let DistroMessage::Sync { seq, .. } = *message
+                {
+                    self.naming.receive(self.now, Self::PEER, DistroMessage::Ack { seq });
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn memory_after_a_failover_returns_to_that_of_a_fresh_member() {
+    let bytes_per_instance = |fails_over: bool| {
+        let before = ALLOCATED.get();
+        let mut member = Survivor::new();
+        if fails_over {
+            member.receive_all();
+            member.see_peer(false);
+        }
+        member.register_all();
+        // With the tombstones of the former connections, and after those have expired.
+        [120, 1_200].map(|seconds| {
+            member.advance(seconds);
+            let instances = usize::from(Survivor::CLIENTS * Survivor::SERVICES_PER_CLIENT);
+            assert_eq!(member.naming.counters().instances, instances);
+            ALLOCATED.get().wrapping_sub(before) / instances
+        })
+    };
+    let [_, fresh] = bytes_per_instance(false);
+    let [soon, finally] = bytes_per_instance(true);
+    println!("bytes per instance: {fresh} when fresh, {soon} after a failover, {finally} finally");
+    assert!(soon <= fresh + 200, "{soon} bytes per instance with tombstones, {fresh} when fresh");
+    assert!(finally <= fresh + fresh / 10, "{finally} bytes per instance, {fresh} when fresh");
 }

@@ -96,7 +96,9 @@ pub fn hosts(service: &ServiceKey, instances: &[Arc<Instance>], all_healthy: boo
         return no_hosts();
     }
     encoded.push(b'}');
-    encoded.into()
+    // Lists are cached, and a buffer that has outgrown the estimate may be half empty.
+    let is_oversized = encoded.capacity() > encoded.len() + encoded.len() / 4;
+    if is_oversized { Bytes::copy_from_slice(&encoded) } else { encoded.into() }
 }
 
 /// `[]}`

@@ -135,6 +135,9 @@ impl VersionLedger {
                 entry.remove();
             }
         }
+        if self.tombstones.len() < self.tombstones.capacity() / 4 {
+            self.tombstones.shrink_to(self.tombstones.len() * 2);
+        }
     }
 
     /// Returns when the oldest tombstone expires.

@@ -4,11 +4,10 @@ use crate::ids::ClientId;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash};
 
-/// Shrinks a map that is mostly unused.
+/// Shrinks a map that fits into a smaller table, as it does after a failover has listed its clients twice. The margin
+/// keeps one that changes little from being resized over and over.
 pub(super) fn shrink<K: Eq + Hash, V>(map: &mut HashMap<K, V, impl BuildHasher>) {
-    if map.len() < map.capacity() / 4 {
-        map.shrink_to(map.len() * 2);
-    }
+    map.shrink_to(map.len() + map.len() / 8);
 }
 
 /// Values by client. Stores a single one inline: the smallest hash table has room for four.
@@ -17,7 +16,7 @@ pub(super) enum ClientMap<T> {
     #[default]
     None,
     One(ClientId, T),
-    /// Never empty.
+    /// At least two.
     Many(HashMap<ClientId, T>),
 }
 
@@ -55,8 +54,15 @@ impl<T> ClientMap<T> {
             Self::One(only, value) if only == *client => (Self::None, Some(value)),
             Self::Many(mut many) => {
                 let removed = many.remove(client);
-                shrink(&mut many);
-                (if many.is_empty() { Self::None } else { Self::Many(many) }, removed)
+                if many.len() > 1 {
+                    shrink(&mut many);
+                    (Self::Many(many), removed)
+                } else {
+                    (
+                        many.into_iter().next().map_or(Self::None, |(only, value)| Self::One(only, value)),
+                        removed,
+                    )
+                }
             }
             unchanged => (unchanged, None),
         };

@@ -54,6 +54,9 @@ pub(super) async fn run(context: &mut Context) -> anyhow::Result<()> {
     drop(watchers);
     let suspicions = suspicions.load(Ordering::Relaxed) as f64;
     context.report.add("a member was reported as not up", suspicions, "times")?;
+    // A list that was read stays cached. The failover is checked by reading all, so this is the heap to compare with.
+    ensure_all_complete(member, &fleet).await?;
+    context.report.add("heap of a member once every list was read", mib(member.process.heap()?), "MiB")?;
     restart(context, &mut cluster, &fleet, &mut observers).await
 }
 
