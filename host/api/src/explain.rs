@@ -1,7 +1,7 @@
 //! Explanations of an instance's health and of a subscriber's list.
 
 use crate::common::{MissingMember, ServiceParams};
-use crate::naming::{CheckSource, InstanceOverrides, InstanceValues};
+use crate::naming::{CheckSource, InstanceOrigin, InstanceOverrides, InstanceValues};
 use crate::views::{CheckOutcome, ServiceName};
 use serde_json::{Number, Value};
 use std::collections::BTreeMap;
@@ -32,6 +32,9 @@ types! {
         pub healthy: bool,
         pub enabled: bool,
         pub ephemeral: bool,
+        /// Absent before 0.6.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub origin: Option<InstanceOrigin>,
         pub time: u64,
         pub judged_here: bool,
         /// The responsible member; null on a standalone node.

@@ -3,7 +3,7 @@
 //! Every member returns the same result, filtered by the caller's permissions, and none needs a quorum.
 
 use crate::common::{MissingMember, ServiceParams};
-use crate::naming::{CheckSource, HealthChecker, ServiceSelector};
+use crate::naming::{CheckSource, HealthChecker, InstanceOrigin, ServiceSelector};
 use muster_core::access::LoginEnded;
 use muster_core::naming::{HealthSummary, InstanceCause};
 use muster_core::plugin::Outcome;
@@ -112,6 +112,9 @@ types! {
         pub metadata: Metadata,
         /// Null if it is healthy, or the responsible member did not respond.
         pub cause: Option<InstanceCause>,
+        /// Absent before 0.6.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub origin: Option<InstanceOrigin>,
     }
 
     /// List the subscribers of a service, their members, and whether they acknowledged the last push.

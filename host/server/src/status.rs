@@ -14,7 +14,7 @@ use muster_cluster::RequestKind;
 use muster_cluster::member::Member;
 use muster_core::Millis;
 use muster_core::name_rules::NameRules;
-use muster_core::naming::{NamingCounters, ParamLimits};
+use muster_core::naming::{NamingCounters, ParamLimits, SourceSilence};
 use muster_core::plugin_failure::{LastingFailures, PluginFailure};
 use muster_core::rollout::RolloutStage;
 use muster_raft::{RaftStatus, ReplicationStatus, Store};
@@ -101,19 +101,16 @@ impl StatusCollector {
         }
     }
 
-    /// Returns the naming statistics, or `None` on a timeout.
-    pub(crate) async fn counters(&self) -> Option<NamingCounters> {
-        let request = self.0.sources.naming.step(|naming, _| naming.counters());
-        timeout(NAMING_TIMEOUT, request).await.ok()?.ok()
-    }
-
     /// Returns when the certificate of each port with TLS expires.
     pub(crate) fn certificates(&self) -> Vec<(&'static str, Millis)> {
         (self.0.sources.certificates)()
     }
 
     pub(crate) async fn report(&self) -> StatusReport {
-        let (durable, counters) = tokio::join!(self.durable(), self.counters());
+        let naming =
+            self.0.sources.naming.step(|naming, now| (naming.counters(), naming.source_silence(now)));
+        let (durable, naming) = tokio::join!(self.durable(), timeout(NAMING_TIMEOUT, naming));
+        let (counters, silence) = naming.ok().and_then(Result::ok).unzip();
         let StatusSources { status, store, access, plugins, rollouts, members, clock, .. } = &self.0.sources;
         let condition = |state: &StatusCondition| {
             MemberCondition::from_failure(state.failure().map(Arc::unwrap_or_clone))
@@ -144,7 +141,7 @@ impl StatusCollector {
             reload: Some(condition(&status.reload)),
             raft: raft_progress(store, &durable),
             disk: durable.disk,
-            registry: counters.as_ref().map(registry_counts),
+            registry: counters.as_ref().map(|counters| registry_counts(counters, silence.flatten())),
             access: Some(access.status()),
             admission: Some(self.admission()),
             certificates: Some(certificates.collect()),
@@ -252,9 +249,10 @@ pub(crate) fn corruption(store: &Store) -> Option<RaftCorruption> {
     store.corruption().map(|found| RaftCorruption { what: found.description, remedy: found.remedy })
 }
 
-fn registry_counts(counters: &NamingCounters) -> RegistryCounts {
+fn registry_counts(counters: &NamingCounters, silence: Option<SourceSilence>) -> RegistryCounts {
     let NamingCounters { services, instances, clients, subscriptions, .. } = *counters;
     let warnings = counters.warned.iter().map(|(service, count)| (service.to_string(), *count)).collect();
     let checks_late_ms = counters.checks_late_by.map(|delay| delay.0);
-    RegistryCounts { checks_late_ms, services, instances, clients, subscriptions, warnings }
+    let silent_source = silence.filter(SourceSilence::is_overdue);
+    RegistryCounts { checks_late_ms, silent_source, services, instances, clients, subscriptions, warnings }
 }

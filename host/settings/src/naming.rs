@@ -5,7 +5,7 @@ use super::reader::SectionReader;
 use super::values::words;
 use muster_core::naming::{
     CLIENT_EXPIRY, ISOLATION_GRACE, NamingOptions, PUSH_DELAY, Protection, Quotas, RECONNECT_GRACE,
-    RESTART_HOLD,
+    RESTART_HOLD, SOURCE_GRACE,
 };
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -23,6 +23,8 @@ pub struct NamingSettings {
     pub reconnect_grace: Duration,
     /// How long a member without a quorum keeps the instances of the members that it cannot hear.
     pub isolation_grace: Duration,
+    /// How long copied instances stay listed during a migration while their source is silent.
+    pub source_grace: Duration,
     /// Interval between scans for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Duration,
     /// How long a service without publishers is retained. Source:
@@ -103,6 +105,11 @@ impl NamingSettings {
                 Duration::from_millis(ISOLATION_GRACE.0),
                 &RETENTION_RANGE,
             ),
+            source_grace: section.within(
+                "source-grace",
+                Duration::from_millis(SOURCE_GRACE.0),
+                &RETENTION_RANGE,
+            ),
             empty_service_interval: section.within("empty-service-interval", MINUTE, &CLEANUP_INTERVAL_RANGE),
             empty_service_expiry: section.within("empty-service-expiry", MINUTE, &RETENTION_RANGE),
             metadata_expiry: section.within("metadata-expiry", MINUTE, &RETENTION_RANGE),
@@ -121,6 +128,7 @@ impl NamingSettings {
             restart_hold: millis(self.restart_hold),
             reconnect_grace: millis(self.reconnect_grace),
             isolation_grace: millis(self.isolation_grace),
+            source_grace: millis(self.source_grace),
             empty_service_interval: millis(self.empty_service_interval),
             empty_service_expiry: millis(self.empty_service_expiry),
             metadata_expiry: millis(self.metadata_expiry),

@@ -47,8 +47,10 @@ impl Settings {
             ("access.nacos-token-secret", &access.nacos_token_secret.is_some()),
             ("access.oidc", &oidc),
             ("access.ldap", &ldap),
-            ("naming.reconnect-grace", &naming.reconnect_grace),
+            // Release 0.5.0 has another default, and therefore another key.
+            ("[naming] reconnect-grace", &naming.reconnect_grace),
             ("naming.isolation-grace", &naming.isolation_grace),
+            ("naming.source-grace", &naming.source_grace),
             ("naming.empty-service-expiry", &naming.empty_service_expiry),
             ("naming.metadata-expiry", &naming.metadata_expiry),
             ("naming.expire-instance", &naming.expire_instance),

@@ -7,7 +7,7 @@ use muster_tests::{Cluster, Grpc, Node, Stopwatch, eventually, name, never};
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// Generous, and well below the 180 s after which a stale copy expires by itself.
+/// Generous, and well below the 180 s after which a retained instance expires by itself.
 const DEADLINE: Duration = Duration::from_secs(60);
 
 fn connect(node: &Node) -> Grpc {

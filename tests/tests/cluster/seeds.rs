@@ -23,8 +23,9 @@ fn every_member_serves_seeds_until_their_providers_move() {
     let mut cluster = Cluster::start_with(3, |config| config.text("naming", "restart-hold", "0s"));
     wait_all_up(&cluster);
     wait_for_leader(&cluster, 3);
-    let seed =
-        |ports: &[u16]| put(cluster.node(0), &json!({"services": [orders(ports)], "graceMillis": 0})).data();
+    let seed = |ports: &[u16]| {
+        put(cluster.node(0), &json!({"services": [orders(ports)], "graceMillis": 0, "source": "old"})).data()
+    };
     assert_eq!(seed(&[1, 2, 3, 4]), json!({"members": 3, "listed": 4, "moved": 0, "skipped": []}));
     assert!(cluster.all().all(|node| ports(node, "orders") == [1, 2, 3, 4]), "listed once acknowledged");
     let consumer = Grpc::connect(cluster.node(1).grpc()).set_up(SETUP);
@@ -46,6 +47,16 @@ fn every_member_serves_seeds_until_their_providers_move() {
     cluster.wait_all_ready();
     assert_eq!(ports(cluster.node(2), "orders"), [3, 4], "a member loads the seeds before it serves");
     wait_all_up(&cluster);
+    for (route, instance) in [
+        ("explain?serviceName=orders&ip=127.0.0.1&port=3", ""),
+        ("service-state?serviceName=orders&overrides=true", "/instances/0"),
+        ("services/detail?serviceName=orders", "/instances/0"),
+        ("address?ip=127.0.0.1", "/instances/0/instance"),
+    ] {
+        let data = cluster.node(1).get(format!("/nacos/v3/admin/muster/{route}")).data();
+        let origin = &data.pointer(instance).unwrap()["origin"];
+        assert_eq!([&origin["kind"], &origin["source"]], ["copied", "old"], "{route}");
+    }
 
     put(cluster.node(0), &json!({"services": [orders(&[4])], "graceMillis": 0})).data();
     consumer.wait_push(SHORT_TIMEOUT, "orders", &["127.0.0.1:4=true"]);
@@ -79,6 +90,7 @@ fn only_administrators_seed_and_nothing_is_dropped_silently() {
     assert_eq!((ports(&node, "orders"), ports(&node, "database")), (vec![2], vec![1]));
     for (body, cause) in [
         (json!({"services": [], "ttl": 1}), "unknown field"),
+        (json!({"services": [], "source": "a\nb"}), "source must"),
         (json!({"services": [], "ttlMillis": 600_001}), "ttlMillis"),
         (json!({"services": [orders(&[1]), orders(&[2])]}), "occurs twice"),
         (json!({"services": [orders(&[1; 20_001])]}), "at most"),

@@ -192,6 +192,9 @@ types! {
         /// How much later than their settings allow health checks have recently started, for lack of capacity.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub checks_late_ms: Option<u64>,
+        /// Present while the source of a migration is silent, and its instances are still listed.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub silent_source: Option<muster_core::naming::SourceSilence>,
     }
 
     /// The settings by which a member accepts registrations, and those that it refused.

@@ -9,6 +9,7 @@ mod node;
 mod services;
 mod state;
 
+pub use muster_core::naming::{InstanceOrigin, OriginKind};
 pub use {address::*, bindings::*, checks::*, clients::*, instances::*, node::*, services::*, state::*};
 
 use crate::Input;

@@ -1,6 +1,6 @@
 //! A service with its checks and instances, as the CLI reads it.
 
-use super::{CheckState, Pairs, ServiceSelector, pairs};
+use super::{CheckState, InstanceOrigin, Pairs, ServiceSelector, pairs};
 use crate::common::{ServiceParams, is_default};
 use muster_core::instance::{Instance, Overlay};
 
@@ -15,7 +15,7 @@ types! {
         /// Add `registered` to each persistent instance.
         #[serde(default, skip_serializing_if = "is_default")]
         pub registered: bool,
-        /// Add `overrides` to each instance, and `registered` if it has any.
+        /// Add `origin` and `overrides` to each instance, and `registered` if it has overrides.
         #[serde(default, skip_serializing_if = "is_default")]
         pub overrides: bool,
         /// `strong` includes every acknowledged write, and needs a quorum. Default: `local`.
@@ -58,6 +58,9 @@ types! {
         /// Only if requested. Release 0.3.0 does not report them.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub overrides: Option<InstanceOverrides>,
+        /// Only together with `overrides`. Absent before 0.6.0.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub origin: Option<InstanceOrigin>,
     }
 
     /// The values of an instance that operators can override.
@@ -120,6 +123,7 @@ impl From<&Instance> for InstanceState {
             spared: false,
             registered: None,
             overrides: None,
+            origin: None,
         }
     }
 }

@@ -62,6 +62,12 @@ pub struct SeedRecord {
     /// For how long the last change of its weight or flag counts as recent: from its omission, or else from now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recent_for: Option<Millis>,
+    /// The name of the other registry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<ArcStr>,
+    /// Time since the other registry last listed it.
+    #[serde(default)]
+    pub age: Millis,
 }
 
 /// The seeds of a service.

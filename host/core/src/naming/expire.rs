@@ -181,16 +181,14 @@ impl Naming {
         self.wheel.insert(due, Timer::Heartbeat(client.clone(), service.clone()));
     }
 
-    /// Handles the idle timer of an HTTP client or a detached connection, and removes the client if it has timed out.
+    /// Handles the idle timer of an HTTP client or a retained connection, and removes the client if it has timed out.
     pub(super) fn idle_due(&mut self, now: Millis, id: &ClientId) {
         let is_due = |client: &&ClientEntry| client.idle_due.time().is_some_and(|due| due <= now);
         let Some(client) = self.registry.clients.get(id).filter(is_due) else {
             return;
         };
         if matches!(id, ClientId::Connection(_)) {
-            let end = self.grace_end(client.last_contact.at() + self.options.reconnect_grace);
-            let is_awaited = now < self.returning_until.min(end);
-            return if is_awaited { self.schedule_idle_check(end, id) } else { self.disconnect(now, id) };
+            return self.reconnect_grace_due(now, id, client.last_contact.at());
         }
         let silent = now.since(client.last_contact.at());
         let (last_seen, publishes) = (client.last_contact.at(), !client.services.is_empty());

@@ -1,4 +1,4 @@
-//! Last-known instances from before a restart, served until their providers register again.
+//! Last-known instances from before a restart, [retained](super::retention) until their providers register again.
 //!
 //! They are listed for the [restart hold](super::NamingOptions::restart_hold). No client owns them,
 //! they are neither checked nor replicated, and they do not count as registered. A registration replaces the
@@ -12,14 +12,14 @@
 //!
 //! [Seeds](super::seeds) are listed in the same way, but have their own lifetime.
 
-use super::seeds::{OwnedInstanceKey, SeedError, SeedLifetime, Seeded, Seeds, instance_key};
+use super::seeds::{Listing, OwnedInstanceKey, SeedError, SeedLifetime, Seeded, Seeds, instance_key};
 use super::{Effect, JOB_IN_PROGRESS, MAX_STEP_ITEMS, Naming};
 use crate::cluster::message::{LastKnownKey, LastKnownPage, LastKnownRequest, MAX_INSTANCES, SeededRecords};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{Cause, Instance};
 use crate::time::Millis;
 use arcstr::ArcStr;
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -54,8 +54,6 @@ pub(super) struct LastKnownInstances {
     removed: HashSet<(ServiceKey, ArcStr, u16)>,
     /// Another member has sent all data up to this time.
     superseded_until: Millis,
-    /// When each open connection last replaced a saved instance.
-    pub(super) replaced_at: HashMap<ClientId, Millis>,
     pub(super) seeds: Seeds,
 }
 
@@ -94,6 +92,17 @@ impl LastKnownInstances {
     pub(super) fn is_saved(&self, service: &ServiceKey, instance: &Instance) -> bool {
         let mut lists = self.saved().into_iter().filter_map(|lists| lists.services.get(service));
         lists.any(|all| all.contains_key(&instance_key(instance)))
+    }
+
+    /// Returns the saved instances of `service`, each with the time at which it is discarded.
+    pub(super) fn saved_until(
+        &self,
+        service: &ServiceKey,
+        hold_end: Millis,
+    ) -> impl Iterator<Item = (&OwnedInstanceKey, Millis)> {
+        let saved = self.saved().map(|lists| lists.services.get(service));
+        let with_ends = saved.into_iter().zip(self.ends(hold_end));
+        with_ends.flat_map(|(all, end)| all.into_iter().flat_map(BTreeMap::keys).map(move |key| (key, end)))
     }
 
     /// Keeps the borrowed instances at least `until` then, as their members do when they see the same client return.
@@ -378,7 +387,7 @@ impl Naming {
         }
     }
 
-    /// Lists the ephemeral `instances` that another registry has for `service`, except those whose providers have
+    /// Lists the ephemeral `instances` that the registry `source` has for `service`, except those whose providers have
     /// registered here. Seeds of an earlier call that are not among them are removed after the grace period.
     ///
     /// # Errors
@@ -388,6 +397,7 @@ impl Naming {
         now: Millis,
         service: &ServiceKey,
         instances: Vec<Instance>,
+        source: Option<&str>,
         lifetime: SeedLifetime,
     ) -> Result<Seeded, SeedError> {
         let service = &self.registry.intern(service);
@@ -401,7 +411,9 @@ impl Naming {
         let last_known = &mut self.registry.last_known;
         let addresses: Vec<_> =
             instances.iter().map(|instance| (instance.ip.clone(), instance.port)).collect();
-        let seeded = last_known.seeds.refresh(now, service, instances, lifetime, &registered)?;
+        let refilling_since = self.retention.source.refilling_since(now);
+        let listing = Listing { source: source.map(ArcStr::from), lifetime, registered, refilling_since };
+        let seeded = last_known.seeds.refresh(now, service, instances, listing)?;
         // A last-known instance must not outlast its seed.
         for (ip, port) in addresses {
             last_known.take(service, &ip, port, None);
@@ -415,6 +427,10 @@ impl Naming {
     /// Lists the seeds that another member has for a service.
     pub(super) fn restore_seeds(&mut self, now: Millis, records: SeededRecords) {
         let service = records.service.clone();
+        if records.link.is_some() {
+            let listed = records.seeds.iter().filter(|seed| !seed.is_omitted);
+            self.retention.source.restore(listed.map(|seed| now - seed.age).max());
+        }
         if self.is_ephemeral(&service) != Some(false) {
             self.registry.last_known.seeds.restore(now, records);
         }
@@ -451,14 +467,8 @@ impl Naming {
         }
     }
 
-    pub(super) fn expire_seeds(&mut self, now: Millis) {
-        for service in self.registry.last_known.seeds.expire(now, self.options.metadata_expiry) {
-            self.seeds_changed(now, &service);
-        }
-    }
-
     /// A seeded service exists like any other, and its list is pushed even if it becomes empty during the restart hold.
-    fn seeds_changed(&mut self, now: Millis, service: &ServiceKey) {
+    pub(super) fn seeds_changed(&mut self, now: Millis, service: &ServiceKey) {
         self.registry.service(now, service, true).ever_published = true;
         self.registry.invalidate_draft(service);
         self.mark_changed(now, service);

@@ -32,7 +32,7 @@ mod quota;
 mod registration;
 mod registrations;
 mod registry;
-mod returns;
+mod retention;
 mod ring;
 mod seeds;
 mod service_set;
@@ -52,7 +52,7 @@ pub use checks::{
 };
 pub use comparison::{BindingCoverage, CoveredInstance};
 pub use counters::NamingCounters;
-pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, RECONNECT_GRACE, VERIFY_INTERVAL};
+pub use distro::{CLIENT_EXPIRY, DistroCounters, LOAD_TIMEOUT, VERIFY_INTERVAL};
 pub use effect::{Effect, ProbeJob, ProbedTargets, Subscription, TargetId};
 pub use fitness::ISOLATION_GRACE;
 pub use heartbeat::{Heartbeat, HeartbeatReply};
@@ -64,6 +64,7 @@ pub use push::{PUSH_DELAY, PUSH_RETRY_DELAY};
 pub use quota::{QuotaExceeded, Quotas};
 pub use registration::RegisterError;
 pub use registrations::{RegisteredService, Registrations};
+pub use retention::{InstanceOrigin, OriginKind, Origins, RECONNECT_GRACE, SOURCE_GRACE, SourceSilence};
 pub use seeds::{SeedError, SeedLifetime, Seeded};
 pub use services::DeleteServiceError;
 pub use snapshot::{
@@ -83,6 +84,7 @@ use checks::HealthChecks;
 use distro::Distro;
 use push::PushScheduler;
 use registry::Registry;
+use retention::Retention;
 use ring::Ring;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -126,8 +128,7 @@ pub struct Naming {
     client_writes: u64,
     /// The end of the restart hold.
     hold_end: Millis,
-    /// No reconnect grace ends before this time; see [`returns`].
-    returning_until: Millis,
+    retention: Retention,
     /// Subscribers whose empty list is held back until the restart hold ends.
     held: BTreeMap<ServiceKey, BTreeSet<ClientId>>,
     held_empty_pushes: u64,
@@ -164,7 +165,7 @@ impl Naming {
             sweep_at: None,
             revision: 0,
             client_writes: 0,
-            returning_until: Millis(0),
+            retention: Retention::default(),
             held: BTreeMap::new(),
             held_empty_pushes: 0,
             ring: Ring::default(),
@@ -202,7 +203,8 @@ impl Naming {
         let seeds = self.registry.last_known.seeds.next_expiry();
         let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(JOB_IN_PROGRESS) };
         let (checks, distro) = (self.checks.next_deadline(), self.distro_deadline());
-        let all = [timer, push, seeds, clean_at, checks, distro, self.sweep_at, self.release_at()];
+        let suspects = self.retention.replacements.inquire_at;
+        let all = [timer, push, seeds, suspects, clean_at, checks, distro, self.sweep_at, self.release_at()];
         all.iter().flatten().copied().min()
     }
 
@@ -219,8 +221,10 @@ impl Naming {
         self.checks.tick(now, &mut self.registry);
         self.housekeeping(now);
         self.release(now);
-        self.expire_seeds(now);
+        self.expire_copies(now);
         self.distro_due(now);
+        self.suspects_due(now);
+        self.send_inquiries();
         self.follow_masks(now);
         self.push_due(now);
     }

@@ -1,6 +1,6 @@
 //! Settings of the naming state.
 
-use super::{ISOLATION_GRACE, PUSH_DELAY, ProbeLimits, Quotas, RECONNECT_GRACE};
+use super::{ISOLATION_GRACE, PUSH_DELAY, ProbeLimits, Quotas, RECONNECT_GRACE, SOURCE_GRACE};
 use crate::health::CheckRules;
 use crate::targets::TargetAllowList;
 use crate::time::Millis;
@@ -39,6 +39,8 @@ pub struct NamingOptions {
     pub reconnect_grace: Millis,
     /// How long a member without a quorum keeps the instances of the members that it cannot hear.
     pub isolation_grace: Millis,
+    /// How long copied instances stay listed during a migration while their source is silent.
+    pub source_grace: Millis,
     /// Seed for first delays and jitter.
     pub seed: u64,
 }
@@ -59,6 +61,7 @@ impl Default for NamingOptions {
             restart_hold: RESTART_HOLD,
             reconnect_grace: RECONNECT_GRACE,
             isolation_grace: ISOLATION_GRACE,
+            source_grace: SOURCE_GRACE,
             seed: 1,
         }
     }

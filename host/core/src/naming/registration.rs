@@ -101,7 +101,7 @@ impl Naming {
         } else {
             if previous.is_none() {
                 self.record_return(now, service, &with_ids);
-                self.record_local_return(now, client, service, &with_ids);
+                self.begin_settling(now, client, service, &with_ids);
             }
             self.inherit_overrides(service, &with_ids, true);
             let (beat_due, target) =
@@ -149,7 +149,7 @@ impl Naming {
             let published = previous.iter().flat_map(|previous| previous.instances.iter());
             let addresses: HashSet<_> =
                 published.map(|instance| (&*instance.ip, instance.port)).chain(address).collect();
-            self.remove_deregistered_copies(now, client, service, &addresses);
+            self.end_retention_at(now, client, service, &addresses);
             if let Some(previous) = &previous {
                 self.end_overrides(service, &previous.instances);
             }

@@ -217,7 +217,7 @@ impl ServiceEntry {
 
 #[derive(Debug)]
 pub(super) struct ClientEntry {
-    /// The source is [`ContactSource::Direct`] once the client has contacted this node, unless it was detached.
+    /// The source is [`ContactSource::Direct`] once the client has contacted this node, unless it is retained.
     pub last_contact: LastContact,
     /// Deadline of the current idle timer; other timers of this client are stale.
     pub idle_due: OptionalDeadline,

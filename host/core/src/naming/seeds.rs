@@ -1,4 +1,4 @@
-//! Seeds: the ephemeral instances of another registry, listed here until their providers move over.
+//! Seeds store the instances that are [copied](super::retention) from another registry, until their providers move over.
 //!
 //! They are [last-known instances](super::last_known) with a lifetime of their own, which every refresh
 //! extends. A seed whose provider has registered here is kept but hidden, so that it does not come back when
@@ -45,6 +45,16 @@ pub struct SeedLifetime {
     pub two_way: bool,
 }
 
+/// The context of a refresh.
+pub(super) struct Listing<'a> {
+    pub source: Option<ArcStr>,
+    pub lifetime: SeedLifetime,
+    /// The addresses that are registered here.
+    pub registered: HashSet<(&'a str, u16)>,
+    /// The omission of a seed that was last listed before this time means nothing yet.
+    pub refilling_since: Option<Millis>,
+}
+
 /// The seeds of a service after a refresh.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Seeded {
@@ -69,21 +79,39 @@ pub enum SeedError {
 }
 
 #[derive(Clone, Debug)]
-struct Seed {
-    instance: Arc<Instance>,
-    expires: Millis,
-    standing: SeedStanding,
+pub(super) struct Seed {
+    pub instance: Arc<Instance>,
+    /// The name that the link gave its source.
+    pub source: Option<ArcStr>,
+    /// When the source last listed it.
+    pub listed_at: Millis,
+    pub expires: Millis,
+    pub standing: SeedStanding,
     /// When it last became [`SeedStanding::Moved`] or, in a one-way link, was last known to be registered here.
     moved: Millis,
     /// Since when the source no longer lists it.
-    omitted: Option<Millis>,
+    pub omitted: Option<Millis>,
     /// [`RESTART_WINDOW`] after the source last changed its weight or flag. The change itself may precede this node's clock.
     recent_until: Option<Millis>,
 }
 
 impl Seed {
     fn new(instance: Arc<Instance>, expires: Millis, standing: SeedStanding, now: Millis) -> Self {
-        Self { instance, expires, standing, moved: now, omitted: None, recent_until: None }
+        Self {
+            instance,
+            source: None,
+            listed_at: now,
+            expires,
+            standing,
+            moved: now,
+            omitted: None,
+            recent_until: None,
+        }
+    }
+
+    /// Returns whether its provider was registered with the source, and only there, when that was last listed.
+    pub(super) fn is_at_source(&self) -> bool {
+        self.standing == SeedStanding::Remote && self.omitted.is_none()
     }
 
     const fn is_listed(&self) -> bool {
@@ -98,10 +126,16 @@ impl Seed {
 
     /// Returns the seed for another member's record. One that a refresh has already brought only gains the last change.
     fn restored(known: Option<Self>, record: SeedRecord, now: Millis) -> Self {
-        let SeedRecord { instance, remaining, standing, is_omitted, recent_for } = record;
+        let SeedRecord { instance, remaining, standing, is_omitted, recent_for, source, age } = record;
         let omitted = is_omitted.then(|| known.as_ref().and_then(|known| known.omitted).unwrap_or(now));
         let recent_until = recent_for.map(|time| omitted.unwrap_or(now) + time);
-        let sent = Self { omitted, recent_until, ..Self::new(instance, now + remaining, standing, now) };
+        let sent = Self {
+            omitted,
+            recent_until,
+            source,
+            listed_at: now - age,
+            ..Self::new(instance, now + remaining, standing, now)
+        };
         let Some(known) = known else { return sent };
         Self { recent_until: known.recent_until.max(sent.recent_until_for(&known.instance, now)), ..known }
     }
@@ -195,7 +229,13 @@ impl Seeds {
         self.services.get(service).is_some_and(|service| service.listed > 0)
     }
 
-    fn listed(&self, service: &ServiceKey) -> impl Iterator<Item = &Seed> {
+    /// Returns whether a seed is listed for `instance`.
+    pub(super) fn lists(&self, service: &ServiceKey, instance: &Instance) -> bool {
+        let seed = self.services.get(service).and_then(|all| all.seeds.get(&instance_key(instance)));
+        seed.is_some_and(Seed::is_listed)
+    }
+
+    pub(super) fn listed(&self, service: &ServiceKey) -> impl Iterator<Item = &Seed> {
         self.services.get(service).into_iter().flat_map(|service| listed(&service.seeds))
     }
 
@@ -227,18 +267,20 @@ impl Seeds {
         self.expiries.first().map(|(at, _)| *at)
     }
 
-    /// Makes `instances` the source's list of `service`. `registered` has the addresses that are registered here.
+    /// Makes `instances` the source's list of `service`.
     pub(super) fn refresh(
         &mut self,
         now: Millis,
         service: &ServiceKey,
         instances: Vec<Instance>,
-        lifetime: SeedLifetime,
-        registered: &HashSet<(&str, u16)>,
+        Listing { source, lifetime, registered, refilling_since }: Listing<'_>,
     ) -> Result<Seeded, SeedError> {
         let previous = self.services.get(service);
         let mut seeds = previous.map(|previous| previous.seeds.clone()).unwrap_or_default();
         for seed in seeds.values_mut().filter(|seed| seed.standing != SeedStanding::Expired) {
+            if seed.is_at_source() && refilling_since.is_some_and(|since| seed.listed_at < since) {
+                continue;
+            }
             seed.expires = seed.expires.min(now + lifetime.grace);
             seed.omitted.get_or_insert(now);
             if seed.standing == SeedStanding::Shared {
@@ -249,7 +291,8 @@ impl Seeds {
             let (key, instance) = (instance_key(&instance), Instance { ephemeral: true, ..instance });
             let is_registered = registered.contains(&(instance.ip.as_str(), instance.port));
             let known = previous.and_then(|previous| previous.seeds.get(&key));
-            seeds.insert(key, Seed::refreshed(known, instance, is_registered, lifetime, now));
+            let seed = Seed::refreshed(known, instance, is_registered, lifetime, now);
+            seeds.insert(key, Seed { source: source.clone(), ..seed });
         }
         if self.bytes - previous.map_or(0, |previous| previous.bytes) + size(service, &seeds) > MAX_BYTES {
             return Err(SeedError::Full);
@@ -328,6 +371,8 @@ impl Seeds {
                 remaining: seed.expires.since(now),
                 standing: seed.standing,
                 is_omitted: seed.omitted.is_some(),
+                source: seed.source.clone(),
+                age: now.since(seed.listed_at),
                 recent_for: seed.recent_until.map(|until| until.since(seed.omitted.unwrap_or(now))),
             };
             let link = link.map(|link| (link.expires.since(now), link.grace));
@@ -361,12 +406,22 @@ impl Seeds {
     }
 
     /// Removes the expired seeds, and returns the services whose lists changed. Those of the source's providers are
-    /// kept hidden for `retention`, as operators' values outlast a restart in either registry.
-    pub(super) fn expire(&mut self, now: Millis, retention: Millis) -> Vec<ServiceKey> {
+    /// kept hidden for `retention`, as operators' values outlast a restart in either registry. What a two-way link
+    /// has not omitted lasts at least until `renewed_until`.
+    pub(super) fn expire(
+        &mut self,
+        now: Millis,
+        renewed_until: Millis,
+        retention: Millis,
+    ) -> Vec<ServiceKey> {
         let mut changed = Vec::new();
         while let Some((_, key)) = self.expiries.first().filter(|(at, _)| *at <= now).cloned() {
             let Some(mut service) = self.remove(&key) else { break };
             service.seeds.retain(|_, seed| {
+                if let Some(link) = service.link.as_mut().filter(|_| seed.is_at_source()) {
+                    seed.expires = seed.expires.max(renewed_until);
+                    link.expires = link.expires.max(renewed_until);
+                }
                 if seed.expires <= now && seed.standing == SeedStanding::Remote {
                     (seed.standing, seed.expires) = (SeedStanding::Expired, seed.expires + retention);
                 }

@@ -1,8 +1,8 @@
 //! Read-only views of the naming state for operators.
 
 use super::draft::with_overlay;
-use super::registry::ContactSource;
-use super::{Naming, NamingCounters, ProbeState, Subscription};
+use super::registry::{ContactSource, Publication};
+use super::{InstanceOrigin, Naming, NamingCounters, ProbeState, Subscription};
 use crate::cluster::NodeId;
 use crate::health::{CheckProfile, ParamOrigin};
 use crate::ids::{ClientId, ServiceKey};
@@ -45,8 +45,10 @@ pub struct HealthExplanation {
     pub is_responsible: bool,
     /// The responsible member, if it is another one. Unknown for connections.
     pub responsible_member: Option<NodeId>,
-    /// Time since the last heartbeat or registration.
-    pub silent: Millis,
+    /// Time since the last heartbeat or registration; `None` if this node has seen neither.
+    pub silent: Option<Millis>,
+    /// Why it is listed.
+    pub origin: InstanceOrigin,
     /// Time of this explanation.
     pub at: Millis,
 }
@@ -67,6 +69,7 @@ impl Naming {
             held_empty_pushes: self.held_empty_pushes,
             held_services: self.held.len(),
             last_known: self.registry.last_known.count(),
+            copied: self.registry.last_known.seeds.count(),
             ..self.checks.counters(&self.registry)
         }
     }
@@ -171,23 +174,31 @@ impl Naming {
         ip: &str,
         port: u16,
     ) -> Option<HealthExplanation> {
-        let publications = &self.registry.services.get(service)?.publications;
+        let entry = self.registry.services.get(service);
+        let publications = entry.into_iter().flat_map(|entry| entry.publications.iter());
         let has_address = |i: &Arc<Instance>| &*i.ip == ip && i.port == port;
-        let found = publications.iter().filter(|(_, p)| p.instances.iter().any(has_address));
-        let (client, publication) = found.min_by_key(|(client, one)| one.rank(client))?;
-        let (registered, target) =
-            self.checks.targets_of(service, client, publication).find(|(one, _)| has_address(one))?;
+        let found = publications.filter(|(_, p)| p.instances.iter().any(has_address));
+        let (client, publication) = found.min_by_key(|(client, one)| one.rank(client)).unzip();
+        let (registered, target) = match client.zip(publication) {
+            Some((client, publication)) => {
+                self.checks.targets_of(service, client, publication).find(|(one, _)| has_address(one))?
+            }
+            None => (self.registry.last_known.instances(service).find(|one| has_address(one))?, None),
+        };
         let instance = self.as_listed(service, registered);
         let check = self.select_check(service, registered);
         let (profile, origins) = self.explain_profile(service, &instance.cluster, &check);
-        let (is_responsible, responsible) = match target {
-            Some(_) => (self.checks.ring().owns(client), self.checks.ring().owner(client)),
-            None => (self.is_responsible_for(client), self.owner_of(client)),
+        let (is_responsible, responsible) = match (client, target) {
+            (None, _) => (true, None),
+            (Some(client), Some(_)) => (self.checks.ring().owns(client), self.checks.ring().owner(client)),
+            (Some(client), None) => (self.is_responsible_for(client), self.owner_of(client)),
         };
         let is_checked = !instance.ephemeral || target.is_some();
         let target = target.filter(|_| !check.settings.checker.is_none());
         Some(HealthExplanation {
-            is_skipped_batch: !is_checked && publication.is_batch() && check.covers_ephemeral(),
+            is_skipped_batch: !is_checked
+                && publication.is_some_and(Publication::is_batch)
+                && check.covers_ephemeral(),
             check_port: target.map(|_| check.port_of(registered)),
             checker: is_checked.then_some(check.settings.checker.kind),
             check_source: check.source,
@@ -196,7 +207,8 @@ impl Naming {
             probe: target.and_then(|id| self.checks.state(id)).cloned(),
             is_responsible,
             responsible_member: responsible.filter(|_| !is_responsible),
-            silent: now.since(publication.beat.at()),
+            silent: publication.map(|publication| now.since(publication.beat.at())),
+            origin: self.origins(now, service).of(registered),
             at: now,
             instance,
         })

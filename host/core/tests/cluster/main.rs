@@ -46,6 +46,7 @@ const CALM: FaultPlan = FaultPlan {
     crashes: false,
     failovers: false,
     blackouts: false,
+    sdks: false,
     skew: 60,
     blind: false,
     injected_bug: None,
@@ -72,7 +73,7 @@ fn everything(seed: u64) -> FaultPlan {
 }
 
 fn blackouts(seed: u64) -> FaultPlan {
-    FaultPlan { nodes: 1 + seed as usize % 5, blackouts: true, ..CALM }
+    FaultPlan { nodes: 1 + seed as usize % 5, blackouts: true, sdks: true, ..CALM }
 }
 
 fn skewed(seed: u64) -> FaultPlan {
@@ -88,6 +89,7 @@ fn failing_over(seed: u64) -> FaultPlan {
         nodes: 3 + seed as usize % 3,
         crashes: true,
         failovers: true,
+        sdks: true,
         skew: 20_000 * (seed % 2),
         ..CALM
     }
@@ -168,6 +170,7 @@ fn every_invariant_detects_its_injected_fault() {
     assert_detects(P::OneOwner, S::IgnoresMembers, lossy);
     assert_detects(P::RevisionsIncrease, S::PublishesTwice, calm);
     assert_detects(P::NoEmptyPush, S::DropsLastKnown, blackouts);
+    assert_detects(P::NoEmptyPush, S::SettlesAtOnce, blackouts);
     assert_detects(P::ResponsibilityComplete, S::CountsUnknownMember, lossy);
     assert_detects(P::HeartbeatsPreventExpiry, S::IgnoresMembers, calm);
     assert_detects(P::HealthMatchesTarget, S::DropsHealthTransitions, calm);

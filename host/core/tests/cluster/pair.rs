@@ -554,7 +554,8 @@ fn a_restarted_member_knows_whether_a_seed_drained_itself() {
             enabled.iter().map(|enabled| Instance { enabled: *enabled, ..Instance::new("10.0.0.5", 80) });
         let lifetime =
             SeedLifetime { ttl: Millis::from_secs(120), grace: Millis::from_secs(10), two_way: false };
-        pair.step(node, |naming, now| naming.seed(now, &orders(), instances.collect(), lifetime)).unwrap();
+        pair.step(node, |naming, now| naming.seed(now, &orders(), instances.collect(), None, lifetime))
+            .unwrap();
     };
     // Seconds from the change to the restart, and whether that is recent enough to be a part of a shutdown.
     for (seconds, is_enabled) in [(29, true), (30, false)] {
@@ -663,7 +664,9 @@ fn the_reconnect_grace_lasts_while_clients_return() {
                 pair.step(1, |naming, now| naming.handle_member_shutdown(now, IDS[0]));
                 pair.set_peer_serving(1, false);
             }
-            _ => (80..85).for_each(|port| pair.step(0, |naming, now| naming.detach(now, &connection(port)))),
+            _ => (80..85).for_each(|port| {
+                pair.step(0, |naming, now| naming.retain_connection(now, &connection(port)))
+            }),
         }
         pair.settle();
         let crash = |pair: &mut Pair, number| {
@@ -671,7 +674,7 @@ fn the_reconnect_grace_lasts_while_clients_return() {
             pair.step(1, |naming, now| naming.disconnect(now, &connection(number)));
         };
         crash(&mut pair, 200);
-        pair.advance(20, |_, _| false);
+        pair.advance(35, |_, _| false);
         for port in 80..83 {
             pair.advance(8, |_, _| false);
             assert_eq!(ports(&pair), [80, 81, 82, 83, 84], "{cause}");
@@ -679,7 +682,7 @@ fn the_reconnect_grace_lasts_while_clients_return() {
         }
         // Neither new providers nor one that keeps crashing extend it.
         for port in 90..93 {
-            pair.advance(5, |_, _| false);
+            pair.advance(7, |_, _| false);
             register(&mut pair, 1, port, port);
             crash(&mut pair, port + 200);
         }

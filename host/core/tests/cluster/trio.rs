@@ -1,7 +1,7 @@
 //! Three nodes in scripted scenarios: clients that fail over, and a link that breaks.
 
 use muster_core::cluster::{DistroMessage, MemberView, NodeId, owner};
-use muster_core::naming::{Effect, Heartbeat, Naming};
+use muster_core::naming::{Effect, Heartbeat, Naming, OriginKind};
 use muster_core::{ClientId, Instance, Millis, ServiceKey};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -114,8 +114,8 @@ impl Trio {
         (1..3).for_each(|node| self.step(node, |naming, now| naming.handle_member_shutdown(now, IDS[0])));
     }
 
-    fn detach_at_first(&mut self) {
-        self.step(0, |naming, now| naming.detach(now, &connection("a", 1)));
+    fn drain_first(&mut self) {
+        self.step(0, |naming, now| naming.retain_connection(now, &connection("a", 1)));
     }
 
     fn restart_first(&mut self) {
@@ -165,7 +165,7 @@ type Outage = fn(&mut Trio);
 
 /// Ways in which the first node loses a client, with the seconds until its copy can be removed.
 const OUTAGES: [(Outage, u64); 5] = [
-    (Trio::detach_at_first, 4),
+    (Trio::drain_first, 4),
     (Trio::isolate_first, 4),
     (Trio::restart_first, 4),
     (Trio::announce_shutdown_of_first, 0),
@@ -188,7 +188,7 @@ fn after_outage(outage: Outage, list: &[(u16, u8)]) -> Trio {
 }
 
 #[test]
-fn a_registration_after_a_failover_replaces_the_stale_copy() {
+fn a_registration_after_a_failover_replaces_the_retained_instance() {
     for (outage, _) in OUTAGES {
         let mut trio = after_outage(outage, &[(80, 1)]);
         trio.register(1, &connection("b", 2), &[(80, 2)]);
@@ -200,7 +200,22 @@ fn a_registration_after_a_failover_replaces_the_stale_copy() {
 }
 
 #[test]
-fn a_second_reconnect_keeps_the_stale_copy() {
+fn a_member_that_knows_of_an_outage_shows_the_time_left() {
+    for (outage, node, seconds) in [(0, 0, 45), (2, 0, 45), (3, 1, 45), (4, 1, 180)] {
+        let mut trio = after_outage(OUTAGES[outage].0, &[(80, 1)]);
+        trio.advance(10);
+        trio.step(node, |naming, now| {
+            let origin = naming.origins(now, &orders()).of(&Instance::new(IP, 80));
+            assert_eq!(
+                (origin.kind, origin.remaining_millis),
+                (OriginKind::Retained, Some((seconds - 10) * 1_000))
+            );
+        });
+    }
+}
+
+#[test]
+fn a_second_reconnect_keeps_the_retained_instance() {
     for (outage, _) in OUTAGES {
         let mut trio = after_outage(outage, &[(80, 1)]);
         trio.assert_unchanged(&[(80, 1)], |trio| {
@@ -213,8 +228,8 @@ fn a_second_reconnect_keeps_the_stale_copy() {
 }
 
 #[test]
-fn a_deregistration_removes_a_stale_copy_that_was_being_replaced() {
-    let mut trio = after_outage(Trio::detach_at_first, &[(80, 1)]);
+fn a_deregistration_removes_a_retained_instance_that_was_being_replaced() {
+    let mut trio = after_outage(Trio::drain_first, &[(80, 1)]);
     trio.register(1, &connection("a", 2), &[(80, 1)]);
     trio.advance(1);
     trio.deregister(1, &connection("a", 2), 80);
@@ -249,7 +264,7 @@ fn a_lagging_member_gets_new_registrations_before_the_removal_of_their_copies() 
 }
 
 #[test]
-fn a_deregistration_after_a_failover_removes_the_stale_copy() {
+fn a_deregistration_after_a_failover_removes_the_retained_instance() {
     for client in [connection("a", 2), ClientId::address(IP, 80, true)] {
         for (outage, seconds) in OUTAGES {
             let mut trio = after_outage(outage, &[(80, 1)]);
@@ -311,25 +326,25 @@ fn the_timeout_of_an_older_registration_does_not_make_it_the_newest() {
 }
 
 #[test]
-fn copies_of_a_member_that_shut_down_stay_for_the_reconnect_grace() {
+fn instances_of_a_member_that_shut_down_stay_for_the_reconnect_grace() {
     let mut trio = after_outage(Trio::announce_shutdown_of_first, &[(80, 1)]);
     trio.isolate_first();
     trio.update_views();
-    trio.advance(29);
+    trio.advance(44);
     trio.assert_lists(1..3, &[(80, 1)]);
     trio.advance(7);
     trio.assert_lists(1..3, &[]);
 }
 
 #[test]
-fn a_detached_connection_stays_for_its_own_reconnect_grace() {
+fn a_drained_connection_stays_for_its_own_reconnect_grace() {
     let mut trio = Trio::new();
     trio.restart_first();
     trio.advance(20);
     trio.register(0, &connection("a", 1), &[(80, 1)]);
     trio.assert_unchanged(&[(80, 1)], |trio| {
-        trio.detach_at_first();
-        trio.advance(29);
+        trio.drain_first();
+        trio.advance(44);
     });
     trio.advance(2);
     trio.assert_lists(0..3, &[]);
@@ -344,7 +359,7 @@ fn a_member_that_resumes_does_not_keep_what_was_deregistered_meanwhile() {
     trio.broken.clear();
     trio.advance(10);
     trio.assert_lists(0..3, &[(80, 1)]);
-    trio.detach_at_first();
+    trio.drain_first();
     trio.assert_lists(0..3, &[]);
 }
 
@@ -354,9 +369,9 @@ fn member_restart_within_the_grace_period_renews_it() {
     trio.isolate_first();
     trio.update_views();
     trio.assert_unchanged(&[(80, 1)], |trio| {
-        trio.advance(28);
+        trio.advance(43);
         trio.restart_first();
-        trio.advance(29);
+        trio.advance(44);
     });
     trio.advance(7);
     trio.assert_lists(0..3, &[]);

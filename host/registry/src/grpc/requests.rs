@@ -162,7 +162,7 @@ async fn publish(
 }
 
 /// Removes a connection's instances from a service, whatever address the request names (N238). Also removes
-/// stale copies at that address, which the client may have registered over an earlier connection.
+/// retained instances at that address, which the client may have registered over an earlier connection.
 async fn withdraw(
     grpc_naming: &GrpcNaming,
     connection: &Connection,

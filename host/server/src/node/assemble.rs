@@ -228,6 +228,7 @@ impl OpenedNode {
             state: Default::default(),
         });
         monitor.clone().spawn(&stages.work);
+        super::migration::watch(&stages.work, Arc::clone(&status), configs.clone(), registry.naming.clone());
         let hooks = events::start_hooks(&context, &registry).await?;
         let reloader = SettingsReloader {
             current: context.current_settings.clone(),

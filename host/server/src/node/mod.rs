@@ -13,6 +13,7 @@ mod fitness;
 mod frontend;
 mod limits;
 mod members;
+mod migration;
 mod ports;
 mod ready;
 mod registry;

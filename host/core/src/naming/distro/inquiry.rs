@@ -29,7 +29,7 @@ impl Naming {
         self.distro.as_ref().is_some_and(|distro| distro.view.others.values().any(|is_serving| !is_serving))
     }
 
-    pub(super) fn send_inquiries(&mut self) {
+    pub(in crate::naming) fn send_inquiries(&mut self) {
         let Some(distro) = &mut self.distro else { return };
         let originator = distro.id;
         for silent in std::mem::take(&mut distro.inquiries).chunks(MAX_KEYS) {

@@ -168,7 +168,7 @@ impl Naming {
     }
 
     /// Removes a publication on this node's own authority.
-    pub(super) fn write_removal(&mut self, now: Millis, key: &PublicationKey) {
+    pub(in crate::naming) fn write_removal(&mut self, now: Millis, key: &PublicationKey) {
         self.unpublish(now, &key.client, &key.service, true);
         if !self.is_local(&key.client) {
             self.drop_empty_client(&key.client);
@@ -186,7 +186,7 @@ impl Naming {
     }
 
     /// Returns whether the client is connected to this node or recently sent it a heartbeat.
-    pub(super) fn is_alive_locally(&self, now: Millis, key: &PublicationKey) -> bool {
+    pub(in crate::naming) fn is_alive_locally(&self, now: Millis, key: &PublicationKey) -> bool {
         let Some(publication) = self.registry.find(&key.client, &key.service) else { return false };
         match key.client {
             ClientId::Connection(_) => {

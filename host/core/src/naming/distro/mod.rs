@@ -4,12 +4,12 @@
 //! node.
 
 mod borrow;
+mod holders;
 mod inquiry;
 mod load;
 mod merge;
 mod ownership;
 mod scan;
-mod stale;
 mod verify;
 
 use super::ring::Ring;
@@ -27,11 +27,10 @@ use crate::time::Millis;
 use borrow::Borrowing;
 use load::{Gap, InitialLoad};
 use scan::Scans;
-use stale::StaleCopies;
 use std::collections::BTreeMap;
 
 pub use load::LOAD_TIMEOUT;
-pub use ownership::{CLIENT_EXPIRY, RECONNECT_GRACE};
+pub use ownership::CLIENT_EXPIRY;
 pub use verify::VERIFY_INTERVAL;
 
 /// How long heartbeats are batched before they are forwarded to their owner.
@@ -64,7 +63,8 @@ pub(super) struct Distro {
     sweep_at: Option<Millis>,
     /// Until when connections from before this node's restart may stay listed.
     restart_grace_until: Option<Millis>,
-    stale: StaleCopies,
+    /// Publications whose holder announced its shutdown, with the end of their reconnect grace.
+    closed: BTreeMap<PublicationKey, Millis>,
     scans: Scans,
     shutting_down: bool,
     counters: DistroCounters,
@@ -132,7 +132,7 @@ impl Distro {
             absent: BTreeMap::new(),
             sweep_at: None,
             restart_grace_until: None,
-            stale: StaleCopies::default(),
+            closed: BTreeMap::new(),
             scans: Scans::default(),
             shutting_down: false,
             counters: DistroCounters::default(),
@@ -163,7 +163,7 @@ impl Distro {
         removed: Option<RemovalReason>,
     ) {
         if self.ledger.put(now, key, version, removed) && removed.is_some() {
-            self.stale.closed.remove(key);
+            self.closed.remove(key);
         }
     }
 
@@ -178,7 +178,6 @@ impl Distro {
             self.renew_at,
             self.verify_at,
             self.sweep_at,
-            self.stale.inquire_at,
             self.load.deadline(),
             self.borrowing.deadline(),
             self.scans.deadline(),
@@ -305,8 +304,8 @@ impl Naming {
         };
         if self.registry.set_precedence(client, service, precedence) {
             self.mark_changed(now, service);
-            if let (Some(distro), WriteOrigin::Client) = (&mut self.distro, origin) {
-                distro.stale.contested.insert(service.clone());
+            if origin == WriteOrigin::Client {
+                self.retention.replacements.contested.insert(service.clone());
             }
         }
     }
@@ -333,8 +332,6 @@ impl Naming {
         self.continue_scan(now);
         self.verify_due(now);
         self.sweep_due(now);
-        self.suspects_due(now);
-        self.send_inquiries();
         self.load_due(now);
         self.borrow_due(now);
     }

@@ -1,12 +1,12 @@
 //! Client ownership, and its transfer when the members change.
 
 use super::scan::ScanJob;
-use super::stale::Suspicion;
 use crate::cluster::{MemberView, NodeId, PublicationKey};
 use crate::ids::{ClientId, ServiceKey};
 use crate::instance::{KEY_BEAT_INTERVAL, timing};
 use crate::naming::Naming;
 use crate::naming::registry::{ContactSource, LastContact, OptionalDeadline};
+use crate::naming::retention::Suspicion;
 use crate::naming::ring::Ring;
 use crate::time::Millis;
 use std::collections::BTreeSet;
@@ -14,9 +14,6 @@ use std::collections::BTreeSet;
 /// Time after which the connections of a member that is not serving expire (N339). Source: Nacos
 /// `nacos.naming.client.expired.time`.
 pub const CLIENT_EXPIRY: Millis = Millis::from_secs(180);
-/// Default time for the clients of a member that shut down or restarted to register again. Until then their
-/// previous connections stay listed, so that lists remain complete.
-pub const RECONNECT_GRACE: Millis = Millis::from_secs(30);
 /// Interval of the scan for expired connections. Source: Nacos `ConnectionBasedClientManager`.
 const SWEEP_INTERVAL: Millis = Millis::from_secs(5);
 
@@ -166,7 +163,10 @@ impl Naming {
             self.expire_restarted_connections(now);
             self.expire_closed(now);
         }
-        if self.distro.as_ref().is_some_and(|distro| !distro.absent.is_empty() && !distro.stale.has_backlog())
+        if self
+            .distro
+            .as_ref()
+            .is_some_and(|distro| !distro.absent.is_empty() && !self.retention.replacements.has_backlog())
         {
             self.start_scan(now, ScanJob::SuspectDuplicates);
         }
@@ -174,7 +174,9 @@ impl Naming {
 
     /// Suspects the connections of members that have been absent too long.
     fn suspect_connections(&mut self, now: Millis) {
-        let Some(distro) = self.distro.as_ref().filter(|distro| !distro.stale.has_backlog()) else { return };
+        let Some(distro) = self.distro.as_ref().filter(|_| !self.retention.replacements.has_backlog()) else {
+            return;
+        };
         let expired =
             |(writer, since): (&NodeId, &Millis)| (now.since(*since) >= CLIENT_EXPIRY).then_some(*writer);
         for writer in distro.absent.iter().filter_map(expired).collect::<Vec<_>>() {

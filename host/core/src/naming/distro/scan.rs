@@ -133,9 +133,7 @@ impl Naming {
                 let Some(outbox) = distro.outboxes.get_mut(peer) else { return ControlFlow::Break(()) };
                 keys().filter(|key| !known.contains(*key)).for_each(|key| outbox.add(key.clone()));
             }
-            ScanJob::Close { until, .. } => {
-                distro.stale.closed.extend(keys().map(|key| (key.clone(), *until)))
-            }
+            ScanJob::Close { until, .. } => distro.closed.extend(keys().map(|key| (key.clone(), *until))),
             ScanJob::Reassign { previous } => self.reassign(now, previous, keys()),
             ScanJob::SuspectExpired { .. } => keys().for_each(|key| self.suspect_expired(now, key)),
             ScanJob::SuspectDuplicates => {
@@ -145,7 +143,7 @@ impl Naming {
             }
             ScanJob::RemoveRestarted { budget, .. } => {
                 for key in keys() {
-                    if self.is_copy(&key.client) && !self.is_detached(&key.client) {
+                    if self.is_remote_or_ended(&key.client) && !self.is_retained(&key.client) {
                         let Some(remaining) = budget.checked_sub(1) else { return ControlFlow::Break(()) };
                         *budget = remaining;
                         self.write_removal(now, key);

@@ -8,6 +8,7 @@ use crate::cluster::message::MAX_KEYS;
 use crate::cluster::outbox::Outbox;
 use crate::cluster::{DistroMessage, NodeId, PublicationKey, Version};
 use crate::naming::Naming;
+use crate::naming::retention::Retention;
 use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +18,8 @@ pub const VERIFY_INTERVAL: Millis = Millis::from_secs(5);
 impl super::Distro {
     /// Returns `false` while data changes in bulk. All buckets differ then, so each comparison would exchange
     /// every key.
-    fn can_verify(&self) -> bool {
-        self.load.is_done() && !self.stale.has_backlog() && !self.scans.has_repair()
+    fn can_verify(&self, retention: &Retention) -> bool {
+        self.load.is_done() && !retention.replacements.has_backlog() && !self.scans.has_repair()
     }
 }
 
@@ -29,7 +30,7 @@ impl Naming {
             return;
         }
         distro.verify_at = Some(now + VERIFY_INTERVAL);
-        if !distro.can_verify() {
+        if !distro.can_verify(&self.retention) {
             return;
         }
         // Include members with no data here: their first write may have to arrive through a third member.
@@ -47,7 +48,9 @@ impl Naming {
 
     /// Compares another member's digests with the local ones.
     pub(super) fn handle_verify(&mut self, from: NodeId, writers: &[(NodeId, Digest)]) {
-        let Some(distro) = self.distro.as_ref().filter(|distro| distro.can_verify()) else { return };
+        let Some(distro) = self.distro.as_ref().filter(|distro| distro.can_verify(&self.retention)) else {
+            return;
+        };
         let differs = |(writer, digest): &&(NodeId, Digest)| distro.ledger.digest(*writer) != *digest;
         let differing: Vec<NodeId> = writers.iter().filter(differs).map(|(writer, _)| *writer).collect();
         for writer in differing {

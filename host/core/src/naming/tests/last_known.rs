@@ -38,22 +38,7 @@ fn last_known_instances_have_no_client_and_are_not_counted() {
     assert_eq!((counters.instances, counters.services, counters.clients, counters.targets), (0, 0, 0, 0));
     assert_eq!(counters.last_known, 1);
     assert!(node.naming.publishers(&web()).is_empty());
-    assert!(node.naming.explain(Millis(0), &web(), IP, 80).is_none());
     assert!(node.naming.published_by(&ClientId::address(IP, 80, true)).is_none());
-}
-
-#[test]
-fn connection_that_ends_right_after_its_return_gets_the_reconnect_grace() {
-    for (ends_at, listed) in [(1_000, 1), (3_000, 0)] {
-        let mut node = node_with_last_known(vec![at(80)]);
-        let client = ClientId::Connection("1_127.0.0.1_1".into());
-        node.step(|naming, now| naming.register(now, &client, &web(), at(80))).unwrap();
-        node.run_to(ends_at);
-        node.step(|naming, now| naming.end_connection(now, &client, false));
-        assert_eq!(node.listed().len(), listed);
-        node.run_to(50_000);
-        assert_eq!(node.listed(), []);
-    }
 }
 
 #[test]

@@ -22,6 +22,7 @@ mod outage;
 mod parked;
 mod precedence;
 mod quotas;
+mod retention;
 mod roles;
 mod saved_state;
 mod seeds;
@@ -542,7 +543,7 @@ fn overrides_end_when_the_last_client_of_their_instance_deregisters() {
         (|naming, now, [first, _]| naming.register(now, first, &web(), at(81)).unwrap(), true),
         (
             |naming, now, [first, second]| {
-                naming.detach(now, first);
+                naming.retain_connection(now, first);
                 naming.deregister_at(now, second, &web(), Some((IP, 80)));
             },
             true,

@@ -5,7 +5,7 @@ use super::*;
 const LIFETIME: SeedLifetime = SeedLifetime { ttl: Millis(120_000), grace: Millis(10_000), two_way: false };
 
 fn try_seed(node: &mut TestNode, instances: Vec<Instance>) -> Result<Seeded, SeedError> {
-    node.step(|naming, now| naming.seed(now, &web(), instances, LIFETIME))
+    node.step(|naming, now| naming.seed(now, &web(), instances, None, LIFETIME))
 }
 
 fn seed(node: &mut TestNode, ports: &[u16]) -> Seeded {
@@ -116,7 +116,7 @@ fn memory_is_bounded() {
 fn seed_two_way(node: &mut TestNode, ports: &[u16]) {
     let (instances, lifetime) =
         (ports.iter().copied().map(at).collect(), SeedLifetime { two_way: true, ..LIFETIME });
-    node.step(|naming, now| naming.seed(now, &web(), instances, lifetime)).unwrap();
+    node.step(|naming, now| naming.seed(now, &web(), instances, None, lifetime)).unwrap();
 }
 
 /// Returns the ports of the registered and of the departed instances.

@@ -1,14 +1,14 @@
 //! The invariants of the simulation, and where each is specified.
 
-use super::{InjectedBug, PROPAGATION_DELAY, World, db, service};
+use super::{InjectedBug, PROPAGATION_DELAY, PROVIDER_IP, World, db, service};
 use muster_core::cluster::owner;
 use muster_core::naming::ServiceSnapshot;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum wait for a target's next probe: the longest interval (5 s) and twice its jitter.
 const CHECKED_WITHIN: u64 = 15_000;
-/// Time for the inquiries about a stale copy (3 s) and for its removal to propagate.
-const STALE_COPY_REMOVED_WITHIN: u64 = 4_000 + PROPAGATION_DELAY;
+/// Time for the inquiries about a retained instance (3 s) and for its removal to propagate.
+const RETAINED_REMOVED_WITHIN: u64 = 4_000 + PROPAGATION_DELAY;
 /// How long before a timeout the last inquiry is sent. A later registration may cross the timeout of the
 /// previous one.
 const LAST_INQUIRY: u64 = 1_500 + PROPAGATION_DELAY;
@@ -102,6 +102,9 @@ impl World {
             for index in services {
                 expected.entry(service(*index).to_string()).or_default().insert(address.clone());
             }
+        }
+        for provider in &self.providers {
+            expected.insert(provider.service.to_string(), [format!("{PROVIDER_IP}:80")].into());
         }
         let stored = self.durable.acknowledged.iter().cloned();
         expected.entry(db().to_string()).or_default().extend(stored);
@@ -209,8 +212,8 @@ impl World {
                         let holds = self.now < at + PROPAGATION_DELAY || weight == Some(client.incarnation);
                         assert_invariant(Invariant::NewestRegistrationIsListed, holds, detail);
                     } else {
-                        // A node that crashes takes its inquiries with it; the copy then expires.
-                        let until = at + STALE_COPY_REMOVED_WITHIN;
+                        // A node that crashes takes its inquiries with it; the instance then expires.
+                        let until = at + RETAINED_REMOVED_WITHIN;
                         let is_interrupted = self.crashes.iter().any(|crash| (*at..until).contains(crash));
                         assert_invariant(
                             Invariant::DeregistrationTakesEffect,

@@ -4,6 +4,7 @@ mod clients;
 mod invariants;
 mod network;
 mod nodes;
+mod providers;
 mod targets;
 
 pub(crate) use invariants::Invariant;
@@ -18,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 use targets::{RaftModel, SimTarget};
 
+const PROVIDER_IP: &str = "10.0.2.1";
 const EPOCH: u64 = 1_700_000_000_000;
 /// How long faults are injected.
 const FAULT_PERIOD: u64 = 120_000;
@@ -47,6 +49,8 @@ pub(crate) struct FaultPlan {
     pub(crate) failovers: bool,
     /// All nodes sometimes crash together.
     pub(crate) blackouts: bool,
+    /// There are also providers that reconnect as the real SDKs do.
+    pub(crate) sdks: bool,
     /// Maximum clock skew, in milliseconds.
     pub(crate) skew: u64,
     /// Every probe of the first node fails.
@@ -84,6 +88,8 @@ pub(crate) enum InjectedBug {
     DropsAnUpdate,
     /// A deregistration affects only the connection that sends it.
     IgnoresTheDeregisteredAddress,
+    /// A connection that ends right after its return counts as the end of its provider.
+    SettlesAtOnce,
 }
 
 enum Packet {
@@ -107,6 +113,7 @@ enum Event {
     },
     Http(usize),
     Connection(usize),
+    Provider(usize),
     Beat(usize),
     InjectFaults,
     Restart(usize),
@@ -178,6 +185,7 @@ pub(crate) struct World {
     next_event: u64,
     http: Vec<HttpClient>,
     grpc: Vec<GrpcClient>,
+    providers: Vec<providers::Provider>,
     calls: u64,
     /// Number of addresses given to clients.
     deployments: u16,
@@ -216,6 +224,7 @@ impl World {
             next_event: 0,
             http: Vec::new(),
             grpc: Vec::new(),
+            providers: Vec::new(),
             calls: 0,
             deployments: 0,
             crashes: Vec::new(),
@@ -247,6 +256,9 @@ impl World {
             world.grpc.push(client);
             let at = 6_000 + world.up_to(1_000);
             world.schedule(at, Event::Connection(usize::from(index)));
+        }
+        if plan.sdks {
+            world.add_providers();
         }
         world.schedule(7_000, Event::InjectFaults);
         world
@@ -328,6 +340,7 @@ impl World {
             Event::Deadline { node, to, call, reason } => self.report_timed_out(node, to, call, reason),
             Event::Http(client) => self.http(client),
             Event::Connection(client) => self.connection(client),
+            Event::Provider(index) => self.provide(index),
             Event::Beat(client) => {
                 self.assert_stable_service_listed();
                 self.assert_connections_listed();

@@ -86,6 +86,7 @@ impl World {
         for effect in effects {
             self.execute(node, effect);
         }
+        self.assert_providers_listed(node);
         Some(result)
     }
 

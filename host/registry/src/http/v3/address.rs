@@ -65,14 +65,16 @@ async fn list(call: &Call<'_>) -> HttpResult {
     let mut instances = Vec::new();
     for services in found.chunks(SERVICES_PER_STEP) {
         let keys: Vec<_> = services.iter().map(|service| service.key.clone()).collect();
-        let overridden = call
+        let details = call
             .app
             .naming
-            .step(move |naming, _| {
-                keys.iter().map(|key| naming.overridden_instances(key)).collect::<Vec<_>>()
+            .step(move |naming, now| {
+                keys.iter()
+                    .map(|key| (naming.overridden_instances(key), naming.origins(now, key)))
+                    .collect::<Vec<_>>()
             })
             .await?;
-        for (service, overridden) in services.iter().zip(overridden) {
+        for (service, (overridden, origins)) in services.iter().zip(details) {
             let key = &service.key;
             instances.extend(service.instances.iter().map(|instance| {
                 let overridden = overridden.get(&instance.metadata_id());
@@ -85,6 +87,7 @@ async fn list(call: &Call<'_>) -> HttpResult {
                     instance: InstanceState {
                         registered: overridden.map(|one| (&*one.registered).into()),
                         overrides: Some(overridden.map(|one| (&one.overrides).into()).unwrap_or_default()),
+                        origin: Some(origins.of(instance)),
                         ..InstanceState::from(&**instance)
                     },
                 }

@@ -30,6 +30,7 @@ const MAX_TTL: u64 = 600_000;
 /// SDKs reconnect after at most 5 s of silence and redo registrations every 3 s.
 const DEFAULT_GRACE: u64 = 10_000;
 const MAX_GRACE: u64 = 60_000;
+const MAX_SOURCE_BYTES: usize = 256;
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.route::<PutSeeds>(V3, async_handler!(put));
@@ -51,6 +52,9 @@ fn skip(service: &ServiceKey, address: Option<&str>, code: &str, error: &dyn Err
 pub(crate) struct SeedRequest {
     services: Vec<(ServiceKey, Vec<Instance>)>,
     lifetime: SeedLifetime,
+    /// Not sent by release 0.5.0.
+    #[serde(default)]
+    source: Option<String>,
 }
 
 /// A member's response to a [`SeedRequest`].
@@ -94,11 +98,17 @@ pub(crate) async fn respond(app: Arc<NamingApi>, request: SeedRequest) -> Option
     apply(&app, request).await
 }
 
-async fn apply(app: &NamingApi, SeedRequest { services, lifetime }: SeedRequest) -> Option<SeedResponse> {
+async fn apply(
+    app: &NamingApi,
+    SeedRequest { services, lifetime, source }: SeedRequest,
+) -> Option<SeedResponse> {
     let step = app.naming.step(move |naming, now| {
         let mut response = SeedResponse::default();
+        if lifetime.two_way {
+            naming.record_listing(now);
+        }
         for (index, (service, instances)) in services.into_iter().enumerate() {
-            match naming.seed(now, &service, instances, lifetime) {
+            match naming.seed(now, &service, instances, source.as_deref(), lifetime) {
                 Ok(seeded) => {
                     response.listed += seeded.listed;
                     response.moved += seeded.moved;
@@ -133,6 +143,13 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedS
             "ttlMillis must be 1 to {MAX_TTL}, and graceMillis at most {MAX_GRACE}"
         )));
     }
+    let is_name =
+        |name: &str| (1..=MAX_SOURCE_BYTES).contains(&name.len()) && !name.contains(char::is_control);
+    if !json.source.as_deref().is_none_or(is_name) {
+        return Err(ApiError::illegal(format!(
+            "source must have 1 to {MAX_SOURCE_BYTES} bytes, and no control characters"
+        )));
+    }
     let two_way = json.two_way.unwrap_or_default();
     let (mut services, mut skipped, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
     for SeededService { namespace_id, group_name, service_name, instances } in json.services {
@@ -157,7 +174,7 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedS
         services.push((service, valid));
     }
     let lifetime = SeedLifetime { ttl: Millis(ttl), grace: Millis(grace), two_way };
-    Ok((SeedRequest { services, lifetime }, skipped))
+    Ok((SeedRequest { services, lifetime, source: json.source }, skipped))
 }
 
 fn to_instance(seed: SeededInstance) -> Instance {

@@ -11,7 +11,7 @@ use muster_api::naming::{
 };
 use muster_core::access::Action;
 use muster_core::instance::Instance;
-use muster_core::naming::{OverriddenInstance, ServiceSnapshot};
+use muster_core::naming::{Origins, OverriddenInstance, ServiceSnapshot};
 use muster_protocols::http::{V3, respond};
 use muster_protocols::{async_handler, route};
 use serde::{Serialize, Serializer};
@@ -33,6 +33,7 @@ struct Instances {
     registered: HashMap<String, Arc<Instance>>,
     /// The instances with overrides, by `ip:port:cluster`, if they were requested.
     overridden: Option<BTreeMap<String, OverriddenInstance>>,
+    origins: Option<Origins>,
 }
 
 impl Serialize for Instances {
@@ -45,6 +46,7 @@ impl Serialize for Instances {
                 registered: registered.map(|registered| (&**registered).into()),
                 overrides: overridden.map(|one| one.map(|one| (&one.overrides).into()).unwrap_or_default()),
                 spared: self.snapshot.is_spared(instance),
+                origin: self.origins.as_ref().map(|origins| origins.of(instance)),
                 ..InstanceState::from(&**instance)
             }
         }))
@@ -63,11 +65,16 @@ async fn state(call: &Call<'_>) -> HttpResult {
         let persistent = publishers.into_iter().map(|one| one.instance).filter(|one| !one.ephemeral);
         registered = persistent.map(|instance| (instance.address(), instance)).collect();
     }
-    let mut overridden = None;
+    let mut details = None;
     if request.overrides {
         let key = key.clone();
-        overridden = Some(call.app.naming.step(move |naming, _| naming.overridden_instances(&key)).await?);
+        let step = call
+            .app
+            .naming
+            .step(move |naming, now| (naming.overridden_instances(&key), naming.origins(now, &key)));
+        details = Some(step.await?);
     }
+    let (overridden, origins) = details.unzip();
     let Some(published) = call.app.published().get(&key) else { return respond::<GetServiceState>(&None) };
     let snapshot = published.snapshot.clone();
     let stored = snapshot.metadata.clone().unwrap_or_default();
@@ -81,7 +88,7 @@ async fn state(call: &Call<'_>) -> HttpResult {
         selector: (&stored.selector).into(),
         dns_name: call.app.published().dns_name(&key),
         checks: checks(call, &snapshot),
-        instances: Instances { snapshot, registered, overridden },
+        instances: Instances { snapshot, registered, overridden, origins },
     };
     long_reply::json(call, state.instances.snapshot.instances.len(), reply::enveloped(state)).await
 }

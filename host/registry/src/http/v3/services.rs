@@ -34,6 +34,8 @@ async fn list(call: &Call<'_>) -> HttpResult {
 
 async fn detail(call: &Call<'_>) -> HttpResult {
     let snapshot = service::found(call.app, &forms::service(call)?)?;
+    let key = snapshot.key.clone();
+    let origins = call.app.naming.step(move |naming, now| naming.origins(now, &key)).await?;
     let (causes, counts) =
         tokio::join!(Causes::fetch(call.app, &snapshot), SubscriberCounts::fetch(call.app));
     let counts = counts?;
@@ -51,6 +53,7 @@ async fn detail(call: &Call<'_>) -> HttpResult {
             || instance.is_shown_healthy(instance.enabled && summary.health.protected),
         metadata: instance.metadata.clone(),
         cause: causes.value.of(instance),
+        origin: Some(origins.of(instance)),
     });
     let instances: Vec<_> = instances.collect();
     let stored = snapshot.metadata.clone().unwrap_or_default();

@@ -35,7 +35,9 @@ metrics! { CURRENT:
     HELD_EMPTY_PUSHES = Counter "muster_held_empty_pushes_total" [] "Pushes of empty lists held back during the restart hold";
     HELD_SERVICES = Gauge "muster_held_services" [] "Services whose empty list is currently held back";
     LONGEST_STEP = Gauge "muster_naming_longest_step_seconds" [] "Longest time since the start for which one step of the registry delayed all registrations and heartbeats";
-    LAST_KNOWN = Gauge "muster_remembered_instances" [] "Last-known instances, from before a restart or seeded by an import, that have not registered yet";
+    LAST_KNOWN = Gauge "muster_remembered_instances" [] "Instances that are retained from before a restart or copied from another registry, and have not registered yet";
+    COPIED = Gauge "muster_copied_instances" [] "Instances that are copied from another registry, or may be moving to it";
+    SOURCE_SILENCE = Gauge "muster_source_silence_seconds" [] "Time since the link of a migration last sent the instances of Nacos; 0 without copied instances";
 
     // The DNS interface.
     DNS_QUERIES = Counter "muster_dns_queries_total" ["transport", "result"] "DNS queries, by result: answered, truncated, empty, ambiguous, nxdomain, servfail, refused or malformed";

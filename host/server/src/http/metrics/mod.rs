@@ -89,8 +89,9 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     let mut scrape = Scrape::new(call.params.flag("former", call.bool_syntax())?.unwrap_or(true));
     let app = call.app;
     let NamingApi { status, naming, members, pushes, grpc, plugins, clock, .. } = &*app.registry;
-    let naming_counters =
-        naming.step(|naming, _| (naming.counters(), naming.distro_counters(), naming.fact_samples()));
+    let naming_counters = naming.step(|naming, now| {
+        (naming.counters(), naming.distro_counters(), naming.fact_samples(), naming.source_silence(now))
+    });
     let published = naming.published().clone();
     let measured = tokio::task::spawn_blocking(move || (machine::process(), HealthCounts::of(&published)));
     let (naming_counters, measured, durable) =
@@ -102,8 +103,9 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
         scrape.metric(&all::CERTIFICATE_EXPIRY).add(&[port], not_after.0 / 1_000);
     }
     scrape.add_single(&all::NUMBERS_KNOWN, u8::from(naming_counters.is_some()));
-    if let Some((counters, distro, facts)) = &naming_counters {
+    if let Some((counters, distro, facts, silence)) = &naming_counters {
         write_registry(&mut scrape, counters);
+        scrape.add_single(&all::SOURCE_SILENCE, silence.map_or(0, |silence| silence.elapsed_millis / 1_000));
         write_facts(&mut scrape, facts);
         if let Some(distro) = distro {
             write_distro(&mut scrape, distro);
@@ -220,6 +222,7 @@ fn write_registry(scrape: &mut Scrape, counters: &NamingCounters) {
     scrape.add_single(&all::HELD_EMPTY_PUSHES, counters.held_empty_pushes);
     scrape.add_single(&all::HELD_SERVICES, counters.held_services);
     scrape.add_single(&all::LAST_KNOWN, counters.last_known);
+    scrape.add_single(&all::COPIED, counters.copied);
     scrape.add_single(&all::CHECK_TARGETS, counters.targets);
     scrape.add_single(&all::CHECKS_RUNNING, counters.checks_running);
     scrape.add_single(&all::CHECKS_WAITING, counters.checks_waiting);

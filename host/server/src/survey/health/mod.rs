@@ -16,11 +16,27 @@ pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) ->
             let selected = problems.iter().filter(|problem| Impact::of(problem.code) == impact);
             selected.flat_map(coded_findings).collect::<Vec<_>>()
         });
+    notices.splice(..0, silent_source(&members));
     notices.extend(ignored_deregistrations(&members));
     let (well, warning_count) = (findings.is_empty(), warnings.len() + notices.len());
     let agreed = well && warnings.is_empty();
     warnings.extend(notices.into_iter().take(MAX_NOTICES));
     ClusterHealth { well, agreed, findings, warnings, warning_count, members, migration: None }
+}
+
+fn silent_source(members: &[MemberReport]) -> Option<CodedFinding> {
+    let silence = members.iter().find_map(|member| member.read_status().ok()??.registry?.silent_source)?;
+    let [elapsed, remaining] =
+        [silence.elapsed_millis, silence.remaining_millis].map(|millis| millis / 1_000);
+    Some(CodedFinding {
+        code: "migration-source-silent".into(),
+        what: format!(
+            "Nacos has not been read for {elapsed} s, so the instances that are copied from it may be outdated; \
+             they are kept for another {remaining} s"
+        ),
+        advice: "start Nacos and the link, or move their providers to Muster; see `muster migration status`"
+            .into(),
+    })
 }
 
 fn ignored_deregistrations(members: &[MemberReport]) -> impl Iterator<Item = CodedFinding> {

@@ -24,7 +24,7 @@ use muster_cluster::{
     Aggregated, MemberClient, MissingMember, RequestKind, fits_in_response, missing_members,
 };
 use muster_core::cluster::NodeId;
-use muster_core::naming::HealthExplanation;
+use muster_core::naming::{HealthExplanation, OriginKind};
 use muster_core::{ClientId, ServiceKey};
 use muster_protocols::http::V3;
 use muster_protocols::route;
@@ -76,6 +76,7 @@ async fn instance(call: &Call<'_>) -> Result<InstanceExplanation, ApiError> {
     let aggregation = forms::aggregation(call)?;
     let (found, mut view) = explain_instance(call.app, &query).await?;
     let mut responsible = if found.is_responsible { Some(peers.own_id()) } else { found.responsible_member };
+    let mut origin = found.origin.clone();
     if aggregation && !found.is_responsible {
         match fetch_from_responsible(peers, &query, responsible).await {
             Ok((member, remote)) => (responsible, view) = (Some(member), remote),
@@ -83,6 +84,10 @@ async fn instance(call: &Call<'_>) -> Result<InstanceExplanation, ApiError> {
                 // This node's own values would look like a check that never ran and a client without
                 // heartbeats.
                 (view.probe, view.silent_millis) = (None, None);
+                if missing.is_empty() {
+                    // Every member has responded, and none has the connection.
+                    origin.kind = OriginKind::Retained;
+                }
                 view.missing_members = missing_members(missing);
             }
         }
@@ -94,6 +99,7 @@ async fn instance(call: &Call<'_>) -> Result<InstanceExplanation, ApiError> {
     Ok(InstanceExplanation {
         overrides: Some(overridden.map(|instance| (&instance.overrides).into()).unwrap_or_default()),
         registered: overridden.map(|instance| (&*instance.registered).into()),
+        origin: Some(origin),
         judged_here: found.is_responsible,
         judged_by: member_address(peers, responsible),
         ..view
@@ -128,6 +134,7 @@ pub(crate) async fn respond_instance(
 ) -> Option<MemberResponse<InstanceExplanation>> {
     Some(match explain_instance(&app, &query).await {
         Ok((found, _)) if !found.is_responsible => Err("it considers another member responsible".into()),
+        Ok((found, _)) if found.silent.is_none() => Err("it does not have the registration yet".into()),
         result => to_response(result.map(|(_, explanation)| explanation)),
     })
 }

@@ -64,7 +64,8 @@ pub(super) fn instance_view(found: &HealthExplanation, clock: &Clock) -> Instanc
         overrides: None,
         registered: None,
         profile: profile(found),
-        silent_millis: Some(found.silent.0),
+        silent_millis: found.silent.map(|silent| silent.0),
+        origin: Some(found.origin.clone()),
         probe: found.probe.as_ref().map(|state| probe(state, found, clock)),
         protection: None,
         effective_healthy: None,
@@ -258,7 +259,8 @@ mod tests {
             probe: None,
             is_responsible: true,
             responsible_member: None,
-            silent: Millis(7),
+            silent: Some(Millis(7)),
+            origin: naming::InstanceOrigin::REGISTERED,
             at: Millis(9),
         };
         instance_view(&found, &Clock::starting_at(found.at))

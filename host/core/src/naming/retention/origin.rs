@@ -1,0 +1,113 @@
+//! Says why an instance is listed, and for how much longer.
+
+use super::source::SILENT_AFTER;
+use crate::cluster::PublicationKey;
+use crate::cluster::message::SeedStanding;
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::Instance;
+use crate::naming::Naming;
+use crate::naming::seeds::{OwnedInstanceKey, Seed, instance_key};
+use crate::time::Millis;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The reason why an instance is listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum OriginKind {
+    /// A client has registered it in this cluster.
+    Registered,
+    /// Its client is gone, but may return.
+    Retained,
+    /// It is registered in another registry.
+    Copied,
+    /// An origin of a later release.
+    #[serde(other)]
+    #[schemars(skip)]
+    Unknown,
+}
+
+/// Why an instance is listed, and for how much longer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct InstanceOrigin {
+    /// The reason.
+    pub kind: OriginKind,
+    /// The registry that a copied instance comes from.
+    pub source: Option<String>,
+    /// Time until it is removed. Null while its client or source keeps it listed, or if only another member knows.
+    pub remaining_millis: Option<u64>,
+}
+
+impl InstanceOrigin {
+    /// The origin of an instance that is persistent or has a live client.
+    pub const REGISTERED: Self = Self { kind: OriginKind::Registered, source: None, remaining_millis: None };
+
+    fn retained(now: Millis, until: Millis) -> Self {
+        Self { kind: OriginKind::Retained, source: None, remaining_millis: Some(until.since(now).0) }
+    }
+}
+
+/// The origins of a service's instances. Registered ones take no memory.
+#[derive(Debug, Default)]
+pub struct Origins(BTreeMap<OwnedInstanceKey, InstanceOrigin>);
+
+impl Origins {
+    /// Returns the origin of a listed instance.
+    pub fn of(&self, instance: &Instance) -> InstanceOrigin {
+        self.0.get(&instance_key(instance)).cloned().unwrap_or(InstanceOrigin::REGISTERED)
+    }
+}
+
+impl Naming {
+    /// Returns the origins of the instances of `service`. Members do not tell each other which connections they retain,
+    /// so those of another member count as registered while it serves.
+    pub fn origins(&self, now: Millis, service: &ServiceKey) -> Origins {
+        let last_known = &self.registry.last_known;
+        let mut origins = BTreeMap::new();
+        // In rising order of precedence.
+        for (key, until) in last_known.saved_until(service, self.hold_end) {
+            origins.insert(key.clone(), InstanceOrigin::retained(now, until));
+        }
+        for seed in last_known.seeds.listed(service) {
+            origins.insert(instance_key(&seed.instance), self.origin_of_seed(now, service, seed));
+        }
+        let entry = self.registry.services.get(service);
+        let mut publications: Vec<_> = (entry.into_iter().flat_map(|entry| entry.publications.iter()))
+            .map(|(client, one)| (self.retained_until(now, &PublicationKey::new(client, service)), one))
+            .collect();
+        publications.sort_unstable_by_key(|(until, _)| until.unwrap_or(Millis(u64::MAX)));
+        for (until, publication) in publications {
+            for key in publication.instances.iter().map(|instance| instance_key(instance)) {
+                match until {
+                    Some(until) => origins.insert(key, InstanceOrigin::retained(now, until)),
+                    None => origins.remove(&key),
+                };
+            }
+        }
+        Origins(origins)
+    }
+
+    /// Returns until when a publication is retained, or `None` unless its connection is known to be lost.
+    pub(super) fn retained_until(&self, now: Millis, key: &PublicationKey) -> Option<Millis> {
+        if matches!(key.client, ClientId::Connection(_)) && self.is_retained(&key.client) {
+            return Some(self.grace_end(self.last_seen(&key.client)? + self.options.reconnect_grace));
+        }
+        self.orphan_deadline(now, key)
+    }
+
+    fn origin_of_seed(&self, now: Millis, service: &ServiceKey, seed: &Seed) -> InstanceOrigin {
+        if seed.standing == SeedStanding::Departed {
+            return InstanceOrigin::retained(now, seed.expires);
+        }
+        let is_kept = seed.is_at_source() && self.registry.last_known.seeds.is_linked(service);
+        let until = if is_kept { seed.expires.max(self.copies_kept_until(now)) } else { seed.expires };
+        let is_current = seed.omitted.is_none() && now.since(seed.listed_at) < SILENT_AFTER;
+        InstanceOrigin {
+            kind: OriginKind::Copied,
+            source: Some(seed.source.as_deref().unwrap_or("Nacos").to_owned()),
+            remaining_millis: (!is_current).then_some(until.since(now).0),
+        }
+    }
+}

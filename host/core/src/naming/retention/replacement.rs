@@ -1,0 +1,259 @@
+//! Ends a retained or copied instance when a client registers or deregisters its address.
+//!
+//! A registration is listed at once, but is final only after [`SETTLING_TIME`]. If its connection ends earlier, the
+//! instance is retained: as the earlier publication if there is one, or else as that of the new connection. So a provider
+//! that keeps crashing right after it registers gains no time.
+//!
+//! A member that seems down may only be unreachable from here, and one that seems up may have restarted. So a
+//! publication first becomes a *suspect*, and is removed only if no member responds to the inquiries about it. If that
+//! was wrong, the member that holds the connection overrides the removal.
+
+use crate::cluster::{PublicationKey, Version};
+use crate::ids::{ClientId, ServiceKey};
+use crate::instance::{Instance, InstanceSortKey};
+use crate::naming::Naming;
+use crate::time::Millis;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
+
+/// After an outage, the Java SDK may connect, register, and at once abandon that connection for another. A connection
+/// that ends this soon after its return is therefore no sign that the provider has ended.
+const SETTLING_TIME: Millis = Millis::from_secs(3);
+/// Number of unanswered inquiries after which a suspect is removed.
+const MAX_INQUIRIES: u64 = 3;
+/// Time that members have to respond to each inquiry.
+const INQUIRY_INTERVAL: Millis = Millis(SETTLING_TIME.0 / MAX_INQUIRIES);
+/// Maximum number of publications that one timer handles. A member can leave hundreds of thousands behind, which would
+/// block the registry for seconds and overflow the outboxes.
+pub(in crate::naming) const MAX_REMOVALS_PER_ROUND: usize = 16_384;
+
+/// The replacements that are not final yet.
+#[derive(Debug, Default)]
+pub(in crate::naming) struct Replacements {
+    suspects: BTreeMap<PublicationKey, Suspect>,
+    /// Time of the next inquiry.
+    pub inquire_at: Option<Millis>,
+    /// Services in which a client has just registered an instance that another client may publish, too.
+    pub contested: BTreeSet<ServiceKey>,
+    /// When each open connection last replaced an instance that had no publication.
+    settling: BTreeMap<ClientId, Millis>,
+}
+
+impl Replacements {
+    /// Returns whether there are more suspects than one round handles. Scans of all publications pause meanwhile.
+    pub(in crate::naming) fn has_backlog(&self) -> bool {
+        self.suspects.len() > MAX_REMOVALS_PER_ROUND
+    }
+
+    /// Ends a suspicion, and returns the version that was suspected.
+    pub(in crate::naming) fn acquit(&mut self, key: &PublicationKey) -> Option<Version> {
+        self.suspects.remove(key)?.version
+    }
+
+    /// Forgets a connection that has ended, and returns whether its replacement was not final yet.
+    pub(super) fn end_settling(&mut self, now: Millis, client: &ClientId) -> bool {
+        self.settling.remove(client).is_some_and(|since| now.since(since) < SETTLING_TIME)
+    }
+}
+
+#[derive(Debug)]
+struct Suspect {
+    /// A newer version ends the suspicion. `None` on a standalone node.
+    version: Option<Version>,
+    inquiries: u64,
+    reason: Suspicion,
+}
+
+/// Why a publication is a suspect. Of several reasons, the last one counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::naming) enum Suspicion {
+    /// A client of this node publishes the same instances. The suspicion ends if that client goes.
+    Replaced,
+    /// Its member has been absent too long.
+    Expired,
+    /// A client has deregistered its address.
+    Deregistered,
+}
+
+impl Naming {
+    /// Notes a connection to this node that is about to replace saved or copied instances.
+    pub(in crate::naming) fn begin_settling(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        instances: &[Arc<Instance>],
+    ) {
+        let last_known = &self.registry.last_known;
+        // A two-way link retains the instances of every connection that ends, for its own grace period.
+        let is_copied =
+            |one: &Instance| last_known.seeds.lists(service, one) && !last_known.seeds.is_linked(service);
+        let is_connection = matches!(client, ClientId::Connection(_));
+        if is_connection && instances.iter().any(|one| last_known.is_saved(service, one) || is_copied(one)) {
+            self.retention.replacements.settling.insert(client.clone(), now);
+        }
+    }
+
+    /// Suspects the publications that the registrations since the last call replace. Needs current snapshots.
+    pub(in crate::naming) fn suspect_replaced(&mut self, now: Millis) {
+        while let Some(service) = self.retention.replacements.contested.pop_first() {
+            for key in self.duplicates(now, &service) {
+                self.suspect(now, key, Suspicion::Replaced);
+            }
+        }
+    }
+
+    /// Suspects the publications of members that are down where a live client publishes the same instance, even if it registered first.
+    pub(in crate::naming) fn suspect_duplicates(&mut self, now: Millis, service: &ServiceKey) {
+        for key in self.duplicates(now, service) {
+            if self.is_holder_down(&key) {
+                self.suspect(now, key, Suspicion::Replaced);
+            }
+        }
+    }
+
+    /// Returns the remote or ended publications in `service` that duplicate what live clients of this node publish.
+    fn duplicates(&self, now: Millis, service: &ServiceKey) -> Vec<PublicationKey> {
+        let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
+        let (mut live, mut publications) = (HashMap::<InstanceSortKey<'_>, HashSet<&str>>::new(), Vec::new());
+        for (client, publication) in entry.contested_publications() {
+            let key = PublicationKey::new(client, service);
+            if self.is_remote_or_ended(client) {
+                publications.push((key, &publication.instances));
+            } else if self.is_alive_locally(now, &key) {
+                publication
+                    .instances
+                    .iter()
+                    .for_each(|instance| live.entry(instance.sort_key()).or_default().extend(host(client)));
+            }
+        }
+        publications.retain(|(key, instances)| {
+            let is_same_host =
+                |hosts: &HashSet<&str>| host(&key.client).is_some_and(|host| hosts.contains(host));
+            let is_taken = |instance: &Instance| live.contains_key(&instance.sort_key());
+            is_superseded(instances, is_taken, |instance| {
+                live.get(&instance.sort_key()).is_some_and(is_same_host)
+            })
+        });
+        publications.into_iter().map(|(key, _)| key).collect()
+    }
+
+    /// Removes what is retained at the addresses that `client` has deregistered: at once if their member is known to be gone, so
+    /// that the client reads its own write.
+    pub(in crate::naming) fn end_retention_at(
+        &mut self,
+        now: Millis,
+        client: &ClientId,
+        service: &ServiceKey,
+        addresses: &HashSet<(&str, u16)>,
+    ) {
+        let Some(entry) = self.registry.services.get(service) else { return };
+        if !addresses.iter().any(|(ip, port)| entry.may_list(ip, *port)) {
+            return;
+        }
+        let is_taken = |instance: &Instance| addresses.contains(&(&*instance.ip, instance.port));
+        let publications = entry.publications.iter().filter(|(other, publication)| {
+            is_superseded(&publication.instances, is_taken, |instance| {
+                is_taken(instance) && host(other) == host(client)
+            }) && self.is_remote_or_ended(other)
+        });
+        let is_orphan = |key: &PublicationKey| self.distro.is_none() || self.is_orphan(key);
+        let (orphans, others): (BTreeSet<_>, BTreeSet<_>) =
+            publications.map(|(other, _)| PublicationKey::new(other, service)).partition(is_orphan);
+        orphans.iter().for_each(|key| self.remove_deregistered(now, key));
+        others.into_iter().for_each(|key| self.suspect(now, key, Suspicion::Deregistered));
+    }
+
+    fn remove_deregistered(&mut self, now: Millis, key: &PublicationKey) {
+        let publication = self
+            .registry
+            .publication(&key.client, &key.service)
+            .map(|publication| publication.instances.clone());
+        self.remove_retained(now, key, "it was deregistered over another connection");
+        if let Some(instances) = publication {
+            self.end_overrides(&key.service, &instances);
+        }
+    }
+
+    /// Starts the inquiries about a publication, unless they are under way.
+    pub(in crate::naming) fn suspect(&mut self, now: Millis, key: PublicationKey, reason: Suspicion) {
+        let version = self.live_version(&key);
+        match self.retention.replacements.suspects.get_mut(&key).filter(|suspect| suspect.version == version)
+        {
+            Some(suspect) => suspect.reason = suspect.reason.max(reason),
+            None => {
+                self.retention.replacements.suspects.insert(key, Suspect { version, inquiries: 0, reason });
+            }
+        }
+        self.retention.replacements.inquire_at.get_or_insert(now);
+    }
+
+    /// Repeats the inquiries, and removes the suspects that no member has confirmed.
+    pub(in crate::naming) fn suspects_due(&mut self, now: Millis) {
+        if self.retention.replacements.inquire_at.is_none_or(|at| at > now) {
+            return;
+        }
+        let mut suspects = std::mem::take(&mut self.retention.replacements.suspects);
+        let (mut budget, mut replaced) = (self.cleanup_budget(), HashMap::new());
+        suspects.retain(|key, suspect| {
+            if budget == 0 {
+                return true;
+            }
+            budget -= 1;
+            if self.live_version(key) != suspect.version {
+                return false;
+            }
+            if suspect.inquiries == MAX_INQUIRIES {
+                match suspect.reason {
+                    Suspicion::Replaced if !self.is_still_replaced(now, key, &mut replaced) => {}
+                    Suspicion::Replaced | Suspicion::Expired => {
+                        self.remove_retained(now, key, "no member holds its connection");
+                    }
+                    Suspicion::Deregistered => self.remove_deregistered(now, key),
+                }
+                return false;
+            }
+            suspect.inquiries += 1;
+            self.inquire(key.clone(), INQUIRY_INTERVAL);
+            true
+        });
+        self.retention.replacements.inquire_at = (!suspects.is_empty()).then_some(now + INQUIRY_INTERVAL);
+        self.retention.replacements.suspects = suspects;
+    }
+
+    /// Returns whether a live client of this node still replaces a publication. One that reconnects twice in a row does not,
+    /// and needs the publication until it registers again. `cache` has the replaced publications of the services seen in this round.
+    fn is_still_replaced(
+        &mut self,
+        now: Millis,
+        key: &PublicationKey,
+        cache: &mut HashMap<ServiceKey, BTreeSet<PublicationKey>>,
+    ) -> bool {
+        let replaced = cache.entry(key.service.clone()).or_insert_with(|| {
+            if self.dirty.contains(&key.service) {
+                self.refresh(now, &key.service);
+            }
+            self.duplicates(now, &key.service).into_iter().collect()
+        });
+        replaced.contains(key)
+    }
+}
+
+/// Returns whether other clients have taken over a publication. `is_taken` tests one instance;
+/// `is_taken_by_same_host` also requires the client to connect from the publisher's host.
+///
+/// A batch is removed only as a whole, so a partial match is enough only in the second case: an SDK
+/// deregisters part of a batch by registering the rest.
+fn is_superseded(
+    instances: &[Arc<Instance>],
+    is_taken: impl Fn(&Instance) -> bool,
+    is_taken_by_same_host: impl Fn(&Instance) -> bool,
+) -> bool {
+    let is_all_taken = !instances.is_empty() && instances.iter().all(|instance| is_taken(instance));
+    is_all_taken || instances.iter().any(|instance| is_taken_by_same_host(instance))
+}
+
+/// Returns the host that a connection comes from, or `None` for an HTTP client.
+fn host(client: &ClientId) -> Option<&str> {
+    matches!(client, ClientId::Connection(_)).then(|| client.ip_and_port().0)
+}
