@@ -248,13 +248,15 @@ impl ThreeWay {
     }
 
     /// Decides on `key`. Dubbo writes its metadata wherever a provider starts, so that is copied both ways.
+    /// Once this cluster is writable, it loses nothing because Nacos has lost it.
     pub fn decide(self, key: &ConfigKey, writable: MigrationSide) -> Decision {
         let (leading, following) = (self.of(writable), self.of(writable.other()));
+        let is_lost_in_nacos = writable == MigrationSide::Muster && self.nacos.is_none();
         if leading == following {
             Decision::Equal
         } else if following == self.base {
             Decision::CopyTo(writable.other())
-        } else if leading == self.base && is_dubbo_metadata(key) {
+        } else if leading == self.base && is_dubbo_metadata(key) && !is_lost_in_nacos {
             Decision::CopyTo(writable)
         } else if self.nacos.is_none() && self.base.is_none() {
             Decision::Defer
@@ -296,6 +298,7 @@ mod tests {
             (&plain, Muster, [1, 0, 0], Decision::Conflict(md5(1))),
             (&dubbo, Nacos, [0, 1, 0], Decision::CopyTo(Nacos)),
             (&dubbo, Muster, [2, 1, 1], Decision::CopyTo(Muster)),
+            (&dubbo, Muster, [0, 1, 1], Decision::Conflict(None)),
             (&dubbo, Muster, [2, 3, 1], Decision::Conflict(md5(2))),
         ] {
             let md5s = ThreeWay { nacos: md5(nacos), muster: md5(muster), base: md5(base) };

@@ -44,12 +44,15 @@ pub(super) async fn begin(lease: &Lease<'_>) -> Result<(), Failure> {
 pub(super) fn load(lease: &Lease<'_>) -> Baseline {
     let accounts =
         read::<EntryId, ()>(lease, ACCOUNTS).map(|all| all.into_iter().map(|(id, ())| id).collect());
-    let services = read::<([String; 3], PartId), (bool, Part)>(lease, SERVICES).map(|all| {
+    let services = read::<([String; 3], PartId), (bool, Option<Part>)>(lease, SERVICES).map(|all| {
         let mut services = ServiceBases::new();
         for (([namespace, group, name], id), (ephemeral, part)) in all {
             let service = services.entry(ServiceName { namespace, group, name }).or_default();
             service.ephemeral = ephemeral;
-            service.parts.insert(id, part);
+            match part {
+                Some(part) => drop(service.parts.insert(id, part)),
+                None => service.kept.extend([id]),
+            }
         }
         services
     });
@@ -62,10 +65,9 @@ pub(super) async fn store_accounts(lease: &Lease<'_>, ids: &BTreeSet<EntryId>) -
 
 pub(super) async fn store_services(lease: &Lease<'_>, services: &ServiceBases) -> Result<(), Failure> {
     let parts = services.iter().flat_map(|(ServiceName { namespace, group, name }, service)| {
-        service
-            .parts
-            .iter()
-            .map(move |(id, part)| (([namespace, group, name], id), (service.ephemeral, part)))
+        let copied = service.parts.iter().map(|(id, part)| (id, Some(part)));
+        let kept = service.kept.iter().map(|id| (id, None));
+        copied.chain(kept).map(move |(id, part)| (([namespace, group, name], id), (service.ephemeral, part)))
     });
     store(lease, SERVICES, parts).await
 }

@@ -2,14 +2,12 @@
 
 use super::entry::{Kind, Label};
 use super::report::Report;
-use super::target::Mode;
+use super::target::{Mode, is_bad_request};
 use crate::source::{Instance, Record, Service, ServiceName};
-use http::StatusCode;
 use muster_api::import::{ImportInstance, ImportedInstanceResult, RemoveImportedInstance};
 use muster_api::naming::{InstanceState, InstanceValues, Pairs, ServiceState, format_address};
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
-use muster_command::node_error::NodeError;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::ids::ServiceKey;
 use muster_core::import::{ImportResult, ImportStatus};
@@ -45,6 +43,19 @@ pub(super) struct DurableService {
     pub parts: BTreeMap<PartId, Part>,
     /// Addresses of the instances that start out unhealthy. Later changes are up to Muster's own checks.
     pub unhealthy: BTreeSet<String>,
+    /// In a base: the parts that Nacos lost while Muster was writable. They are Muster's own, also after a switch back.
+    pub kept: BTreeSet<PartId>,
+}
+
+impl DurableService {
+    /// Returns whether it has or keeps the part `id`.
+    pub(super) fn contains(&self, id: &PartId) -> bool {
+        self.parts.contains_key(id) || self.kept.contains(id)
+    }
+
+    pub(super) fn has_instances(&self) -> bool {
+        self.parts.keys().chain(&self.kept).any(|(kind, _)| *kind == Kind::Instance)
+    }
 }
 
 /// The kind, and the cluster of a check or the address of an instance.
@@ -161,7 +172,13 @@ struct TargetService<'a> {
     instances: BTreeMap<String, usize>,
 }
 
-impl TargetService<'_> {
+impl<'a> TargetService<'a> {
+    fn new(client: ServiceClient<'a>, state: Option<ServiceState>) -> Self {
+        let instances =
+            state.iter().flat_map(|state| &state.instances).map(InstanceState::address).zip(0..).collect();
+        Self { client, state, instances }
+    }
+
     fn instance(&self, address: &str) -> Option<&InstanceState> {
         self.state.as_ref()?.instances.get(*self.instances.get(address)?)
     }
@@ -290,6 +307,30 @@ impl TargetService<'_> {
     }
 }
 
+/// Returns those of the parts `ids` that the target has, with any values.
+pub(super) async fn existing(
+    server: &NodeClient,
+    name: &ServiceName,
+    ids: &BTreeSet<PartId>,
+) -> Result<BTreeSet<PartId>, Failure> {
+    let mut found = BTreeSet::new();
+    if ids.is_empty() {
+        return Ok(found);
+    }
+    let client = client(server, name);
+    let state = match client.current_state().await {
+        Err(failure) if is_bad_request(&failure) => None,
+        state => state?,
+    };
+    let target = TargetService::new(client, state);
+    for id in ids {
+        if !target.has(id, None).await? {
+            found.insert(id.clone());
+        }
+    }
+    Ok(found)
+}
+
 /// Compares or writes the parts in which `service` differs from `before`, which is what was copied last.
 pub(super) async fn copy(
     server: &NodeClient,
@@ -309,20 +350,14 @@ pub(super) async fn copy(
     let client = client(server, name);
     // Which names are valid depends on the node's settings.
     let state = match client.current_state().await {
-        Err(failure)
-            if matches!(*failure.error, NodeError::Rejected { status: StatusCode::BAD_REQUEST, .. }) =>
-        {
-            return refuse_all(failure.error.to_string());
-        }
+        Err(failure) if is_bad_request(&failure) => return refuse_all(failure.error.to_string()),
         state => state?,
     };
     if let Some(state) = state.as_ref().filter(|state| state.ephemeral != service.ephemeral) {
         let kind = if state.ephemeral { "ephemeral" } else { "persistent" };
         return refuse_all(format!("Muster has a service of {kind} instances with this name"));
     }
-    let instances =
-        state.iter().flat_map(|state| &state.instances).map(InstanceState::address).zip(0..).collect();
-    let target = TargetService { client, state, instances };
+    let target = TargetService::new(client, state);
     let mut results = Vec::new();
     for id in ids {
         let attempt = async {

@@ -2,10 +2,12 @@
 
 use super::entry::{Entry, Item};
 use futures_util::future::join_all;
+use http::StatusCode;
 use muster_api::import::{BatchResults, GetClusterId, ImportBatch};
 use muster_api::naming::GetSwitches;
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
+use muster_command::node_error::{NodeError, RequestFailure};
 use muster_core::import::ImportResult;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -119,6 +121,11 @@ impl<'a> Batcher<'a> {
         sent.extend(self.flush().await?);
         Ok(sent)
     }
+}
+
+/// Returns whether the node has refused the parameters of a request. For a read, that is the item's name.
+pub(super) fn is_bad_request(failure: &RequestFailure) -> bool {
+    matches!(*failure.error, NodeError::Rejected { status: StatusCode::BAD_REQUEST, .. })
 }
 
 /// Returns the id of the cluster to which a node belongs.

@@ -48,6 +48,15 @@ fn wait_for_status(node: &Node, text: &str) {
     });
 }
 
+/// Waits until `muster migration status` prints `text`, or no longer does. Returns its output.
+#[track_caller]
+fn wait_for_listing(node: &Node, text: &str, is_listed: bool) -> String {
+    eventually(DEADLINE, || {
+        let (code, output) = try_muster(node, "migration status");
+        ensure(code == Some(0) && output.contains(text) == is_listed, || output.clone()).map(|()| output)
+    })
+}
+
 fn publish(node: &Node, name: &str, content: &str) {
     node.post(format!("{CONFIGS}?group=G&dataId={name}&content={content}")).is(200, "true");
 }
@@ -152,6 +161,47 @@ fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
     muster(&node, 0, "migration overwrite public/G/both", "will copy public/G/both from Muster");
     wait_for_line(&second.log, "caught up", DEADLINE);
     assert_eq!(contents(&nacos), json!(["muster", "nacos", "muster"]));
+}
+
+#[test]
+fn what_nacos_loses_after_the_switch_stays_on_muster() {
+    const STATE: &str = "/nacos/v3/admin/muster/service-state?serviceName=db";
+    let [nacos, node] = [(); 2].map(|()| Node::start());
+    let instance =
+        |port: u16| format!("/nacos/v1/ns/instance?serviceName=db&ephemeral=false&ip=127.0.0.1&port={port}");
+    nacos.post("/nacos/v1/ns/service?serviceName=db&protectThreshold=0.5").ok();
+    muster(&nacos, 0, "service check db NONE", "");
+    nacos.post(instance(1)).ok();
+    nacos.post(instance(2)).ok();
+    let clients = || import(&node, 0, &format!("http://127.0.0.1:{} --clients", nacos.port()));
+    assert!(clients().contains("persistent instance"));
+    let mut first = link(&node, &line(&nacos));
+    assert!(!clients().contains("persistent instance"));
+    muster(&node, 0, "migration switch muster", "writable in Muster");
+    let before = node.get(STATE).data();
+
+    nacos.delete(instance(1)).ok();
+    nacos.delete(instance(2)).ok();
+    nacos.delete("/nacos/v1/ns/service?serviceName=db").ok();
+    let removed =
+        |part: &str| format!("{part} public/DEFAULT_GROUP/db was removed in Nacos, but not on Muster");
+    for part in ["service", "check DEFAULT of", "127.0.0.1:1 of", "127.0.0.1:2 of"] {
+        wait_for_listing(&node, &removed(part), true);
+    }
+    // A removal is stored once a second listing has confirmed it.
+    eventually(DEADLINE, || {
+        let bases = node.get("/nacos/v3/admin/muster/migration/items").body;
+        ensure(bases.matches("[false,null]").count() == 4, || bases)
+    });
+    first.terminate();
+    first.wait(DEADLINE);
+    muster(&node, 0, "migration switch nacos --force", "writable in Nacos");
+    let _second = link(&node, &line(&nacos));
+    assert_eq!(node.get(STATE).data(), before);
+
+    node.delete(instance(2)).ok();
+    let status = wait_for_listing(&node, "127.0.0.1:2 of", false);
+    assert!(status.contains(&removed("127.0.0.1:1 of")) && !status.contains("register it"), "{status}");
 }
 
 #[test]

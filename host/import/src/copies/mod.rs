@@ -4,6 +4,8 @@ mod slot;
 
 pub(super) use slot::{Inspection, Need, Write};
 
+use super::bases::ServiceBases;
+use super::entry::Kind;
 use super::left_out::LeftOut;
 use super::report::Report;
 use super::services::SourceServices;
@@ -198,6 +200,7 @@ impl Copies {
     pub(super) fn take_listing<'a>(
         &mut self,
         listing: impl Iterator<Item = (&'a ServiceName, Vec<&'a Instance>)>,
+        bases: Option<&ServiceBases>,
         started: Millis,
     ) {
         let mut listing: BTreeMap<_, _> = listing.map(|(name, all)| (name, self.by_address(all))).collect();
@@ -209,7 +212,13 @@ impl Copies {
         let before = std::mem::take(&mut self.unmatched);
         for (name, service) in &mut self.services {
             let mut listed = listing.remove(name).unwrap_or_default();
-            for address in service.persistent.iter().filter(|address| !listed.contains_key(*address)) {
+            let base = bases.and_then(|bases| bases.get(name));
+            // An instance with a base came from Nacos, and the link deletes it or lists its removal.
+            let is_unmatched = |address: &&Address| {
+                let id = (Kind::Instance, format_address(&address.0, address.1));
+                !listed.contains_key(*address) && !base.is_some_and(|base| base.contains(&id))
+            };
+            for address in service.persistent.iter().filter(is_unmatched) {
                 let id = (name.clone(), address.clone());
                 let is_repeated = before.contains_key(&id);
                 self.unmatched.insert(id, is_repeated);

@@ -1,6 +1,6 @@
 //! Copies changed namespaces, users, roles and permissions from the source, by a comparison with their bases.
 
-use super::{Follower, Lane, Stop};
+use super::{Follower, Lane, REMOVED_IN_NACOS, Stop};
 use crate::entry::{Entry, EntryId, Seen};
 use crate::plan::lacks_holder;
 use crate::report::reason;
@@ -131,7 +131,7 @@ impl Follower<'_> {
         found: &mut Found,
     ) -> Result<bool, Stop> {
         let label = entry.id.label();
-        let state = if is_deletion { "was removed in Nacos, but not on Muster" } else { "differs" };
+        let state = if is_deletion { REMOVED_IN_NACOS } else { "differs" };
         if result.status.is_written(false) {
             if !is_following && entry.id.is_access() {
                 found.differences.push(format!("{label} {state}: {NOT_FOLLOWED}"));

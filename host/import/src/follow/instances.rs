@@ -1,6 +1,7 @@
 //! Keeps copies of Muster's ephemeral instances in Nacos.
 
 use super::{Follower, Lane, Stop};
+use crate::bases::ServiceBases;
 use crate::copies::{Address, Copies, Inspection, Need, Write};
 use crate::source::{Instance, ServiceCache, ServiceName};
 use futures_util::{StreamExt, stream};
@@ -42,9 +43,14 @@ impl InstanceLink {
     }
 
     /// Takes a reading of Nacos that began at `started`. Returns the providers that it mistakes for copies.
-    pub(super) fn take_listing(&self, cache: &ServiceCache, started: Millis) -> Vec<Instance> {
+    pub(super) fn take_listing(
+        &self,
+        cache: &ServiceCache,
+        bases: Option<&ServiceBases>,
+        started: Millis,
+    ) -> Vec<Instance> {
         let mut copies = self.copies.borrow_mut();
-        copies.take_listing(cache.instances(), started);
+        copies.take_listing(cache.instances(), bases, started);
         copies.mislabelled()
     }
 

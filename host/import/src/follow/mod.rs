@@ -2,7 +2,8 @@
 //!
 //! An item is written only if the source has changed it and Muster has not, and never with the right to overwrite. So a
 //! source that clients have left cannot undo what they do on Muster. With `--two-way`, the [bases](super::bases) of that
-//! comparison outlast the process, and `two_way` decides on configurations.
+//! comparison outlast the process, and `two_way` decides on configurations. Once Muster is the writable side, a
+//! removal in the source is listed instead of copied, for every kind of item.
 
 mod accounts;
 mod configs;
@@ -19,15 +20,19 @@ use super::entry::Label;
 use super::lease::Lease;
 use super::report::reason;
 use super::target::LoopGuard;
+use crate::migration;
 use crate::source::{Error, Selection, Server};
 use accounts::Accounts;
 use muster_base::escape;
 use muster_command::node_api::NodeClient;
 use muster_command::{Failure, eprint_line, print_line};
 use muster_core::import::{ImportResult, ImportStatus};
+use muster_core::migration::Migration;
 use status::{Gap, Lane};
 use std::cell::RefCell;
 use std::time::Duration;
+
+const REMOVED_IN_NACOS: &str = "was removed in Nacos, but not on Muster";
 
 /// Why a round ended early.
 enum Stop {
@@ -117,6 +122,11 @@ impl Follower<'_> {
         tokio::time::sleep(self.interval).await;
         self.status.borrow_mut().start_round(lane);
         Ok(true)
+    }
+
+    async fn read_migration(&self) -> Result<Migration, Failure> {
+        let current = migration::read(self.server).await?;
+        current.map(|(migration, _)| migration).ok_or_else(|| Failure::failed("the migration has ended"))
     }
 
     fn warn(&self, warning: String) {

@@ -2,16 +2,17 @@
 
 use super::instances::InstanceLink;
 use super::refill::Refill;
-use super::{Follower, Lane, Stop, in_turn};
+use super::{Follower, Lane, REMOVED_IN_NACOS, Stop, in_turn};
 use crate::bases::{self, ServiceBases};
 use crate::report::Report;
 use crate::seeds::Seeder;
-use crate::services::{self, DurableService, SourceServices};
+use crate::services::{self, DurableService, PartId, SourceServices};
 use crate::source::{Record, ServiceCache, ServiceName};
 use crate::target::Mode;
 use muster_command::Failure;
 use muster_core::import::ImportStatus;
-use std::collections::BTreeMap;
+use muster_core::migration::MigrationSide;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
@@ -70,7 +71,7 @@ impl Follower<'_> {
         lane: &mut ServiceLane,
         link: Option<&InstanceLink>,
     ) -> Result<SourceServices, Stop> {
-        let ServiceLane { cache, seeder, refill, .. } = lane;
+        let ServiceLane { bases, cache, seeder, refill, .. } = lane;
         let mut renew_seeds = async |refill: &mut Refill| {
             if let Some(link) = link {
                 refill.forget(|instance| link.is_registered(instance));
@@ -94,7 +95,8 @@ impl Follower<'_> {
             renew_seeds(refill).await;
         }
         read?;
-        let mislabelled = link.zip(started).map(|(link, started)| link.take_listing(cache, started));
+        let mislabelled =
+            link.zip(started).map(|(link, started)| link.take_listing(cache, bases.as_ref(), started));
         let mut services = SourceServices::default();
         for record in cache.records().chain(mislabelled.into_iter().flatten().map(Record::Instance)) {
             if let Some(Record::Notice(notice)) = services.take(record)
@@ -146,13 +148,41 @@ impl Follower<'_> {
         self.source.has_naming() && self.selection.has_namespace(&name.namespace)
     }
 
+    fn list_removal(&self, name: &ServiceName, id: &PartId) {
+        self.list_difference(Lane::Services, format!("{} {REMOVED_IN_NACOS}", services::label(name, id)));
+    }
+
+    /// Makes Muster the owner of the parts that Nacos has lost: those of `base` that `wanted` lacks. `listed` is what
+    /// the last listing has of the service.
+    async fn keep_lost_parts(
+        &self,
+        name: &ServiceName,
+        listed: Option<&DurableService>,
+        wanted: &DurableService,
+        base: &mut DurableService,
+    ) -> Result<(), Failure> {
+        let is_unlisted = |id: &&PartId| !listed.is_some_and(|service| service.contains(id));
+        let unlisted: BTreeSet<_> = base.parts.keys().filter(is_unlisted).cloned().collect();
+        for id in services::existing(self.server, name, &unlisted).await? {
+            // It is named before a second listing confirms it, because this may be the migration's last round.
+            self.list_removal(name, &id);
+            base.kept.extend((!wanted.contains(&id)).then_some(id));
+        }
+        base.parts.retain(|id, _| wanted.contains(id));
+        Ok(())
+    }
+
     /// Writes the parts in which the listing differs from the bases, unless Muster's do too.
     async fn write_services(
         &self,
-        mut wanted: ServiceBases,
+        listed: ServiceBases,
         previous: ServiceBases,
         bases: &mut ServiceBases,
     ) -> Result<(), Failure> {
+        // Read after the listing, so that a removal that follows a switch is never copied.
+        let is_muster_writable =
+            self.lease.is_some() && self.read_migration().await?.writable == MigrationSide::Muster;
+        let mut wanted = listed.clone();
         // Paging can miss an item, so it is deleted only when two listings lack it.
         for (name, previous) in previous {
             let blank = || DurableService { ephemeral: previous.ephemeral, ..DurableService::default() };
@@ -165,9 +195,16 @@ impl Follower<'_> {
             let blank = || DurableService { ephemeral: base.ephemeral, ..DurableService::default() };
             wanted.entry(name.clone()).or_insert_with(blank);
         }
-        for (name, service) in wanted.iter().filter(|(name, _)| self.is_followed(name)) {
+        for (name, service) in wanted.iter_mut().filter(|(name, _)| self.is_followed(name)) {
             let base = bases.entry(name.clone()).or_default();
+            // Nacos 2 does not show that a service is persistent once its last instance is gone.
+            service.ephemeral &= !base.has_instances();
             base.ephemeral = service.ephemeral;
+            base.kept.retain(|id| !service.contains(id));
+            if is_muster_writable {
+                self.keep_lost_parts(name, listed.get(name), service, base).await?;
+            }
+            base.kept.iter().for_each(|id| self.list_removal(name, id));
             for (id, result) in services::copy(self.server, name, service, base, Mode::Write).await? {
                 let is_deletion = !service.parts.contains_key(&id);
                 if let Some(item) = self.report_change(&services::label(name, &id), &result, is_deletion) {
@@ -181,21 +218,22 @@ impl Follower<'_> {
                 }
             }
         }
-        bases.retain(|_, service| !service.parts.is_empty());
+        bases.retain(|_, service| !service.parts.is_empty() || !service.kept.is_empty());
         Ok(())
     }
 
     /// Compares some services on Muster with what Nacos has, and reports the differences of all.
     async fn read_back(
         &self,
-        bases: &ServiceBases,
+        bases: &mut ServiceBases,
         round: usize,
         differences: &mut BTreeMap<ServiceName, Vec<String>>,
     ) -> Result<(), Failure> {
         differences.retain(|name, _| bases.contains_key(name));
-        for (name, base) in
-            in_turn(bases.iter(), READ_BACK_COUNT, round).filter(|(name, _)| self.is_followed(name))
-        {
+        let names: Vec<_> = in_turn(bases.keys(), READ_BACK_COUNT, round).cloned().collect();
+        for name in names.iter().filter(|name| self.is_followed(name)) {
+            let Some(base) = bases.get_mut(name) else { continue };
+            base.kept = services::existing(self.server, name, &base.kept).await?;
             let results =
                 services::copy(self.server, name, base, &DurableService::default(), Mode::Compare).await?;
             let differing = results.into_iter().filter_map(|(id, result)| match result.status {

@@ -4,7 +4,6 @@ use super::{Follower, Lane, Stop};
 use crate::digests::{Listing, TargetDigests};
 use crate::entry::{Entry, EntryId, Seen};
 use crate::lease::Lease;
-use crate::migration;
 use crate::report::reason;
 use crate::source::{Config, Notice, NoticeKind, Publication, Record};
 use crate::target::{Batcher, Mode};
@@ -103,8 +102,7 @@ impl Follower<'_> {
     /// Reads the direction, and then Muster's configurations.
     pub(super) async fn read_target(&self, link: &mut ConfigLink<'_>) -> Result<(), Failure> {
         link.save_bases().await?;
-        let (migration, _) =
-            migration::read(self.server).await?.ok_or_else(|| Failure::failed("the migration has ended"))?;
+        let migration = self.read_migration().await?;
         if migration.switching || migration.writable != link.writable {
             link.differences.clear();
         }
