@@ -94,6 +94,9 @@ types! {
         pub base: Option<Md5>,
         /// Whether it has a beta release.
         pub beta: bool,
+        /// Whether the node has encrypted it.
+        #[serde(default)]
+        pub secret: bool,
     }
 }
 

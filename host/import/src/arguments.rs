@@ -2,7 +2,7 @@
 
 use super::progress::Progress;
 use crate::migration::Side;
-use crate::source::{Dialect, Dump, DumpOptions, Selection, Server, ServerOptions};
+use crate::source::{Dialect, Dump, DumpOptions, Selection, ServerOptions};
 use http::Uri;
 use muster_base::clock::Clock;
 use muster_base::secret::{Secret, env_var};
@@ -36,7 +36,7 @@ pub struct ImportArgs {
     /// Write the plan, and verify every MD5
     #[arg(long)]
     apply: bool,
-    /// Apply, then keep copying changes and seeding ephemeral instances until stopped
+    /// Apply, then keep copying changes and ephemeral instances until stopped
     #[arg(long)]
     pub(super) follow: bool,
     /// With --follow, also write to Nacos: Muster's ephemeral instances, and its configurations while Muster is the
@@ -113,7 +113,7 @@ pub struct ImportArgs {
 fn interval(text: &str) -> Result<Duration, String> {
     let interval = muster_command::arguments::deadline(text)?;
     if interval > Duration::from_secs(30) {
-        Err("at most 30s, or seeds would expire".into())
+        Err("at most 30s, or copied instances would expire".into())
     } else {
         Ok(interval)
     }
@@ -210,10 +210,6 @@ impl ImportArgs {
         };
         let urls = split_urls(&self.source).map(str::to_owned).collect();
         Ok(ServerOptions { urls, login, ca: self.source_ca.clone(), cert: self.source_cert.clone() })
-    }
-
-    pub(super) async fn connect(&self) -> Result<Server, Failure> {
-        Server::connect(self.server_options()?).await.map_err(Failure::failed)
     }
 
     fn source_password(&self, user: &str) -> Result<Secret, Failure> {

@@ -5,7 +5,7 @@ use crate::bases::{self, Baseline};
 use crate::follow::{FollowStatus, Follower};
 use crate::lease::Lease;
 use crate::left_out::{Cause, LeftOut};
-use crate::link::LinkStart;
+use crate::link::{self, LinkStart};
 use crate::plan::Plan;
 use crate::report::{self, Report};
 use crate::source::{Selection, Server, Source, Verification};
@@ -44,7 +44,13 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
     };
     ensure_distinct().await?;
     let source = match guard {
-        Some(_) => Source::Server(arguments.connect().await.map_err(unwritten)?),
+        Some(_) => match Box::pin(link::connect(arguments)).await.map_err(unwritten)? {
+            Some(server) => Source::Server(server),
+            None => {
+                print_end(arguments);
+                return Ok(());
+            }
+        },
         None => Source::Dump(arguments.open_dump().map_err(unwritten)?),
     };
     let mode = match arguments.on_conflict {
@@ -76,7 +82,7 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
     }
     if let (Some(link), Source::Server(server), Some(guard)) = (&link, &source, &guard) {
         let sides = (&arguments.server, server);
-        digests::plan(sides, &selection, link.writable, has_first_copy, &mut plan.report)
+        digests::plan(sides, &selection, link, arguments.copy_secrets, &mut plan.report)
             .await
             .map_err(unwritten)?;
         copies::plan(sides, &guard.target_id, &selection, &plan.services, &mut plan.report)
@@ -111,41 +117,36 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
         outcome?;
         let partial = partial.or_else(|| verify::outcome(verification.as_ref()?).err());
         if let (Source::Server(server), Some(guard), true) = (&source, &guard, arguments.follow) {
-            let status = FollowStatus::new(&plan.report.left_out, unaccepted, arguments.allow_partial);
+            let status = FollowStatus::new(&plan.report.left_out, arguments.allow_partial, arguments.two_way);
             let baseline = match lease.as_ref().filter(|_| !has_first_copy) {
                 Some(lease) => bases::load(lease),
                 None => plan.into_baseline(),
             };
-            Box::pin(follow(arguments, server, guard, selection.clone(), (baseline, status), lease.as_ref()))
-                .await?;
+            return Box::pin(follow(
+                arguments,
+                server,
+                guard,
+                selection.clone(),
+                (baseline, status),
+                lease.as_ref(),
+            ))
+            .await;
         }
         partial.map_or(Ok(()), Err)
     });
-    match &lease {
-        Some(lease) => hold(lease, arguments, work).await,
-        None => work.await,
+    let Some(lease) = &lease else { return work.await };
+    if lease.hold(work).await?.is_none() {
+        print_end(arguments);
     }
+    Ok(())
 }
 
-/// Runs `work` for as long as the lease can be kept.
-async fn hold(
-    lease: &Lease<'_>,
-    arguments: &ImportArgs,
-    work: impl Future<Output = Result<(), Failure>>,
-) -> Result<(), Failure> {
-    tokio::select! {
-        outcome = work => {
-            lease.release().await;
-            return outcome;
-        }
-        kept = lease.keep() => kept?,
-    }
+fn print_end(arguments: &ImportArgs) {
     print_line(&if arguments.output.is_table() {
         "The migration has ended.".to_owned()
     } else {
         json!({ "event": "ended" }).to_string()
     });
-    Ok(())
 }
 
 /// Switches are not copied, because they apply to all of Muster. This one decides which instances clients get.
@@ -256,6 +257,7 @@ async fn follow(
         is_two_way: arguments.two_way,
         copies_secrets: arguments.copy_secrets,
         lease,
+        follows_outage: lease.is_some_and(Lease::has_error),
         is_text: arguments.output.is_table(),
         status: status.into(),
     };

@@ -1,11 +1,12 @@
 //! The MD5s of the configurations on both sides of a link.
 
+use super::link::LinkStart;
 use super::report::Report;
 use crate::source::{Digest, Selection, Server};
 use muster_api::migration::{ListMigrationDigests, MigrationDigest};
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
-use muster_core::config::{ConfigKey, canonical_namespace};
+use muster_core::config::{CIPHER_PREFIX, ConfigKey, canonical_namespace};
 use muster_core::ids::PUBLIC;
 use muster_core::migration::{Decision, MigrationSide, ThreeWay};
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,17 +80,19 @@ impl TargetDigests {
     }
 }
 
-/// Adds to the plan what a link does with configurations. With `has_first_copy`, the plan lists the rest already.
+/// Adds to the plan what a link does with configurations. With a first copy, the plan lists the rest already.
 pub(super) async fn plan(
     (server, source): (&NodeClient, &Server),
     selection: &Selection,
-    writable: MigrationSide,
-    has_first_copy: bool,
+    link: &LinkStart,
+    copies_secrets: bool,
     report: &mut Report,
 ) -> Result<(), Failure> {
     if !source.has_configs() {
         return Ok(());
     }
+    let writable = link.writable;
+    let has_first_copy = link.has_first_copy();
     report.notes.push(match writable {
         MigrationSide::Nacos => {
             "configurations are writable in Nacos, and Muster refuses changes. Only Dubbo's metadata is published in \
@@ -101,7 +104,14 @@ pub(super) async fn plan(
     target.refresh(server, selection).await?;
     let listing = list_source(source, selection, &target).await?;
     for (key, md5s) in target.compare(&listing) {
+        let is_withheld = !copies_secrets && target.items.get(key).is_some_and(|item| item.secret);
+        let is_cipher = key.data_id().starts_with(CIPHER_PREFIX);
         let note = match (md5s.decide(key, writable), md5s.muster) {
+            (Decision::CopyTo(MigrationSide::Nacos) | Decision::Defer, Some(_))
+                if is_withheld || is_cipher =>
+            {
+                "these secrets will not be published in Nacos"
+            }
             (Decision::CopyTo(MigrationSide::Nacos), Some(_)) => {
                 "these configurations will be published in Nacos"
             }

@@ -22,6 +22,8 @@ const RENEWAL_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_PAUSE: Duration = Duration::from_millis(250);
 /// Keeps a request below its limit of 1 MiB, even if every character is escaped.
 const MAX_RECORD_BYTES: usize = 256 << 10;
+/// Maximum length of an error or a difference in a report to the cluster.
+const MAX_REPORTED_CHARS: usize = 500;
 const TAKEN_OVER: &str = "another `muster import --two-way` has taken over the link";
 
 /// Returns the migration that is in progress, once its lease is free. Fails if its holder renews it.
@@ -79,6 +81,11 @@ async fn read_bases(server: &NodeClient) -> Result<BTreeMap<String, String>, Fai
     }
 }
 
+/// Cuts a text to the length that a report allows.
+pub(super) fn shorten(text: &str) -> String {
+    text.chars().take(MAX_REPORTED_CHARS).collect()
+}
+
 fn check(result: MigrationResult) -> Result<(), Failure> {
     match result {
         MigrationResult::Done => Ok(()),
@@ -120,8 +127,22 @@ impl<'a> Lease<'a> {
         })
     }
 
+    /// Runs `work` for as long as the lease can be kept, and then releases it. Returns `None` if the migration ends.
+    pub(super) async fn hold<T>(
+        &self,
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<Option<T>, Failure> {
+        tokio::select! {
+            outcome = work => {
+                self.release().await;
+                outcome.map(Some)
+            }
+            kept = self.keep() => kept.map(|()| None),
+        }
+    }
+
     /// Renews the lease until the migration ends, or fails when another link has taken it or the credential is refused.
-    pub(super) async fn keep(&self) -> Result<(), Failure> {
+    async fn keep(&self) -> Result<(), Failure> {
         loop {
             sleep(RENEWAL_PAUSE).await;
             match self.renew().await {
@@ -137,7 +158,7 @@ impl<'a> Lease<'a> {
     }
 
     /// Sends the report, which renews the lease.
-    async fn renew(&self) -> Result<MigrationResult, Failure> {
+    pub(super) async fn renew(&self) -> Result<MigrationResult, Failure> {
         let _renewing = self.renewing.lock().await;
         let (sent, (mut report, reported)) = (Instant::now(), self.report.borrow().clone());
         report.lag_millis =
@@ -158,6 +179,11 @@ impl<'a> Lease<'a> {
         } else {
             Err(Failure::failed("the lease could not be renewed"))
         }
+    }
+
+    /// Returns whether the report has an error. Before the first round, it is that of the lease's previous holder.
+    pub(super) fn has_error(&self) -> bool {
+        self.report.borrow().0.error.is_some()
     }
 
     /// Edits the next report.
@@ -224,7 +250,7 @@ impl<'a> Lease<'a> {
     }
 
     /// Lets a successor start at once. If this fails, the lease expires.
-    pub(super) async fn release(&self) {
+    async fn release(&self) {
         let release = self.change(MigrationChange::Release { holder: self.holder.clone() });
         drop(tokio::time::timeout(RENEWAL_TIMEOUT, release).await);
     }

@@ -1,6 +1,6 @@
 //! The list of what the source has and Muster does not get. An import is complete only if it is empty.
 
-use super::entry::Label;
+use super::entry::{Kind, Label};
 use crate::source::{Effect, Notice};
 use muster_core::name_rules;
 use serde_json::{Value, json};
@@ -77,6 +77,20 @@ impl LeftOut {
     pub(super) fn copies(reason: String) -> Self {
         let remedy = "Let --source-user register instances over HTTP, or consumers on Nacos lose the providers that move";
         Self { cause: Cause::Unavailable, kind: "copies", name: "in Nacos".into(), reason, remedy }
+    }
+
+    /// Returns whether the rounds of `--follow` try the item again, and report it for as long as it is left out.
+    pub(super) fn is_retried(&self, is_two_way: bool) -> bool {
+        const ALWAYS: [Kind; 7] = [
+            Kind::Namespace,
+            Kind::Service,
+            Kind::Check,
+            Kind::Instance,
+            Kind::User,
+            Kind::Role,
+            Kind::Permission,
+        ];
+        ALWAYS.into_iter().chain(is_two_way.then_some(Kind::Config)).any(|kind| kind.as_str() == self.kind)
     }
 
     pub(super) fn to_json(&self) -> Value {

@@ -1,11 +1,13 @@
 //! Decides how a `--two-way` link starts.
 
 use super::arguments::{ImportArgs, split_urls};
-use super::lease::{self, Lease};
+use super::lease::{self, Lease, shorten};
 use crate::migration;
+use crate::source::{Error, Server, ServerOptions};
 use muster_base::escape;
-use muster_command::Failure;
+use muster_command::{Failure, eprint_line};
 use muster_core::migration::{Migration, MigrationSide};
+use tokio::time::{Instant, sleep};
 
 /// The start of a link.
 pub(super) struct LinkStart {
@@ -58,6 +60,61 @@ impl LinkStart {
     ) -> Result<Lease<'a>, Failure> {
         Lease::acquire(&arguments.server, &arguments.source, namespaces, self.writable, self.resumed.as_ref())
             .await
+    }
+}
+
+/// Connects to the source. A link that resumes a migration waits for it, and returns `None` if the migration ends
+/// meanwhile. Any other command fails at once, because its address or password may be wrong.
+pub(super) async fn connect(arguments: &ImportArgs) -> Result<Option<Server>, Failure> {
+    let options = arguments.server_options()?;
+    if !(arguments.two_way && arguments.follow) {
+        return Ok(Some(Server::connect(options).await?));
+    }
+    let error = match connect_when_ready(&options).await {
+        Ok(server) => return Ok(Some(server)),
+        Err(error) => error,
+    };
+    let start = LinkStart::new(arguments).await?;
+    let Some(start @ LinkStart { resumed: Some(migration), .. }) = &start else { return Err(error.into()) };
+    let lease = start.acquire(arguments, &migration.namespaces).await?;
+    lease.hold(Box::pin(wait_for_source(arguments, &options, &lease, error))).await
+}
+
+async fn connect_when_ready(options: &ServerOptions) -> Result<Server, Error> {
+    let server = Server::connect(options.clone()).await?;
+    server.ensure_ready().await?;
+    Ok(server)
+}
+
+/// Retries after `error`, which `muster migration status` shows meanwhile.
+async fn wait_for_source(
+    arguments: &ImportArgs,
+    options: &ServerOptions,
+    lease: &Lease<'_>,
+    mut error: Error,
+) -> Result<Server, Failure> {
+    let mut reported = None;
+    let mut refused_since = None;
+    loop {
+        // Nacos also refuses logins after a start, until it has loaded its users.
+        let is_refused = matches!(error, Error::Login { status: 401 | 403, .. });
+        refused_since = is_refused.then(|| refused_since.unwrap_or_else(Instant::now));
+        let is_locked_out = refused_since.is_some_and(|since| since.elapsed() >= arguments.refill_time);
+        if is_locked_out || matches!(error, Error::Options(_)) {
+            return Err(error.into());
+        }
+        if reported.as_ref() != Some(&error) {
+            lease.report(|report| report.error = Some(shorten(&error.to_string())));
+            // If this fails, the next renewal sends the report.
+            drop(lease.renew().await);
+            eprint_line(&escape::line(&format!("muster: waiting for Nacos: {error}")));
+            reported = Some(error);
+        }
+        sleep(arguments.interval).await;
+        error = match connect_when_ready(options).await {
+            Ok(server) => return Ok(server),
+            Err(error) => error,
+        };
     }
 }
 

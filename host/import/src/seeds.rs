@@ -1,4 +1,4 @@
-//! Seeds the source's ephemeral instances as last-known ones.
+//! Sends the source's ephemeral instances to the node, which lists them as copied.
 
 use super::services::SourceServices;
 use crate::source::{Instance, ServiceName};
@@ -22,7 +22,7 @@ pub(super) struct Seeder {
     /// The seeded services, and whether the last listing lacked them.
     seeded: BTreeMap<ServiceName, bool>,
     /// The grace period, if the link is two-way.
-    two_way_grace: Option<u64>,
+    two_way_grace: Option<Duration>,
 }
 
 fn seed(instance: &Instance) -> SeededInstance {
@@ -38,6 +38,28 @@ fn seed(instance: &Instance) -> SeededInstance {
     }
 }
 
+/// Divides `lists` into requests. There is always one, which tells the node that the source is not silent.
+fn batches(lists: &BTreeMap<&ServiceName, Vec<&Instance>>) -> Vec<Vec<SeededService>> {
+    let mut batches = Vec::new();
+    let mut batch = Vec::new();
+    let mut size = 0;
+    for (name, instances) in lists {
+        if size >= BATCH_SIZE {
+            batches.push(std::mem::take(&mut batch));
+            size = 0;
+        }
+        size += 1 + instances.len();
+        batch.push(SeededService {
+            namespace_id: Some(name.namespace.clone()),
+            group_name: Some(name.group.clone()),
+            service_name: name.name.clone(),
+            instances: instances.iter().copied().map(seed).collect(),
+        });
+    }
+    batches.push(batch);
+    batches
+}
+
 fn warning(skipped: SkippedSeed) -> String {
     let SkippedSeed { namespace_id, group_name, service_name, address, message, .. } = skipped;
     let item = address.map_or_else(|| "service".to_owned(), |address| format!("instance {address} of"));
@@ -46,15 +68,17 @@ fn warning(skipped: SkippedSeed) -> String {
 
 impl Seeder {
     pub(super) fn new(is_two_way: bool, interval: Duration) -> Self {
-        let grace = (MOVE_TIME + interval).as_millis().try_into().ok();
-        Self { seeded: BTreeMap::new(), two_way_grace: grace.filter(|_| is_two_way) }
+        Self { seeded: BTreeMap::new(), two_way_grace: is_two_way.then_some(MOVE_TIME + interval) }
     }
 
-    /// Sends a complete listing. Returns a warning for each seed that the node skipped, and one if a member is down.
+    /// Sends a listing. In a two-way link, the instances that it omits stay for at least `min_grace`.
+    ///
+    /// Returns a warning for each instance that the node skipped, and one if a member is down.
     pub(super) async fn send(
         &mut self,
         server: &NodeClient,
         source: &SourceServices,
+        min_grace: Duration,
     ) -> Result<(Vec<String>, Option<&'static str>), Failure> {
         let mut lists: BTreeMap<&ServiceName, Vec<&Instance>> = BTreeMap::new();
         let mut seeded = BTreeMap::new();
@@ -74,32 +98,23 @@ impl Seeder {
                 seeded.insert(name.clone(), true);
             }
         }
-        let (mut skipped, mut failure, mut batch, mut size) = (Vec::new(), None, Vec::new(), 0);
+        let grace = self.two_way_grace.map(|grace| grace.max(min_grace));
+        let mut skipped = Vec::new();
+        let mut failure = None;
         let mut missed = None;
-        for (position, (name, instances)) in lists.iter().enumerate() {
-            size += 1 + instances.len();
-            batch.push(SeededService {
-                namespace_id: Some(name.namespace.clone()),
-                group_name: Some(name.group.clone()),
-                service_name: name.name.clone(),
-                instances: instances.iter().copied().map(seed).collect(),
-            });
-            if size >= BATCH_SIZE || position + 1 == lists.len() {
-                let request = PutSeeds {
-                    services: std::mem::take(&mut batch),
-                    ttl_millis: None,
-                    grace_millis: self.two_way_grace,
-                    two_way: self.two_way_grace.map(|_| true),
-                };
-                size = 0;
-                match server.call(&request).await {
-                    Ok(report) => skipped.extend(report.data.skipped),
-                    // The others have the seeds, and the member loads them when it starts.
-                    Err(error) if error.error.to_string().contains(MEMBERS_NOT_SEEDED) => {
-                        missed = Some(MISSED)
-                    }
-                    Err(error) => failure = Some(error),
-                }
+        for services in batches(&lists) {
+            let request = PutSeeds {
+                services,
+                source: None,
+                ttl_millis: None,
+                grace_millis: grace.and_then(|grace| grace.as_millis().try_into().ok()),
+                two_way: grace.map(|_| true),
+            };
+            match server.call(&request).await {
+                Ok(report) => skipped.extend(report.data.skipped),
+                // The others have the instances, and the member loads them when it starts.
+                Err(error) if error.error.to_string().contains(MEMBERS_NOT_SEEDED) => missed = Some(MISSED),
+                Err(error) => failure = Some(error),
             }
         }
         skipped.retain(|one| {

@@ -93,9 +93,10 @@ fn an_import_and_a_link_name_what_a_rule_refuses() {
     }
     let import = format!("import http://127.0.0.1:{} --skip-users", nacos.port());
     assert!(muster(&admin, 1, &format!("{import} --apply"), "need approval").contains("G/first"));
-    nacos.delete(config("G", "first")).is(200, "true");
 
     let link = start(&admin, &format!("{import} --follow --two-way --interval 100ms"));
+    assert!(wait_for_line(&link.log, "incomplete", DEADLINE).contains("G/first"));
+    nacos.delete(config("G", "first")).is(200, "true");
     wait_for_line(&link.log, "caught up", DEADLINE);
     nacos.post(config("G", "second")).is(200, "true");
     eventually(DEADLINE, || {

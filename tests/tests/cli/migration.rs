@@ -287,6 +287,48 @@ fn the_plan_names_what_nacos_would_not_take_and_a_flag_hides_nothing() {
 }
 
 #[test]
+fn a_link_waits_for_nacos_only_during_a_migration() {
+    let nacos = mock(0);
+    let node = Node::start();
+    let start_in_outage = || {
+        nacos.set_down(true);
+        link_mock(&node, &nacos, "")
+    };
+    let catch_up = |mut link: Process| {
+        wait_for_line(&link.log, "caught up", DEADLINE);
+        link.terminate();
+        assert!(link.wait(DEADLINE).success(), "{}", link.log.text());
+    };
+    assert_eq!(start_in_outage().wait(DEADLINE).code(), Some(1));
+    nacos.set_down(false);
+    catch_up(link_mock(&node, &nacos, ""));
+
+    let link = start_in_outage();
+    wait_for_listing(&node, "HTTP 503", true);
+    nacos.set_down(false);
+    catch_up(link);
+
+    let mut link = start_in_outage();
+    wait_for_line(&link.log, "muster: waiting for Nacos", DEADLINE);
+    muster(&node, 0, "migration end --force", "Ended");
+    let (status, output) = link.finish(DEADLINE);
+    assert!(status.success() && output.contains("The migration has ended"), "{output}");
+}
+
+#[test]
+fn a_name_that_either_side_rejects_is_left_out() {
+    let nacos = mock(0);
+    let node = Node::start();
+    let page = r#"{"totalCount":1,"pageItems":[{"dataId":"a b","group":"G","content":"1"}]}"#;
+    nacos.respond("/v1/cs/configs?search=accurate&tenant=", 200, page);
+    nacos.respond("/v1/cs/configs?show=all&dataId=own", 400, "invalid dataId");
+    publish(&node, "own", "1");
+    let link = link_mock(&node, &nacos, "");
+    let line = wait_for_line(&link.log, "incomplete", DEADLINE);
+    assert!(line.contains("G/a b is not copied") && line.contains("G/own is not copied"), "{line}");
+}
+
+#[test]
 fn idle_rounds_read_one_configuration_each() {
     let (nacos, node) = (mock(100), Node::start());
     let link = link_mock(&node, &nacos, "");

@@ -4,6 +4,7 @@ use super::DEADLINE;
 use super::config::{config, config_ok};
 use super::config_archives::write_archive;
 use super::import::{import, start};
+use super::naming::exits;
 use muster_tests::approval::{approve, author_and_approver, propose};
 use muster_tests::encryption::{is_stored, reload_keys, with_keys};
 use muster_tests::login::{UserSession, bootstrap_admin};
@@ -343,10 +344,26 @@ fn a_link_copies_a_secret_to_nacos_only_when_asked() {
     let mut link = start(&node, &line);
     wait_for_line(&link.log, "caught up", DEADLINE);
     publish(&node, "db", PLAIN, "").is(200, "true");
-    eventually(DEADLINE, || ensure(link.log.text().contains("--copy-secrets"), || link.log.text()));
+    wait_for_line(
+        &link.log,
+        "muster: configuration public/DEFAULT_GROUP/db is a secret that only Muster has",
+        DEADLINE,
+    );
+    let plan = import(&node, 0, &format!("http://127.0.0.1:{} --two-way --skip-users", nacos.port()));
+    assert!(plan.contains("will not be published in Nacos: public/DEFAULT_GROUP/db"), "{plan}");
+    for side in ["nacos", "muster"] {
+        exits(&node, 0, &format!("migration switch {side}"));
+    }
     assert_eq!(read(&nacos, "db").status, 404);
     link.terminate();
     link.wait(DEADLINE);
-    let link = start(&node, &format!("{line} --copy-secrets"));
+    let mut link = start(&node, &format!("{line} --copy-secrets"));
     eventually(DEADLINE, || ensure(read(&nacos, "db").body == PLAIN, || link.log.text()));
+    wait_for_line(&link.log, "caught up", DEADLINE);
+    link.terminate();
+    link.wait(DEADLINE);
+    publish(&node, "db", "changed", "").is(200, "true");
+    let link = start(&node, &line);
+    assert!(wait_for_line(&link.log, "incomplete", DEADLINE).contains("--copy-secrets"));
+    assert_eq!(read(&nacos, "db").body, PLAIN);
 }

@@ -1,5 +1,6 @@
 //! The copies of Muster's ephemeral instances in Nacos: what both sides have, by service and address.
 
+mod edits;
 mod slot;
 
 pub(super) use slot::{Inspection, Need, Write};
@@ -312,7 +313,7 @@ impl Copies {
         self.slots().filter_map(failure).collect()
     }
 
-    /// Describes the instances that are never copied.
+    /// Describes the instances that are never copied, and the copies that were edited in Nacos.
     pub(super) fn differences(&self) -> Vec<String> {
         let persistent =
             self.unmatched.iter().filter(|(_, is_repeated)| **is_repeated).map(|((name, address), _)| {
@@ -327,7 +328,14 @@ impl Copies {
                 )
             })
         });
-        persistent.chain(ambiguous).collect()
+        let edited = self.slots().filter(|(.., slot)| slot.is_edited()).map(|(name, address, _)| {
+            format!(
+                "instance {} was changed in Nacos, but is registered on Muster: make the same change on \
+                 Muster, or undo it in Nacos",
+                describe(name, address)
+            )
+        });
+        persistent.chain(ambiguous).chain(edited).collect()
     }
 }
 

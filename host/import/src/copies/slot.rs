@@ -7,13 +7,14 @@
 //! - What its operators have set for an address applies to the copy too, and can be replaced but not removed.
 //! - Its lists lag half a second behind; its table of clients does not.
 
+use super::edits::{KnownValues, differ, overlaid};
 use crate::source::{Instance, Publishers};
 use muster_core::Millis;
 use muster_core::instance::{
     BEAT_INTERVAL, KEY_BEAT_INTERVAL, KEY_BEAT_TIMEOUT, KEY_COPY, KEY_DELETE_TIMEOUT,
 };
 
-/// Time after its last heartbeat at which Nacos removes a copy, like a seed on Muster. Nacos drops any client after 180 s.
+/// Time after its last heartbeat at which Nacos removes a copy. Nacos drops any client after 180 s.
 const COPY_TTL: Millis = Millis::from_secs(120);
 const RENEWAL_INTERVAL: Millis = Millis::from_secs(30);
 /// Time after which Nacos's lists show a write: twice its push delay.
@@ -56,7 +57,7 @@ pub(crate) enum Write {
     Copy(Instance),
     /// Replaces the copy with an unmarked instance, because its provider sends heartbeats for it.
     Release(Instance),
-    /// Replaces the operators' values that hide those of the copy.
+    /// Replaces the operators' values with these, because leftovers hide those of the copy.
     Repair(Instance),
     Remove(Instance),
     Beat(Instance),
@@ -98,6 +99,8 @@ pub(crate) struct Slot {
     listed: Listed,
     /// The copy as it was sent. Nacos lists it with its operators' values on top.
     written: Option<Instance>,
+    /// `None` until Nacos has listed the copy. It outlasts a restart of Nacos, as operators' values do.
+    known: Option<KnownValues>,
     /// Readings that began before this time may lack the last write.
     settles: Millis,
     renew_at: Millis,
@@ -139,6 +142,27 @@ impl Slot {
         if started >= self.settles {
             self.written.take_if(|_| listed.copy.is_none());
             (self.listed, self.settles) = (listed, started);
+            self.learn_values();
+        }
+    }
+
+    fn learn_values(&mut self) {
+        let Some(listed) = &self.listed.copy else {
+            // What is set while the provider is in Nacos predates its next copy.
+            self.known.take_if(|_| self.listed.real.is_some());
+            return;
+        };
+        match (&self.written, &self.presence, listed.metadata.get(KEY_COPY)) {
+            (Some(written), ..) => {
+                self.known.get_or_insert_with(|| KnownValues(listed.clone())).confirm(written, listed);
+            }
+            // An earlier link wrote it, so any difference may be an edit. Only a drain on Muster is enforced.
+            (None, Presence::Registered(wanted), Some(owner)) => {
+                let wanted = copy_of(wanted, owner);
+                let assumed = || KnownValues(Instance { enabled: true, ..wanted.clone() });
+                self.known.get_or_insert_with(assumed).confirm(&wanted, listed);
+            }
+            (None, ..) => {}
         }
     }
 
@@ -163,13 +187,24 @@ impl Slot {
         Some(provider)
     }
 
-    /// Returns whether Nacos shows other values than were written.
+    /// If Nacos shows other values than were written, returns the copy as written, as listed, and the overrides that
+    /// Nacos should have.
+    fn mismatch(&self) -> Option<(&Instance, &Instance, Instance)> {
+        let (written, listed) = self.written.as_ref().zip(self.listed.copy.as_ref())?;
+        let known = self.known.as_ref()?;
+        let is_read_back = self.settles >= self.read_back_at;
+        (is_read_back && differ(written, listed)).then(|| (written, listed, known.overrides(written, listed)))
+    }
+
+    /// Returns whether leftovers in Nacos hide values of the copy.
     pub(super) fn is_overridden(&self) -> bool {
-        self.written.as_ref().zip(self.listed.copy.as_ref()).is_some_and(|(written, listed)| {
-            self.settles >= self.read_back_at
-                && (written.weight, written.enabled, &written.metadata)
-                    != (listed.weight, listed.enabled, &listed.metadata)
-        })
+        self.mismatch()
+            .is_some_and(|(written, listed, overrides)| differ(&overlaid(written, overrides), listed))
+    }
+
+    /// Returns whether an operator has changed the copy in Nacos.
+    pub(super) fn is_edited(&self) -> bool {
+        self.mismatch().is_some_and(|(written, _, overrides)| differ(&overlaid(written, overrides), written))
     }
 
     fn needs_repair(&self, now: Millis) -> bool {
@@ -215,6 +250,7 @@ impl Slot {
         self.failure = None;
         let Publishers { has_connection, has_http, http_updated } = publishers.unwrap_or_default();
         self.has_only_connection = has_connection && !has_http;
+        self.known.take_if(|_| has_connection);
         let has_copy = self.listed.copy.is_some() && !self.has_only_connection;
         let is_watched = has_copy || now.since(self.arrived) < HANDOVER_TIME;
         self.inspect_at = if is_watched { now } else { now + RETRY_DELAY };
@@ -255,11 +291,10 @@ impl Slot {
                 if self.is_outdated(copy, &wanted, now) {
                     return Some(Write::Copy(wanted));
                 }
+                let (.., overrides) = self.mismatch().filter(|_| self.needs_repair(now))?;
                 // Set here, so that a repair that fails does not keep the copy from its heartbeats.
-                self.needs_repair(now).then(|| {
-                    self.repaired = Some(now);
-                    Write::Repair(wanted)
-                })
+                self.repaired = Some(now);
+                Some(Write::Repair(overrides))
             }
         }
     }
@@ -269,9 +304,14 @@ impl Slot {
         if !matches!(write, Write::Repair(_)) {
             self.renew_at = now + RENEWAL_INTERVAL;
         }
+        self.known.take_if(|_| matches!(write, Write::Remove(_) | Write::Release(_)));
         self.failure = None;
         match write {
-            Write::Repair(_) => self.has_overrides = true,
+            Write::Repair(overrides) => {
+                self.has_overrides = true;
+                self.listed.copy = self.written.as_ref().map(|written| overlaid(written, overrides));
+                self.learn_values();
+            }
             Write::Beat(_) if exists => return,
             Write::Copy(copy) => {
                 (self.read_back_at, self.repaired) =
@@ -336,6 +376,25 @@ mod tests {
         Slot { presence, listed, ..Slot::default() }
     }
 
+    fn repair(enabled: bool, weight: f64) -> Option<Write> {
+        Some(Write::Repair(Instance { enabled, weight, metadata: [].into(), ..copy(true) }))
+    }
+
+    /// Lets Nacos list the copy with these values from `start` on, for 10 s. Returns the repair that this causes.
+    fn show(slot: &mut Slot, start: u64, enabled: bool, weight: f64) -> Option<Write> {
+        let listed = listing(Instance { enabled, weight, ..copy(true) });
+        (start..start + 10).find_map(|second| {
+            let now = Millis::from_secs(second);
+            slot.set_listed(listed.clone(), now);
+            slot.need(OWNER, now).filter(|need| *need == Need::Inspection)?;
+            inspect(slot, second, listed.clone(), http(1)).filter(|write| matches!(write, Write::Repair(_)))
+        })
+    }
+
+    fn registered(enabled: bool, weight: f64) -> Presence {
+        Presence::Registered(Instance { enabled, weight, ..real(true) })
+    }
+
     /// Inspects the slot, which must need it, and records the write.
     fn inspect(slot: &mut Slot, second: u64, listed: Listed, publishers: Publishers) -> Option<Write> {
         let now = Millis::from_secs(second);
@@ -357,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn values_of_an_operator_in_nacos_are_replaced_but_a_lagging_list_is_not_taken_for_them() {
+    fn values_that_predate_the_copy_are_replaced_but_a_lagging_list_is_not_taken_for_them() {
         let mut slot = slot(Presence::Registered(real(true)), Listed::default());
         inspect(&mut slot, 0, Listed::default(), NOBODY);
         let drained = || listing(Instance { enabled: false, ..copy(true) });
@@ -365,9 +424,48 @@ mod tests {
         assert!(!slot.is_overridden() && slot.need(OWNER, Millis(5_000)).is_none());
         slot.set_listed(drained(), Millis(5_000));
         assert_eq!(inspect(&mut slot, 5, drained(), http(1)), None);
-        assert_eq!(inspect(&mut slot, 6, drained(), http(1)), Some(Write::Repair(copy(true))));
-        assert!(slot.is_overridden(), "until Nacos shows it");
+        assert_eq!(inspect(&mut slot, 6, drained(), http(1)), repair(true, 2.0));
+        slot.set_listed(drained(), Millis(8_000));
+        assert!(slot.is_edited() && !slot.is_overridden(), "it was drained again");
         assert!(matches!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(_))), "a repair is no heartbeat");
+    }
+
+    #[test]
+    fn drain_in_nacos_outlasts_other_changes_and_restarts() {
+        let mut first = slot(registered(true, 2.0), Listed::default());
+        inspect(&mut first, 0, Listed::default(), NOBODY);
+        assert_eq!(show(&mut first, 10, true, 2.0), None);
+        assert!(!first.is_edited());
+        assert_eq!(show(&mut first, 20, false, 2.0), None);
+        // Nacos has stored the weight along with the flag.
+        first.set_presence(registered(true, 5.0), Millis(30_000));
+        assert_eq!(show(&mut first, 30, false, 2.0), repair(false, 5.0));
+        first.set_listed(Listed::default(), Millis(50_000));
+        inspect(&mut first, 50, Listed::default(), NOBODY);
+        for mut slot in [first, slot(registered(true, 5.0), Listed::default())] {
+            assert_eq!(show(&mut slot, 60, false, 5.0), None);
+            assert!(slot.is_edited() && !slot.is_overridden());
+        }
+    }
+
+    #[test]
+    fn change_on_muster_replaces_a_value_that_both_sides_had() {
+        let mut slot = slot(registered(false, 2.0), Listed::default());
+        assert_eq!(show(&mut slot, 0, true, 2.0), repair(false, 2.0));
+        assert_eq!(show(&mut slot, 10, false, 2.0), None);
+        slot.set_presence(registered(true, 2.0), Millis(20_000));
+        assert_eq!(show(&mut slot, 20, false, 2.0), repair(true, 2.0));
+    }
+
+    #[test]
+    fn repair_keeps_only_the_metadata_that_was_added_later() {
+        let with = |keys: &[&str]| {
+            let mut listed = copy(true);
+            listed.metadata.extend(keys.iter().map(|key| ((*key).to_owned(), "1".to_owned())));
+            listed
+        };
+        let overrides = KnownValues(with(&["old"])).overrides(&copy(true), &with(&["old", "new"]));
+        assert_eq!(Vec::from_iter(overrides.metadata.into_keys()), ["new"]);
     }
 
     #[test]

@@ -91,6 +91,7 @@ impl Follower<'_> {
         }
         let link = link.as_deref();
         keys.extend(lane.routine_reads(&listing));
+        keys.retain(|key| !link.is_some_and(|link| link.has_invalid_name(key)));
         for keys in Vec::from_iter(keys).chunks(READ_BATCH_SIZE) {
             let read = self.read_configs(lane, keys, &listing, link).await;
             // The address is checked again only before a write.

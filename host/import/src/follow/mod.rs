@@ -78,6 +78,8 @@ pub(super) struct Follower<'a> {
     pub copies_secrets: bool,
     /// Present with `--two-way`.
     pub lease: Option<&'a Lease<'a>>,
+    /// Whether the source may have been down until this link started.
+    pub follows_outage: bool,
     pub is_text: bool,
     pub status: RefCell<FollowStatus>,
 }

@@ -10,14 +10,26 @@ use tokio::time::Instant;
 #[derive(Default)]
 pub(super) struct Refill {
     /// The last listing, with what is unseen.
-    pub last: SourceServices,
+    last: SourceServices,
     /// What Nacos had before its last outage, and has not listed since.
     unseen: SourceServices,
     /// When that counts as gone. `None` during the outage.
     until: Option<Instant>,
+    /// Whether the link has started during the outage, so that only the node knows what Nacos had.
+    lacks_history: bool,
 }
 
 impl Refill {
+    pub(super) fn new(follows_outage: bool) -> Self {
+        Self { lacks_history: follows_outage, ..Self::default() }
+    }
+
+    /// Returns for how long a completed listing may still lack what Nacos had before its outage.
+    pub(super) fn incomplete_for(&self, now: Instant) -> Duration {
+        let until = self.until.filter(|_| self.lacks_history);
+        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
+    }
+
     /// Records that Nacos cannot be read. It may come back empty.
     pub(super) fn lose_sight(&mut self) {
         (self.unseen, self.until) = (self.last.clone(), None);
@@ -34,6 +46,7 @@ impl Refill {
     pub(super) fn complete(&mut self, listing: &mut SourceServices, now: Instant, time: Duration) -> usize {
         if now >= *self.until.get_or_insert(now + time) {
             self.unseen.0.clear();
+            self.lacks_history = false;
         }
         for (name, (service, instances)) in &mut self.unseen.0 {
             let (listed_service, listed) = listing.0.entry(name.clone()).or_default();
@@ -53,6 +66,21 @@ impl Refill {
 mod tests {
     use super::*;
     use crate::source::{Record, ServiceName};
+
+    #[test]
+    fn listings_are_incomplete_only_after_an_outage_that_precedes_the_link() {
+        let start = Instant::now();
+        let read = |refill: &mut Refill, second| {
+            let now = start + Duration::from_secs(second);
+            refill.complete(&mut SourceServices::default(), now, Duration::from_secs(60));
+            refill.incomplete_for(now).as_secs()
+        };
+        assert_eq!(read(&mut Refill::new(false), 0), 0);
+        let mut refill = Refill::new(true);
+        assert_eq!([0, 45, 60].map(|second| read(&mut refill, second)), [60, 15, 0]);
+        refill.lose_sight();
+        assert_eq!(read(&mut refill, 100), 0);
+    }
 
     #[test]
     fn what_nacos_had_stays_until_it_is_seen_or_the_time_is_over() {

@@ -1,4 +1,4 @@
-//! Copies changed services from the source, and seeds their ephemeral instances.
+//! Copies changed services from the source, with their ephemeral instances.
 
 use super::instances::InstanceLink;
 use super::refill::Refill;
@@ -13,12 +13,8 @@ use muster_command::Failure;
 use muster_core::import::ImportStatus;
 use muster_core::migration::MigrationSide;
 use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
-use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-/// Pause between two renewals of the seeds while a reading of Nacos lasts: a quarter of their lifetime.
-const SEED_RENEWAL: Duration = Duration::from_secs(30);
 /// Number of services whose durable parts a round reads back from Muster.
 const READ_BACK_COUNT: usize = 8;
 
@@ -44,7 +40,7 @@ impl Follower<'_> {
             differences: BTreeMap::new(),
             seeder: Seeder::new(self.is_two_way, self.interval),
             cache: ServiceCache::default(),
-            refill: Refill::default(),
+            refill: Refill::new(self.follows_outage),
             rounds: 0,
         };
         let link = (self.is_two_way && self.source.has_naming())
@@ -65,34 +61,20 @@ impl Follower<'_> {
         }
     }
 
-    /// Reads the services of the source. With a `link`, the seeds stay for as long as that takes or fails.
+    /// Reads the services of the source. While that fails, the node keeps the copied instances.
     async fn read_services(
         &self,
         lane: &mut ServiceLane,
         link: Option<&InstanceLink>,
     ) -> Result<SourceServices, Stop> {
-        let ServiceLane { bases, cache, seeder, refill, .. } = lane;
-        let mut renew_seeds = async |refill: &mut Refill| {
-            if let Some(link) = link {
-                refill.forget(|instance| link.is_registered(instance));
-                // The lease and the copies report it if Muster cannot be reached.
-                drop(seeder.send(self.server, &refill.last).await);
-            }
-        };
+        let ServiceLane { bases, cache, refill, .. } = lane;
         let started = link.map(InstanceLink::now);
-        let read = {
-            let mut read =
-                pin!(async { self.accept(cache.refresh(self.source, &self.selection).await).await });
-            loop {
-                match timeout(SEED_RENEWAL, &mut read).await {
-                    Ok(read) => break read,
-                    Err(_) => renew_seeds(refill).await,
-                }
-            }
-        };
-        if matches!(read, Err(Stop::Failed(_) | Stop::LoginRefused(_))) {
+        let read = self.accept(cache.refresh(self.source, &self.selection).await).await;
+        if let Some(link) = link {
+            refill.forget(|instance| link.is_registered(instance));
+        }
+        if read.is_err() {
             refill.lose_sight();
-            renew_seeds(refill).await;
         }
         read?;
         let mislabelled =
@@ -105,8 +87,7 @@ impl Follower<'_> {
                 self.leave_out(Lane::Services, notice.to_string());
             }
         }
-        if let Some(link) = link {
-            refill.forget(|instance| link.is_registered(instance));
+        if link.is_some() {
             let unseen = refill.complete(&mut services, Instant::now(), self.refill_time);
             if unseen > 0 {
                 let item = format!(
@@ -122,12 +103,15 @@ impl Follower<'_> {
         let source = self.read_services(lane, link).await?;
         let instances = source.0.values().flat_map(|(_, instances)| instances);
         self.status.borrow_mut().seeds = instances.filter(|instance| instance.ephemeral).count();
-        // A member that cannot take seeds must not hold up the durable data.
-        let seeded = lane.seeder.send(self.server, &source).await;
+        let incomplete_for = lane.refill.incomplete_for(Instant::now());
+        // A member that cannot take the instances must not hold up the durable data.
+        let seeded = lane.seeder.send(self.server, &source, incomplete_for).await;
         let listed = source.durable(&mut Report::default());
         // Without bases, whatever differs may have been changed on Muster.
         let bases = lane.bases.get_or_insert_with(|| listed.clone());
         let previous = std::mem::replace(&mut lane.previous, listed.clone());
+        // What an incomplete listing lacks does not count as removed.
+        let previous = if incomplete_for.is_zero() { previous } else { bases.clone() };
         let written = self.write_services(listed, previous, bases).await;
         if let Some(lease) = self.lease {
             bases::store_services(lease, bases).await?;

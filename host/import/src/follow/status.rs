@@ -1,23 +1,21 @@
 //! What the rounds of `--follow` have found, as the command prints it and as a link reports it to the cluster.
 
-use crate::lease::Lease;
-use crate::left_out::LeftOut;
+use crate::lease::{Lease, shorten};
+use crate::left_out::{Cause, LeftOut};
 use muster_base::clock::Clock;
 use muster_base::escape;
 use muster_command::{Failure, eprint_line};
 use muster_core::Millis;
 use muster_core::migration::{LinkFindings, MAX_LISTED_CONFLICTS};
 use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// A warning that has not recurred for this long is forgotten.
 const WARNING_MEMORY: Millis = Millis::from_secs(3_600);
-/// Maximum length of an error or a difference in a report to the cluster.
-const MAX_REPORTED_CHARS: usize = 500;
 
-/// The two loops, which run independently so that a long read of configurations cannot delay seeds.
+/// The two loops, which run independently so that a long read of configurations cannot delay instances.
 #[derive(Clone, Copy)]
 pub(super) enum Lane {
     Configs,
@@ -57,21 +55,22 @@ pub(crate) struct FollowStatus {
     pub(super) changes: u64,
     /// When each printed warning last occurred, so that it appears once.
     warnings: BTreeMap<String, Millis>,
-    /// The items that the plan left out, by kind and name, and how many of them no flag accepts.
+    /// The items that the plan left out and no round tries again, by kind and name, and how many of them no flag accepts.
     planned: BTreeMap<String, String>,
     unaccepted: usize,
+    /// The kinds and names of the plan's items that a flag accepts.
+    accepted: BTreeSet<String>,
     allows_partial: bool,
     /// Whether the last announcement was "caught up". `None` before the first, and after a failure.
     announced: Option<bool>,
     has_finished_round: bool,
 }
 
-fn shorten(text: &str) -> String {
-    text.chars().take(MAX_REPORTED_CHARS).collect()
-}
-
 impl FollowStatus {
-    pub(crate) fn new(planned: &[LeftOut], unaccepted: usize, allows_partial: bool) -> Self {
+    pub(crate) fn new(left_out: &[LeftOut], allows_partial: bool, is_two_way: bool) -> Self {
+        let name = |item: &LeftOut| format!("{} {}", item.kind, item.name);
+        let is_accepted = |item: &&LeftOut| allows_partial && item.cause != Cause::Failed;
+        let lasting = || left_out.iter().filter(|item| !item.is_retried(is_two_way));
         let lane = |_| LaneStatus {
             started: Instant::now(),
             completed: None,
@@ -87,11 +86,9 @@ impl FollowStatus {
             seeds: 0,
             changes: 0,
             warnings: BTreeMap::new(),
-            planned: planned
-                .iter()
-                .map(|item| (format!("{} {}", item.kind, item.name), item.to_string()))
-                .collect(),
-            unaccepted,
+            planned: lasting().map(|item| (name(item), item.to_string())).collect(),
+            unaccepted: lasting().filter(|item| !is_accepted(item)).count(),
+            accepted: left_out.iter().filter(is_accepted).map(name).collect(),
             allows_partial,
             announced: None,
             has_finished_round: false,
@@ -107,7 +104,10 @@ impl FollowStatus {
 
     /// Adds an item to the running round, unless the plan lists it. Its text begins with its kind and name.
     pub(super) fn add(&mut self, lane: Lane, item: String, gap: Gap) {
-        if !item.match_indices([' ', ':']).any(|(end, _)| self.planned.contains_key(&item[..end])) {
+        let names = || item.match_indices([' ', ':']).map(|(end, _)| &item[..end]);
+        if !names().any(|name| self.planned.contains_key(name)) {
+            let is_accepted = names().any(|name| self.accepted.contains(name));
+            let gap = if is_accepted { Gap::Difference } else { gap };
             self.lanes[lane as usize].gathered.insert(item.clone(), gap);
         }
         self.warn(item);
@@ -206,6 +206,33 @@ impl FollowStatus {
             Some(items) => Err(Failure::Failed(format!("the import is incomplete; left out: {items}"))),
             None if self.has_finished_round => Ok(()),
             None => Err(Failure::failed("stopped before it had caught up")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::{Kind, Label};
+
+    #[test]
+    fn item_of_the_first_copy_is_forgotten_once_a_round_has_copied_it() {
+        for (kind, allows_partial, is_two_way, expected) in [
+            (Kind::Config, false, true, [true, false]),
+            (Kind::Config, true, true, [false, false]),
+            (Kind::Config, false, false, [true, true]),
+            (Kind::User, false, false, [true, false]),
+            (Kind::History, false, true, [true, true]),
+        ] {
+            let label = Label { kind, namespace: String::new(), name: "a".into() };
+            let left_out = [LeftOut::refused(label.clone(), "", "it is refused")];
+            let mut status = FollowStatus::new(&left_out, allows_partial, is_two_way);
+            status.add(Lane::Configs, format!("{label} is not copied"), Gap::LeftOut);
+            let is_incomplete = [(); 2].map(|()| {
+                status.end_round(Lane::Configs, None);
+                status.shortfall(true).is_some()
+            });
+            assert_eq!(is_incomplete, expected, "{label} {allows_partial} {is_two_way}");
         }
     }
 }

@@ -5,8 +5,8 @@ use crate::digests::{Listing, TargetDigests};
 use crate::entry::{Entry, EntryId, Seen};
 use crate::lease::Lease;
 use crate::report::reason;
-use crate::source::{Config, Notice, NoticeKind, Publication, Record};
-use crate::target::{Batcher, Mode};
+use crate::source::{Config, Error, Notice, NoticeKind, Publication, Record};
+use crate::target::{Batcher, Mode, is_bad_request};
 use muster_api::common::ConfigParams;
 use muster_api::configs::{ConfigDetailInfo, GetConfig};
 use muster_command::Failure;
@@ -32,6 +32,10 @@ enum Outcome {
     Deferred,
     Conflict(Option<Md5>),
     NotCopied(String),
+    /// A side does not accept its name.
+    InvalidName(String),
+    /// It is a secret that Nacos never had, so no application there has an outdated version.
+    Withheld,
 }
 
 /// The state of the link of configurations.
@@ -68,6 +72,10 @@ impl<'a> ConfigLink<'a> {
         }
     }
 
+    pub(super) fn has_invalid_name(&self, key: &ConfigKey) -> bool {
+        matches!(self.differences.get(key), Some((_, Outcome::InvalidName(_))))
+    }
+
     async fn save_bases(&mut self) -> Result<(), Failure> {
         while let Some(bases) = self.unsaved.rchunks(MAX_UNSAVED_BASES).next().map(<[_]>::to_vec) {
             let (holder, rest) = (self.lease.holder.clone(), self.unsaved.len() - bases.len());
@@ -83,7 +91,7 @@ impl<'a> ConfigLink<'a> {
             return Ok(());
         }
         let differs = |(_, (_, outcome)): &(_, &(_, Outcome))| {
-            matches!(outcome, Outcome::Conflict(_) | Outcome::NotCopied(_))
+            matches!(outcome, Outcome::Conflict(_) | Outcome::NotCopied(_) | Outcome::InvalidName(_))
         };
         let beta = beta.or_else(|| self.target.items.values().find(|item| item.beta).map(|item| &item.key));
         let refusal = match (self.differences.iter().find(differs), beta) {
@@ -159,7 +167,11 @@ impl Follower<'_> {
                     Lane::Configs,
                     format!("configuration {key} is not copied to Nacos until Muster is writable"),
                 ),
-                Outcome::NotCopied(reason) => {
+                Outcome::Withheld => self.list_difference(
+                    Lane::Configs,
+                    format!("configuration {key} is a secret that only Muster has, and is not copied"),
+                ),
+                Outcome::NotCopied(reason) | Outcome::InvalidName(reason) => {
                     self.leave_out(Lane::Configs, format!("configuration {key} is not copied: {reason}"))
                 }
                 Outcome::Conflict(md5) => {
@@ -193,9 +205,15 @@ impl Follower<'_> {
             data_id: key.data_id().into(),
         };
         let request = GetConfig { config, consistency: Some("strong".into()) };
-        let muster = self.server.find(&request).await.map_err(Failure::from)?.map(|found| found.data);
+        let muster = match self.server.find(&request).await {
+            Err(failure) if is_bad_request(&failure) => {
+                return Ok(Outcome::InvalidName(failure.error.to_string()));
+            }
+            found => found.map_err(Failure::from)?.map(|found| found.data),
+        };
         let nacos = match self.source.config(key).await {
-            Err(crate::source::Error::Unusable(notice)) => return Ok(Outcome::NotCopied(notice.to_string())),
+            Err(error @ Error::BadRequest { .. }) => return Ok(Outcome::InvalidName(error.to_string())),
+            Err(Error::Unusable(notice)) => return Ok(Outcome::NotCopied(notice.to_string())),
             read => self.accept(read).await?,
         };
         if nacos.as_ref().is_some_and(|config| config.version.is_ambiguous) {
@@ -212,6 +230,10 @@ impl Follower<'_> {
         };
         if let Some((side, _)) = link.attempts.get(key).filter(|(side, own)| own.contains(&md5s.of(*side))) {
             md5s.base = md5s.of(*side);
+        }
+        let is_withheld = !self.copies_secrets && muster.as_ref().is_some_and(|config| config.secret);
+        if is_withheld && md5s.nacos.is_none() && md5s.base.is_none() {
+            return Ok(Outcome::Withheld);
         }
         let side = match md5s.decide(key, link.writable) {
             Decision::Equal => return Ok(Outcome::Equal(md5s.muster)),

@@ -44,6 +44,14 @@ pub enum Error {
         /// Description of the error.
         reason: String,
     },
+    /// The server refused the parameters of a request.
+    #[error("{request} failed at the source: {reason}")]
+    BadRequest {
+        /// Method, path and query.
+        request: String,
+        /// Description of the error.
+        reason: String,
+    },
     /// A single item exists, but cannot be imported.
     #[error("{0}")]
     Unusable(Notice),

@@ -61,7 +61,14 @@ async fn digests(call: &Call<'_>, request: ListMigrationDigests) -> Result<Migra
         let digest = |key| {
             let (config, base) = (index.get(&key), index.migration().base(&key));
             let md5 = config.as_ref().and_then(|config| Some(config.formal.as_ref()?.md5));
-            MigrationDigest { key, md5, base, beta: config.is_some_and(|config| !config.gray.is_empty()) }
+            let secret = config.as_ref().is_some_and(|config| config.is_secret());
+            MigrationDigest {
+                key,
+                md5,
+                base,
+                secret,
+                beta: config.is_some_and(|config| !config.gray.is_empty()),
+            }
         };
         keys.into_iter().take(DIGEST_PAGE_SIZE).map(digest).collect::<Vec<_>>()
     };

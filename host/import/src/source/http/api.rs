@@ -44,6 +44,7 @@ impl Api {
         let given = std::mem::take(&mut session.context_path);
         let candidates = if given.is_empty() { vec!["/nacos".to_owned(), given] } else { vec![given] };
         let mut statuses = Vec::new();
+        let mut outage = None;
         for context_path in candidates {
             session.context_path = context_path;
             for (is_v3, path) in [(true, "/v3/admin/core/state"), (false, "/v1/console/server/state")] {
@@ -58,7 +59,11 @@ impl Api {
                     Err(_) if !is_v3 && reply.status.as_u16() == 410 => {
                         (true, "3".to_owned(), false, String::new())
                     }
-                    Err(_) => {
+                    Err(error) => {
+                        // Nacos responds so while it starts, and a proxy while Nacos is down.
+                        if matches!(reply.status.as_u16(), 502..=504) {
+                            outage = Some(error);
+                        }
                         statuses.push(format!(
                             "HTTP {} for {}{path}",
                             reply.status.as_u16(),
@@ -99,6 +104,9 @@ impl Api {
                     tenants,
                 });
             }
+        }
+        if let Some(error) = outage {
+            return Err(error);
         }
         Err(Error::Options(format!(
             "the source is not a Nacos server ({}); use the port that clients use (8848), not that of the console",

@@ -81,6 +81,21 @@ impl Server {
         Ok(Self(Arc::new(Api::connect(session).await?)))
     }
 
+    /// Checks that the server lists services. After a start, Nacos reports its version before it does.
+    ///
+    /// # Errors
+    /// Returns an error if the listing fails.
+    pub async fn ensure_ready(&self) -> Result<(), Error> {
+        if !self.has_naming() {
+            return Ok(());
+        }
+        match self.0.service_names(PUBLIC).await {
+            // The user may be limited to other namespaces.
+            Ok(_) | Err(Error::Forbidden { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Returns the position of the URL that gets the requests.
     pub fn current_url(&self) -> usize {
         self.0.session.current.load(Ordering::Relaxed)

@@ -88,13 +88,14 @@ impl Server {
         self.send_instance(Method::POST, self.instance_path(), instance, &form).await?.read(|_| Some(()))
     }
 
-    /// Replaces what operators have set for an instance with its weight and flag. Nacos cannot remove those.
+    /// Replaces what operators have set for an instance with its values. Nacos cannot remove a weight or flag.
     ///
     /// # Errors
     /// Returns an error if the request fails or is refused.
     pub async fn replace_overrides(&self, instance: &Instance) -> Result<(), Error> {
         let (weight, enabled) = (instance.weight.to_string(), instance.enabled.to_string());
-        let form = [("weight", weight.as_str()), ("enabled", &enabled), ("metadata", "{}")];
+        let metadata = json!(instance.metadata).to_string();
+        let form = [("weight", weight.as_str()), ("enabled", &enabled), ("metadata", &metadata)];
         let path = self.0.pick("/v1/ns/instance", "/v3/admin/ns/instance");
         self.send_instance(Method::PUT, path, instance, &form).await?.read(|_| Some(()))
     }

@@ -63,7 +63,10 @@ impl Reply {
         }
         if self.status != StatusCode::OK || !matches!(self.code(), None | Some(0 | 200)) {
             let reason = format!("HTTP {} {}", self.status.as_u16(), self.message).trim_end().to_owned();
-            return Err(Error::Request { request: request(), reason });
+            return Err(match self.status {
+                StatusCode::BAD_REQUEST => Error::BadRequest { request: request(), reason },
+                _ => Error::Request { request: request(), reason },
+            });
         }
         let data = if self.code().is_some() { &self.json["data"] } else { &self.json };
         read(data).ok_or_else(|| Error::Request {

@@ -9,7 +9,7 @@ use muster_api::import::{ImportInstance, ImportedInstanceResult, RemoveImportedI
 use muster_core::persist::outcome::CreateOutcome;
 use muster_core::{Instance, validate};
 use muster_protocols::async_handler;
-use muster_protocols::http::{V3, respond};
+use muster_protocols::http::{Unchanged, V3, respond};
 
 pub(super) fn routes(table: &mut Table<'_>) {
     table.route::<ImportInstance>(V3, async_handler!(register));
@@ -30,9 +30,12 @@ async fn deregister(call: &Call<'_>) -> HttpResult {
 }
 
 fn respond_with(outcome: Result<CreateOutcome, WriteError>) -> HttpResult {
-    respond::<ImportInstance>(&match outcome {
-        Ok(CreateOutcome::Done) => ImportedInstanceResult::Done,
-        Ok(CreateOutcome::Exists) => ImportedInstanceResult::RegisteredHere,
-        Err(error) => return Err(error.into()),
-    })
+    match outcome? {
+        CreateOutcome::Done => respond::<ImportInstance>(&ImportedInstanceResult::Done),
+        CreateOutcome::Exists => {
+            let mut response = respond::<ImportInstance>(&ImportedInstanceResult::RegisteredHere)?;
+            response.extensions_mut().insert(Unchanged);
+            Ok(response)
+        }
+    }
 }
