@@ -3,7 +3,8 @@
 use super::approval::muster;
 use super::naming::{exits, prints, unchecked};
 use muster_tests::login::{UserSession, start_with_auth};
-use muster_tests::{Config, Node};
+use muster_tests::{Config, Node, Request};
+use serde_json::json;
 
 /// Returns the addresses that a consumer gets.
 fn listed(node: &Node, query: &str) -> Vec<String> {
@@ -40,6 +41,30 @@ fn a_host_is_drained_in_all_namespaces_and_restored() {
     let output = exits(&node, 0, "instance drain 127.0.0.5 --undo");
     assert!(output.contains("127.0.0.5:81 in web stays disabled") && output.contains("2 of 3 "), "{output}");
     assert_eq!(all(), before);
+}
+
+#[test]
+fn a_copied_instance_is_drained_only_once_its_source_has_disabled_it() {
+    let node = unchecked(Config::new());
+    let copy = |enabled: bool| {
+        let instances = [json!({"ip": "127.0.0.5", "port": 80, "enabled": enabled})];
+        let body = json!({"services": [{"serviceName": "web", "instances": instances}]});
+        node.send(&Request::new("PUT", "/nacos/v3/admin/muster/seeds").json(&body)).data();
+    };
+    copy(true);
+    exits(&node, 0, "instance register db 127.0.0.5:90");
+    prints(&node, 0, "instance show db 127.0.0.5:90", "origin registered");
+    prints(&node, 0, "instance list web", "healthy yes 1 copied from Nacos");
+    prints(&node, 0, "instance show web 127.0.0.5:80", "origin copied from Nacos");
+    prints(&node, 0, "explain instance web 127.0.0.5:80", "origin copied from Nacos");
+    for action in ["drain 127.0.0.5 --force --dry-run", "drain 127.0.0.5 --force", "disable web 127.0.0.5:80"]
+    {
+        prints(&node, 1, &format!("instance {action}"), "is copied from Nacos, whose consumers still get it");
+    }
+    assert!(listed(&node, "web").is_empty() && listed(&node, "db").is_empty());
+    copy(false);
+    prints(&node, 0, "instance drain 127.0.0.5", "2 of 2 at 127.0.0.5 are disabled");
+    prints(&node, 1, "instance drain 127.0.0.5 --undo", "enable it there");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::{check_source, format_duration, health_name};
 use crate::columns::{table, with_header};
 use crate::output::pairs;
-use crate::overrides;
+use crate::{origin, overrides};
 use muster_api::explain::{
     CheckParameter, CheckProfile, InstanceExplanation, ListPresence, ProbeState, ProtectionState,
     ThresholdComparison,
@@ -16,6 +16,7 @@ const TIMES: [&str; 6] =
 pub(super) fn as_text(data: &InstanceExplanation) -> String {
     let mut rows = vec![
         row("instance", format!("{}:{} of cluster {}", data.ip, data.port, data.cluster_name)),
+        row("origin", origin::describe(data.origin.as_ref())),
         row("health", health(data)),
     ];
     if !is_protected(data) {
@@ -104,6 +105,12 @@ fn is_manual(data: &InstanceExplanation) -> bool {
 }
 
 fn checked(data: &InstanceExplanation) -> String {
+    if let Some(source) = origin::source(data.origin.as_ref()) {
+        return format!("by {source}");
+    }
+    if origin::lacks_client(data.origin.as_ref()) && data.checker.is_none() {
+        return "no, it keeps its last health while its client may return".into();
+    }
     if is_manual(data) {
         return "no, its check is NONE; change its health with `muster instance set-health`".into();
     }

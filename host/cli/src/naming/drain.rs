@@ -2,7 +2,7 @@
 
 use crate::node_api::NodeClient;
 use crate::node_error::NodeError;
-use crate::{Failure, eprint_line, print_line};
+use crate::{Failure, eprint_line, origin, print_line};
 use muster_api::naming::{AddressInstance, GetAddress, ReadConsistency};
 use muster_base::escape;
 use muster_command::namespaces;
@@ -63,6 +63,26 @@ impl DrainArgs {
         if self.undo { "enabled" } else { "disabled" }
     }
 
+    fn unreached_source(&self, found: &AddressInstance) -> Option<String> {
+        let reason = origin::unreached_source(&found.instance, self.undo)?;
+        Some(format!("{} {reason}", self.label(found)))
+    }
+
+    /// Fails if another registry decides what its consumers get of any of `instances`.
+    fn check_sources(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
+        let lines: Vec<_> = instances.iter().filter_map(|found| self.unreached_source(found)).collect();
+        if lines.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::failed(format!(
+            "{} of {} cannot be {} from here:\n{}",
+            lines.len(),
+            instances.len(),
+            if self.undo { "enabled" } else { "drained" },
+            lines.join("\n")
+        )))
+    }
+
     fn check_last_instances(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
         let is_last = |found: &&AddressInstance| {
             found.available_elsewhere == 0 && found.instance.healthy && found.instance.values.enabled
@@ -89,8 +109,12 @@ impl DrainArgs {
             };
             let stays_disabled =
                 self.undo && found.instance.registered.as_ref().is_some_and(|own| !own.enabled);
+            let is_partial = self.unreached_source(found).is_some();
             match self.client(found).send(&request).await {
                 Ok(()) if stays_disabled => {}
+                Ok(()) if is_partial => {
+                    print_line(&format!("Disabled {} only on Muster.", self.label(found)))
+                }
                 Ok(()) => print_line(&format!(
                     "{} {}.",
                     if self.undo { "Enabled" } else { "Disabled" },
@@ -120,6 +144,7 @@ impl DrainArgs {
                 names.join("\n")
             )));
         }
+        self.check_sources(instances)?;
         let (changed, kept): (Vec<_>, Vec<_>) =
             done.into_iter().partition(|found| found.instance.values.enabled == self.undo);
         for found in kept.iter().filter(|_| self.undo) {
@@ -155,7 +180,9 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         }
     }
     arguments.check_last_instances(&before.instances)?;
-    if !arguments.dry_run {
+    if arguments.dry_run {
+        arguments.check_sources(&before.instances)?;
+    } else {
         arguments.change(&before.instances).await;
         let unknown =
             |failure| Failure::failed(format!("the result is not known, so run it again: {failure}"));

@@ -6,7 +6,7 @@ use crate::columns::table;
 use crate::output::{OutputArgs, or_dash, pairs, rows};
 use crate::overrides::{self, yes_or_no};
 use crate::scope::ServiceArgs;
-use crate::{Failure, exit, print_line, runtime, warn};
+use crate::{Failure, exit, origin, print_line, runtime, warn};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use muster_api::naming::{InstanceState, InstanceValues, ServiceState, SetInstanceHealth, format_address};
 use muster_base::shell::quote;
@@ -178,9 +178,13 @@ impl InstanceArgs {
 
 async fn list(service: &ServiceArgs, cluster: Option<&str>, output: OutputArgs) -> Result<(), Failure> {
     let client = service.client().await?;
-    let mut instances = client.existing(client.state().await?)?.instances;
+    let mut instances = client.existing(client.state_with_overrides().await?)?.instances;
     instances.retain(|instance| cluster.is_none_or(|cluster| cluster == instance.cluster_name));
-    output.table(&json!(instances), &COLUMNS, instances.iter().map(cells))
+    if instances.iter().any(|instance| origin::lacks_client(instance.origin.as_ref())) {
+        output.table(&json!(instances), &columns_with_origin(), instances.iter().map(cells_with_origin))
+    } else {
+        output.table(&json!(instances), &COLUMNS, instances.iter().map(cells))
+    }
 }
 
 const COLUMNS: [&str; 6] = ["ADDRESS", "CLUSTER", "HEALTH", "ENABLED", "WEIGHT", "METADATA"];
@@ -197,6 +201,21 @@ fn cells(instance: &InstanceState) -> Vec<String> {
     ]
 }
 
+/// The origin precedes the metadata, which can be long.
+const ORIGIN_COLUMN: usize = COLUMNS.len() - 1;
+
+fn columns_with_origin() -> Vec<&'static str> {
+    let mut columns = COLUMNS.to_vec();
+    columns.insert(ORIGIN_COLUMN, "ORIGIN");
+    columns
+}
+
+fn cells_with_origin(instance: &InstanceState) -> Vec<String> {
+    let mut cells = cells(instance);
+    cells.insert(ORIGIN_COLUMN, origin::describe(instance.origin.as_ref()));
+    cells
+}
+
 pub(super) fn print_table(instances: &[InstanceState]) {
     rows(&COLUMNS, instances.iter().map(cells));
 }
@@ -207,7 +226,8 @@ async fn show(arguments: &InstanceArgs, output: OutputArgs) -> Result<(), Failur
     let instance = arguments.find(&client, &state)?;
     if !output.print(&json!(instance))? {
         let row = |(name, cell): (&&str, String)| vec![name.to_lowercase(), cell];
-        let mut lines: Vec<_> = COLUMNS.iter().zip(cells(instance)).map(row).collect();
+        let mut lines: Vec<_> =
+            columns_with_origin().iter().zip(cells_with_origin(instance)).map(row).collect();
         lines.extend(overrides::rows(instance.overrides.as_ref(), instance.registered.as_ref()));
         print_line(&table(&lines));
     }
@@ -242,6 +262,7 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
             metadata: metadata.iter().cloned().collect(),
         },
         spared: false,
+        origin: None,
         registered: None,
         overrides: None,
     };
@@ -270,10 +291,16 @@ async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
     let instance = arguments.find(&client, &state)?;
     client.send(&Request::deregister(instance, state.ephemeral)).await?;
     let (service, address) = (client.label(), arguments.label());
-    if !arguments.matching(&client.state().await?.unwrap_or_default()).is_empty() {
+    let after = client.state_with_overrides().await?.unwrap_or_default();
+    if let Some(left) = arguments.matching(&after).first() {
+        let origin = left.origin.as_ref();
+        let cause = match origin::source(origin) {
+            Some(source) => format!("it is copied from {source}; deregister it there"),
+            None if origin::lacks_client(origin) => format!("it is {}; wait", origin::describe(origin)),
+            None => "a running client registers it; stop the client".to_owned(),
+        };
         return Err(Failure::failed(format!(
-            "{address} is still in {service}, because a running client registers it; stop the client, or use \
-             `{}`",
+            "{address} is still in {service}, because {cause}, or use `{}`",
             arguments.command("disable", &client)
         )));
     }
@@ -283,10 +310,19 @@ async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
 
 async fn disable(arguments: &InstanceArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
-    let state = client.existing(client.state().await?)?;
-    client.send(&Request::patch(arguments.find(&client, &state)?, Some(false), None, None)).await?;
+    let state = client.existing(client.state_with_overrides().await?)?;
+    let instance = arguments.find(&client, &state)?;
+    client.send(&Request::patch(instance, Some(false), None, None)).await?;
+    ensure_source_agrees(instance, false)?;
     print_line(&format!("Disabled {} in {}.", arguments.label(), client.label()));
     Ok(())
+}
+
+/// Fails if the new flag of a copied instance applies only to this cluster's consumers.
+fn ensure_source_agrees(instance: &InstanceState, enabled: bool) -> Result<(), Failure> {
+    let Some(reason) = origin::unreached_source(instance, enabled) else { return Ok(()) };
+    let outcome = if enabled { "enabled" } else { "disabled" };
+    Err(Failure::failed(format!("{} is {outcome} only on Muster. It {reason}", instance.address())))
 }
 
 async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
@@ -308,7 +344,7 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
             arguments.command("reset", &client)
         ));
     }
-    Ok(())
+    ensure_source_agrees(instance, true)
 }
 
 async fn set_health(arguments: &InstanceArgs, health: &str) -> Result<(), Failure> {
