@@ -85,3 +85,42 @@ tests:
               summary: The grpc certificate of a expires within 14 days, or has expired
               description: Replace it, and send SIGHUP to the node.
       - {eval_time: 3m, alertname: MusterCertificateExpires, exp_alerts: []}
+
+  # The link stops after a minute, and returns three minutes later.
+  - interval: 1m
+    input_series:
+      - series: muster_migration_lag_seconds{instance="a"}
+        values: 2 2 60 120 2x4
+      - series: muster_source_silence_seconds{instance="a"}
+        values: 2 2 60 120 2x4
+      - series: muster_source_silence_seconds{instance="b"}
+        values: 1 1 59 119 1x4
+      - series: muster_migration_conflicts{instance="a"}
+        values: 0 2x7
+    alert_rule_test:
+      - {eval_time: 2m, alertname: MusterMigrationLags, exp_alerts: []}
+      - {eval_time: 2m, alertname: MusterSourceSilent, exp_alerts: []}
+      - eval_time: 3m
+        alertname: MusterMigrationLags
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: The link to Nacos is stopped or behind
+              description: Consumers on Nacos can lose the providers that have moved. Run `muster migration status`.
+      - eval_time: 3m
+        alertname: MusterSourceSilent
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: The instances that are copied from Nacos were last confirmed 2m 0s ago
+              description: They are removed after `naming.source-grace`. Start Nacos and the link.
+      - {eval_time: 4m, alertname: MusterMigrationLags, exp_alerts: []}
+      - {eval_time: 4m, alertname: MusterSourceSilent, exp_alerts: []}
+      - {eval_time: 5m, alertname: MusterMigrationConflicts, exp_alerts: []}
+      - eval_time: 7m
+        alertname: MusterMigrationConflicts
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: "Configurations that were changed on the side that is not writable: 2"
+              description: Run `muster migration status`.

@@ -133,6 +133,29 @@ groups:
           summary: "The health check of {{ $labels.service }} gives no verdicts for {{ $value }} of its instances"
           description: They keep their last health. Run `muster status` for the cause.
 
+      # Without `for`, because Nacos drops Muster's instances 90 s after the link has stopped.
+      - alert: MusterMigrationLags
+        expr: min without (instance) (muster_migration_lag_seconds) > 60
+        labels: {severity: critical}
+        annotations:
+          summary: The link to Nacos is stopped or behind
+          description: Consumers on Nacos can lose the providers that have moved. Run `muster migration status`.
+
+      - alert: MusterSourceSilent
+        expr: max without (instance) (muster_source_silence_seconds) > 60
+        labels: {severity: critical}
+        annotations:
+          summary: "The instances that are copied from Nacos were last confirmed {{ $value | humanizeDuration }} ago"
+          description: They are removed after `naming.source-grace`. Start Nacos and the link.
+
+      - alert: MusterMigrationConflicts
+        expr: max without (instance) (muster_migration_conflicts) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Configurations that were changed on the side that is not writable: {{ $value }}"
+          description: Run `muster migration status`.
+
       - alert: MusterChecksLate
         expr: histogram_quantile(0.99, rate(muster_check_lateness_seconds_bucket[5m])) > 0.5
         for: 5m
