@@ -167,3 +167,22 @@ test('all instances at an address are disabled, and return to what their clients
   ] as const)
     await api('DELETE', '/v3/admin/ns/instance', { namespaceId, serviceName, ip: host, port: 80 });
 });
+
+test('a copied instance shows its source, and a change to it warns', async ({ page }) => {
+  const serviceName = unique('copied');
+  const copy = async (ports: number[]): Promise<void> => {
+    const instances = ports.map((port) => ({ ip: '127.9.7.1', port, metadata: { zone: 'a' } }));
+    const data = { services: [{ serviceName, instances }], graceMillis: 60_000 };
+    const headers = { 'X-Muster-Console': '1' };
+    await expect(await page.request.put('v3/admin/muster/seeds', { data, headers })).toBeOK();
+  };
+  await copy([1, 2]);
+  await copy([1]);
+  await open(page, view(serviceName));
+  await expect(row(page, '127.9.7.1:2')).toContainText(/Copied from Nacos · .+ left/);
+  await screenshot(page, 'instance-origins');
+  await row(page, '127.9.7.1:1').getByRole('link').click();
+  await expect(page.getByText('Its provider is registered in Nacos')).toBeVisible();
+  await page.getByRole('button', { name: 'Disable…' }).click();
+  await expect(page.getByRole('dialog')).toContainText('1 instance is copied from Nacos');
+});

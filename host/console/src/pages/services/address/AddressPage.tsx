@@ -20,6 +20,7 @@ import { Notice } from '../../../ui/Notice';
 import { Status } from '../../../ui/Status';
 import { type Column, Table } from '../../../ui/Table';
 import { common } from '../../../ui/text';
+import { lacksClient, Origin } from '../instances/Origin';
 import { t as instanceText } from '../instances/text';
 import { type Change, ChangeAll, type Located, locatedKey, needing } from './ChangeAll';
 import { t } from './text';
@@ -64,6 +65,8 @@ const COLUMNS: Column<Located>[] = [
   },
 ];
 
+const ORIGIN: Column<Located> = { id: 'origin', title: instanceText.origin, cell: (row) => Origin(row.instance) };
+
 function instanceHref(row: Located): string {
   const { ip, port, clusterName } = row.instance;
   return serviceHref(serviceOf(row), { instance: `${address(ip, port)}/${clusterName}` });
@@ -98,7 +101,7 @@ export function AddressPage({ ip }: { ip: string }): JSX.Element {
           {() => (
             <Table
               label={ip}
-              columns={COLUMNS}
+              columns={instances.some((row) => lacksClient(row.instance)) ? COLUMNS.toSpliced(-1, 0, ORIGIN) : COLUMNS}
               rows={instances}
               rowKey={locatedKey}
               href={instanceHref}

@@ -5,6 +5,7 @@ import { useNamespaceName } from '../../../api/namespaces';
 import { Dialog } from '../../../ui/Dialog';
 import { errorText } from '../../../ui/ErrorState';
 import { Notice } from '../../../ui/Notice';
+import { CopiedNotice } from '../instances/Origin';
 import { t as instanceText } from '../instances/text';
 import { t } from './text';
 
@@ -67,6 +68,7 @@ export function ChangeAll({ ip, change, instances, onClose }: Props): JSX.Elemen
   return (
     <Dialog title={t.title[change](ip)} confirm={confirm} danger={takesLast} onSubmit={submit} onClose={onClose}>
       <p>{t.effect[change]}</p>
+      <CopiedNotice instances={chosen.map(({ instance }) => instance)} />
       {takesLast && <Notice tone="warning">{t.lastInstance([...new Set(last.map(name))].join(', '))}</Notice>}
       {done > 0 && <progress aria-label={confirm} value={done} max={chosen.length} />}
     </Dialog>

@@ -5,6 +5,7 @@ import { address } from '../../../lib/format';
 import { Dialog } from '../../../ui/Dialog';
 import { errorText } from '../../../ui/ErrorState';
 import { type Instance, instanceKey, type ServiceId, type ServiceProps } from '../service';
+import { CopiedNotice } from './Origin';
 import { t } from './text';
 
 export type Change = 'enable' | 'disable' | 'remove' | 'markHealthy' | 'markUnhealthy';
@@ -53,6 +54,7 @@ export function ChangeInstances({ id, detail, change, instances, onClose }: Prop
         {instances.length > names.length && ', …'}
       </code>
       <p>{t.left(detail.service.subscribers, healthyAfter(change, instances, detail.instances))}</p>
+      <CopiedNotice instances={instances} />
       {progress > 0 && instances.length > 1 && <progress aria-label={title} value={progress} max={instances.length} />}
     </Dialog>
   );

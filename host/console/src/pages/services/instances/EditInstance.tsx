@@ -7,6 +7,7 @@ import { common } from '../../../ui/text';
 import { MetadataField } from '../MetadataField';
 import { parseMetadata } from '../metadata';
 import { type Instance, instanceKey, type ServiceId } from '../service';
+import { CopiedNotice } from './Origin';
 import { t } from './text';
 
 export function WeightField({ value }: { value: number }): JSX.Element {
@@ -52,6 +53,7 @@ export function EditInstance({
       onSubmit={(form) => save(id, instance, form)}
       onClose={onClose}
     >
+      <CopiedNotice instances={[instance]} />
       <WeightField value={instance.weight} />
       <MetadataField metadata={instance.metadata} />
     </Dialog>

@@ -15,6 +15,7 @@ import { Table } from '../../../ui/Table';
 import { common } from '../../../ui/text';
 import { type Instance, instanceKey, type ServiceProps } from '../service';
 import { t as serviceText } from '../text';
+import { lacksClient, Origin } from './Origin';
 import { t } from './text';
 import { useInstanceActions } from './useInstanceActions';
 
@@ -48,6 +49,7 @@ export function InstanceTable({
   const history = useApi('/v3/admin/muster/history/instances', { ...id, limit: 10_000 }, { poll: 60_000 }).data;
   const strips = useMemo(() => new Map(history?.instances.map((item) => [instanceKey(item), item.strip])), [history]);
   const hasMetadata = useMemo(() => detail.instances.some((row) => Object.keys(row.metadata).length > 0), [detail]);
+  const hasOrigins = useMemo(() => detail.instances.some(lacksClient), [detail]);
   const [selected] = useParam('instance');
   const [marked, setMarked] = useState(new Set<string>());
   const actions = useInstanceActions({ id, detail });
@@ -116,6 +118,7 @@ export function InstanceTable({
           },
           { id: 'health', title: t.health, width: selected ? 106 : 112, phone: 'right', cell: InstanceStatus },
           { id: 'effective', title: t.clientsSee, width: selected ? 98 : 112, phone: 'below-right', cell: ClientsSee },
+          !selected && hasOrigins && { id: 'origin', title: t.origin, width: 230, cell: Origin },
           !selected &&
             hasMetadata && {
               id: 'metadata',
@@ -129,7 +132,7 @@ export function InstanceTable({
           {
             id: 'strip',
             title: health.last24Hours,
-            width: !selected && hasMetadata ? 250 : undefined,
+            width: !selected && hasMetadata && !hasOrigins ? 250 : undefined,
             phone: 'below',
             cell: (row) => (
               <Strip

@@ -11,6 +11,22 @@ export const t = {
     (state: string) => `Clients see: ${state}`,
     (state) => `客户端所见：${state}`,
   ),
+  origin: tr('Origin', '来源'),
+  registered: tr('Registered', '已注册'),
+  retained: tr('Retained', '暂时保留'),
+  copied: tr(
+    (source: string) => `Copied from ${source}`,
+    (source) => `复制自 ${source}`,
+  ),
+  timeLeft: tr(
+    (time: string) => `${time} left`,
+    (time) => `剩余 ${time}`,
+  ),
+  changeInSource: tr(
+    (n: number, source: string) =>
+      `${plural(n, 'instance')} ${n === 1 ? 'is' : 'are'} copied from ${source}, whose consumers will not see this change. Make it in ${source} instead.`,
+    (n, source) => `${n} 个实例复制自 ${source}，那里的消费者看不到这次修改。请改在 ${source} 中操作。`,
+  ),
   weight: tr('Weight', '权重'),
   select: tr(
     (name: string) => `Select ${name}`,

@@ -5,6 +5,7 @@ import { outcomeTone } from '../../../health/HealthStatus';
 import { causes, health, outcomes } from '../../../health/text';
 import { ago, duration, percent } from '../../../lib/format';
 import { Step, Timeline } from '../../../ui/Timeline';
+import { lacksClient, originText } from '../instances/Origin';
 import { t } from './text';
 
 type Explanation = Schemas['InstanceExplanation'];
@@ -60,11 +61,16 @@ function ClientView({ enabled, healthy, effectiveHealthy, protection, spared, li
 
 /** The steps from the last check or heartbeat to what clients see. */
 export function Reasons(explanation: Explanation): JSX.Element {
-  const { ephemeral, healthy, checker, silentMillis, checkSource, skippedBatch } = explanation;
+  const { ephemeral, healthy, checker, silentMillis, checkSource, skippedBatch, origin } = explanation;
   const isSilent = !healthy && !checker && silentMillis !== null;
   return (
     <Timeline>
-      {ephemeral && (
+      {lacksClient(explanation) && (
+        <Step tone={origin?.remainingMillis == null ? 'muted' : 'warning'} title={originText(explanation)}>
+          {origin?.source ? t.copiedText(origin.source) : t.retainedText}
+        </Step>
+      )}
+      {ephemeral && !lacksClient(explanation) && (
         <Step tone={isSilent ? 'bad' : 'good'} title={isSilent ? causes.heartbeat : t.clientKeeps}>
           {silentMillis !== null && t.lastHeard(duration(silentMillis))} {t.clientKeepsText}
         </Step>

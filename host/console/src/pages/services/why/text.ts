@@ -29,6 +29,14 @@ export const t = {
   notChecked: tr('It is not checked', '没有健康检查'),
   notCheckedText: tr('Its health changes only through a request.', '健康状态只会被请求改变。'),
   clientKeeps: tr('Its client keeps it registered', '由客户端保持注册'),
+  copiedText: tr(
+    (source: string) => `Its provider is registered in ${source}, which decides its health.`,
+    (source) => `它的提供者注册在 ${source}，健康状态由那里决定。`,
+  ),
+  retainedText: tr(
+    'Its client is not connected. It stays listed while the client may return.',
+    '它的客户端未连接。在客户端可能恢复期间，它会保留在列表中。',
+  ),
   clientKeepsText: tr('It is removed when its connection or its heartbeats end.', '连接或心跳中断后会被移除。'),
   lastHeard: tr(
     (length: string) => `Last heard from ${length} ago.`,
