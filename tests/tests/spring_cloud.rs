@@ -129,8 +129,8 @@ fn consumer_tracks_its_provider_across_node_restart_and_provider_move() {
     assert_eq!(wait_registered(&node, &mut caller, "caller"), consumer.addr);
     wait_can_call(&consumer, first);
 
-    // A connection that ends within 3 s of its return would get the reconnect grace.
-    muster_tests::wait::pause(Duration::from_millis(3_500));
+    // A connection that ends within 10 s of its return would get the reconnect grace.
+    muster_tests::wait::pause(Duration::from_millis(10_500));
     greeting.kill();
     wait_response(&consumer, "/providers/greeting", "[]");
     wait_status(&consumer, "/call/greeting", 500);

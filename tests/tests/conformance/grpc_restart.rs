@@ -65,8 +65,8 @@ fn subscriber_reconnecting_before_providers_gets_the_last_known_list() {
     assert!(node.metric("muster_grpc_pushes_acknowledged_total") >= 1.0);
     assert!(node.metric("muster_grpc_push_latency_ms_bucket{le=\"+Inf\"}") >= 1.0);
     assert!(node.metric("muster_grpc_push_latency_ms_sum") >= 400.0);
-    // The instance is registered again, so it is removed with its connection once that has lasted 3 s.
-    never(secs(3.5), || ensure(watcher.received().len() == 1, || format!("{:?}", watcher.received())));
+    // The instance is registered again, so it is removed with its connection once that has lasted 10 s.
+    never(secs(10.5), || ensure(watcher.received().len() == 1, || format!("{:?}", watcher.received())));
     drop(provider);
     watcher.wait_push(SHORT_TIMEOUT, &s, &[]);
 }

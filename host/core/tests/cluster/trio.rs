@@ -193,7 +193,7 @@ fn a_registration_after_a_failover_replaces_the_retained_instance() {
         let mut trio = after_outage(outage, &[(80, 1)]);
         trio.register(1, &connection("b", 2), &[(80, 2)]);
         trio.assert_lists(1..3, &[(80, 2)]);
-        trio.advance(4);
+        trio.advance(11);
         trio.step(1, |naming, now| naming.disconnect(now, &connection("b", 2)));
         trio.assert_lists(1..3, &[]);
     }
@@ -220,7 +220,7 @@ fn a_second_reconnect_keeps_the_retained_instance() {
         let mut trio = after_outage(outage, &[(80, 1)]);
         trio.assert_unchanged(&[(80, 1)], |trio| {
             trio.register(1, &connection("a", 2), &[(80, 1)]);
-            trio.advance(1);
+            trio.advance(9);
             trio.step(1, |naming, now| naming.disconnect(now, &connection("a", 2)));
             trio.advance(20);
         });
@@ -255,7 +255,7 @@ fn a_lagging_member_gets_new_registrations_before_the_removal_of_their_copies() 
         trio.assert_unchanged(&[(80, 1)], |trio| {
             trio.broken.insert((1, 2));
             trio.step(1, register_all(connection("a", 2)));
-            trio.advance(5);
+            trio.advance(11);
             trio.broken.remove(&(1, 2));
             trio.advance(12);
         });
@@ -280,7 +280,7 @@ fn a_part_of_a_batch_replaces_the_whole_only_from_the_same_host() {
     for (host, expected) in [("a", &[(80, 2)][..]), ("b", &[(80, 2), (81, 1)])] {
         let mut trio = after_outage(Trio::isolate_first, &[(80, 1), (81, 1)]);
         trio.register(1, &connection(host, 2), &[(80, 2)]);
-        trio.advance(4);
+        trio.advance(11);
         trio.assert_lists(1..3, expected);
     }
 }
@@ -294,7 +294,7 @@ fn a_live_connection_takes_precedence_over_a_newer_one_whose_member_is_down() {
     trio.assert_lists(0..3, &[(80, 2)]);
     trio.isolate_first();
     trio.update_views();
-    trio.advance(9);
+    trio.advance(16);
     trio.assert_lists(1..3, &[(80, 1)]);
 }
 

@@ -16,13 +16,14 @@ use crate::time::Millis;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
-/// After an outage, the Java SDK may connect, register, and at once abandon that connection for another. A connection
-/// that ends this soon after its return is therefore no sign that the provider has ended.
-const SETTLING_TIME: Millis = Millis::from_secs(3);
+/// After an outage, the Java SDK may connect, register, and then abandon that connection for another. A connection
+/// that ends this soon after its return is therefore no sign that the provider has ended. The second connection usually
+/// takes under a second, and took 8 s in a JVM that was starved of CPU.
+const SETTLING_TIME: Millis = Millis::from_secs(10);
 /// Number of unanswered inquiries after which a suspect is removed.
-const MAX_INQUIRIES: u64 = 3;
+const MAX_INQUIRIES: u8 = 3;
 /// Time that members have to respond to each inquiry.
-const INQUIRY_INTERVAL: Millis = Millis(SETTLING_TIME.0 / MAX_INQUIRIES);
+const INQUIRY_INTERVAL: Millis = Millis::from_secs(1);
 /// Maximum number of publications that one timer handles. A member can leave hundreds of thousands behind, which would
 /// block the registry for seconds and overflow the outboxes.
 pub(in crate::naming) const MAX_REMOVALS_PER_ROUND: usize = 16_384;
@@ -60,7 +61,8 @@ impl Replacements {
 struct Suspect {
     /// A newer version ends the suspicion. `None` on a standalone node.
     version: Option<Version>,
-    inquiries: u64,
+    since: Millis,
+    inquiries: u8,
     reason: Suspicion,
 }
 
@@ -182,7 +184,10 @@ impl Naming {
         {
             Some(suspect) => suspect.reason = suspect.reason.max(reason),
             None => {
-                self.retention.replacements.suspects.insert(key, Suspect { version, inquiries: 0, reason });
+                self.retention
+                    .replacements
+                    .suspects
+                    .insert(key, Suspect { version, since: now, inquiries: 0, reason });
             }
         }
         self.retention.replacements.inquire_at.get_or_insert(now);
@@ -196,7 +201,9 @@ impl Naming {
         let mut suspects = std::mem::take(&mut self.retention.replacements.suspects);
         let (mut budget, mut replaced) = (self.cleanup_budget(), HashMap::new());
         suspects.retain(|key, suspect| {
-            if budget == 0 {
+            let is_settling =
+                suspect.reason == Suspicion::Replaced && now.since(suspect.since) < SETTLING_TIME;
+            if budget == 0 || (is_settling && suspect.inquiries == MAX_INQUIRIES) {
                 return true;
             }
             budget -= 1;

@@ -55,7 +55,7 @@ fn instance_goes_when_its_origin_says() {
 
 #[test]
 fn replacement_is_final_after_the_settling_time() {
-    for (ends_at, listed) in [(2_900, 1), (3_000, 0)] {
+    for (ends_at, listed) in [(9_900, 1), (10_000, 0)] {
         for mut node in nodes_without_client() {
             register(&mut node, 1);
             assert_eq!(origin(&node), (OriginKind::Registered, None));
