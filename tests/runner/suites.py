@@ -341,6 +341,13 @@ ON_REQUEST = [
         tests=SLOW_SERVERS,
     ),
     Suite(
+        "restarts",
+        "30 restarts of a node and of a cluster under 20 Java providers",
+        Lane.WAITING,
+        tools=("java-2", "java-3"),
+        tests=("clients::restarts::*",),
+    ),
+    Suite(
         "upgrade",
         f"a rolling upgrade under load from {scenarios.LAST_RELEASE}, which it builds first",
         Lane.WAITING,

@@ -17,6 +17,7 @@ mod lasting;
 mod life;
 mod login;
 mod redo;
+mod restarts;
 mod secrets;
 mod tls;
 mod validators;

@@ -95,6 +95,9 @@ public final class Client {
             case "update":
                 naming.registerInstance(service, group, instance(command));
                 return true;
+            case "provide":
+                NamingFactory.createNamingService(properties).registerInstance(service, group, instance(command));
+                return true;
             case "batch":
                 List<Instance> instances = new ArrayList<>();
                 command.get("instances").forEach(one -> instances.add(instance(one)));

@@ -1,0 +1,95 @@
+//! Many restarts under many Java providers, some of which reconnect twice. That happens mostly on a busy machine.
+
+use crate::common::healthy_host;
+use muster_tests::client::{Client, JAVA_2, JAVA_3};
+use muster_tests::ports::free_port;
+use muster_tests::wait::{ensure, pause};
+use muster_tests::{Cluster, Config, Node, eventually};
+use serde_json::json;
+use std::time::Duration;
+
+const PROVIDERS: usize = 20;
+const RESTARTS: usize = 30;
+const TIMEOUT: Duration = Duration::from_secs(120);
+/// Time in which the SDK abandons a connection, and an empty list would be pushed.
+const OBSERVATION: Duration = Duration::from_secs(4);
+const IP: &str = "127.0.0.1";
+
+/// Providers with a service each, and a subscriber of all.
+struct Applications {
+    _providers: Client,
+    consumer: Client,
+}
+
+fn services() -> impl Iterator<Item = String> {
+    (0..PROVIDERS).map(|number| format!("orders-{number}"))
+}
+
+impl Applications {
+    fn start(ports: &[u16]) -> Self {
+        let [providers, consumer] = Client::start_for_cluster([&JAVA_2, &JAVA_3], ports);
+        for service in services() {
+            assert_eq!(
+                providers.call_ok("provide", json!({"service": service, "ip": IP, "port": 80})),
+                Ok(())
+            );
+            assert_eq!(consumer.subscribe(&service), Ok(()));
+            consumer.wait_change(&service, TIMEOUT, &[healthy_host(IP, 80)]);
+        }
+        // The lists are saved once a second.
+        pause(OBSERVATION);
+        Self { _providers: providers, consumer }
+    }
+
+    /// Waits until all clients have returned, and asserts that no list was empty since its first instance.
+    fn assert_return(&self, node: &Node, restart: usize) {
+        for service in services() {
+            let get =
+                |route: &str| node.get(format!("/nacos/v3/admin/muster/{route}serviceName={service}")).json();
+            eventually(TIMEOUT, || {
+                let explanation = get(&format!("explain?ip={IP}&port=80&"));
+                ensure(explanation["data"]["origin"]["kind"] == "registered", || explanation.to_string())?;
+                let found = get("services/subscribers?");
+                ensure(found["data"]["subscribers"][0].is_object(), || found.to_string())
+            });
+        }
+        pause(OBSERVATION);
+        for service in services() {
+            let changes = self.consumer.changes(&service);
+            let mut lists = changes.iter().map(|change| &change.hosts).skip_while(|hosts| hosts.is_empty());
+            assert!(lists.all(|hosts| !hosts.is_empty()), "restart {restart} emptied {service}: {changes:?}");
+        }
+    }
+}
+
+#[test]
+fn restarts_of_a_node_push_no_empty_list() {
+    let mut node = Node::with(Config::new().text("http", "bind", &format!("{IP}:{}", free_port())));
+    let applications = Applications::start(&[node.port()]);
+    for restart in 0..RESTARTS {
+        if restart.is_multiple_of(2) {
+            node.kill()
+        } else {
+            node.stop()
+        }
+        node.start_again();
+        applications.assert_return(&node, restart);
+        println!("restart {restart} of the node emptied no list");
+    }
+}
+
+#[test]
+fn restarts_of_a_cluster_push_no_empty_list() {
+    let mut cluster = Cluster::start(3);
+    cluster.wait_all_ready();
+    let applications = Applications::start(cluster.ports());
+    for restart in 0..RESTARTS {
+        for member in 0..3 {
+            if restart.is_multiple_of(2) { cluster.kill(member) } else { cluster.stop(member) }
+        }
+        cluster.revive_all();
+        cluster.wait_all_ready();
+        applications.assert_return(cluster.node(0), restart);
+        println!("restart {restart} of the cluster emptied no list");
+    }
+}
