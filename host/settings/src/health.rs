@@ -178,7 +178,8 @@ mod tests {
 
     #[test]
     fn busy_probes_and_opinions_fit_into_the_spare_plugin_instances() {
-        let busy = |threads, instances| HealthSettings::default().limits(threads, instances).busy;
+        let health = crate::Settings::parse("test", "", []).unwrap().health;
+        let busy = |threads, instances| health.limits(threads, instances).busy;
         for instances in [8, 32, 512] {
             assert_eq!(2 * busy(16, instances), instances / 4);
         }
