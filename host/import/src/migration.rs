@@ -245,14 +245,48 @@ async fn overwrite(server: &NodeClient, names: &[String]) -> Result<(), Failure>
     Ok(())
 }
 
-/// Returns why clients could lose something if the migration ended now.
-fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
+/// Returns why the link is not copying changes, if that is so.
+fn link_fault(migration: &Migration, summary: &MigrationSummary) -> Option<String> {
     let lag = summary.lag_millis / 1_000;
-    let link = match &migration.report.error {
+    match &migration.report.error {
         _ if !summary.running => Some("the link is not running, so changes may not be copied yet".to_owned()),
         Some(error) => Some(format!("the last round of the link failed: {}", escape::line(error))),
         None => (summary.lag_millis > MAX_LAG.0).then(|| format!("the link is {lag} s behind")),
+    }
+}
+
+/// Checks that a change to instances in `namespaces` reaches the consumers on Nacos, if a migration links them.
+///
+/// # Errors
+/// Fails if the link is stopped, failing or behind. A caller who may not read the migration is not told.
+pub async fn ensure_link_copies(server: &NodeClient, namespaces: &[&str]) -> Result<(), Failure> {
+    let fault = match read(server).await {
+        Ok(Some((migration, summary))) => {
+            let is_linked = |id: &&str| {
+                migration.namespaces.is_empty() || migration.namespaces.iter().any(|linked| linked == id)
+            };
+            link_fault(&migration, &summary).filter(|_| namespaces.iter().any(is_linked))
+        }
+        Ok(None) => None,
+        Err(Failure::Request(request)) if request.error.is_denied() || request.error.is_unknown_route() => {
+            None
+        }
+        Err(failure) => {
+            return Err(Failure::Failed(format!(
+                "the change is made, but it is not known whether a migration must copy it: {failure}"
+            )));
+        }
     };
+    let Some(fault) = fault else { return Ok(()) };
+    Err(Failure::Failed(format!(
+        "the change is made on Muster, but consumers on Nacos may not see it: {fault}. See \
+         `muster migration status`"
+    )))
+}
+
+/// Returns why clients could lose something if the migration ended now.
+fn obstacles(migration: &Migration, summary: &MigrationSummary) -> Vec<String> {
+    let link = link_fault(migration, summary);
     let seeds = match migration.findings.as_ref().map(|findings| findings.seeds) {
         None => Some("the link has not reported whether providers are registered in Nacos".to_owned()),
         Some(0) => None,

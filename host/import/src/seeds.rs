@@ -1,8 +1,10 @@
 //! Sends the source's ephemeral instances to the node, which lists them as copied.
 
-use super::services::SourceServices;
+use super::services::{self, SourceServices};
+use super::target::is_bad_request;
 use crate::source::{Instance, ServiceName};
 use muster_api::import::{MEMBERS_NOT_SEEDED, PutSeeds, SeededInstance, SeededService, SkippedSeed};
+use muster_api::naming::{InstanceState, InstanceValues, OriginKind};
 use muster_command::Failure;
 use muster_command::node_api::NodeClient;
 use std::collections::BTreeMap;
@@ -38,6 +40,34 @@ fn seed(instance: &Instance) -> SeededInstance {
     }
 }
 
+/// Returns the copied instances that the node lists for `service`, as the source had them.
+pub(super) async fn read_copied(
+    server: &NodeClient,
+    service: &ServiceName,
+) -> Result<Vec<Instance>, Failure> {
+    let state = match services::client(server, service).state_with_overrides().await {
+        Err(failure) if is_bad_request(&failure) => None,
+        state => state?,
+    };
+    let is_copied =
+        |one: &InstanceState| one.origin.as_ref().is_some_and(|origin| origin.kind == OriginKind::Copied);
+    let original = |one: InstanceState| {
+        let InstanceValues { weight, enabled, metadata } = one.registered.unwrap_or(one.values);
+        Instance {
+            service: service.clone(),
+            cluster: one.cluster_name,
+            ip: one.ip,
+            port: one.port,
+            weight,
+            healthy: one.healthy,
+            enabled,
+            ephemeral: true,
+            metadata,
+        }
+    };
+    Ok(state.into_iter().flat_map(|state| state.instances).filter(is_copied).map(original).collect())
+}
+
 /// Divides `lists` into requests. There is always one, which tells the node that the source is not silent.
 fn batches(lists: &BTreeMap<&ServiceName, Vec<&Instance>>) -> Vec<Vec<SeededService>> {
     let mut batches = Vec::new();
@@ -71,14 +101,13 @@ impl Seeder {
         Self { seeded: BTreeMap::new(), two_way_grace: is_two_way.then_some(MOVE_TIME + interval) }
     }
 
-    /// Sends a listing. In a two-way link, the instances that it omits stay for at least `min_grace`.
+    /// Sends a complete listing.
     ///
     /// Returns a warning for each instance that the node skipped, and one if a member is down.
     pub(super) async fn send(
         &mut self,
         server: &NodeClient,
         source: &SourceServices,
-        min_grace: Duration,
     ) -> Result<(Vec<String>, Option<&'static str>), Failure> {
         let mut lists: BTreeMap<&ServiceName, Vec<&Instance>> = BTreeMap::new();
         let mut seeded = BTreeMap::new();
@@ -98,7 +127,7 @@ impl Seeder {
                 seeded.insert(name.clone(), true);
             }
         }
-        let grace = self.two_way_grace.map(|grace| grace.max(min_grace));
+        let grace = self.two_way_grace;
         let mut skipped = Vec::new();
         let mut failure = None;
         let mut missed = None;

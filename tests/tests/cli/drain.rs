@@ -59,12 +59,14 @@ fn a_copied_instance_is_drained_only_once_its_source_has_disabled_it() {
     prints(&node, 0, "explain instance web 127.0.0.5:80", "origin copied from Nacos");
     for action in ["drain 127.0.0.5 --force --dry-run", "drain 127.0.0.5 --force", "disable web 127.0.0.5:80"]
     {
+        assert_eq!(listed(&node, "web"), ["127.0.0.5:80"]);
         prints(&node, 1, &format!("instance {action}"), "is copied from Nacos, whose consumers still get it");
     }
     assert!(listed(&node, "web").is_empty() && listed(&node, "db").is_empty());
     copy(false);
     prints(&node, 0, "instance drain 127.0.0.5", "2 of 2 at 127.0.0.5 are disabled");
     prints(&node, 1, "instance drain 127.0.0.5 --undo", "enable it there");
+    prints(&node, 1, "instance deregister web 127.0.0.5:80", "deregister it there");
 }
 
 #[test]

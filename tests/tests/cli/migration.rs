@@ -135,6 +135,10 @@ fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
     wait_for_status(&node, "the link to Nacos is not running");
     muster(&node, 1, "migration switch nacos", "the link is not running");
     muster(&node, 1, "migration end", "the link is not running");
+    muster(&node, 0, "instance register web 127.0.0.5:80", "Registered");
+    for action in ["drain 127.0.0.5 --force", "disable web 127.0.0.5:80"] {
+        muster(&node, 1, &format!("instance {action}"), "Nacos may not see it: the link is not running");
+    }
     assert!(import(&node, 1, &line(&nacos).replace(" --two-way", "")).contains("add --two-way"));
     let other = line(&nacos).replace("127.0.0.1", "localhost");
     assert!(import(&node, 1, &other).contains("name that URL"));

@@ -269,7 +269,7 @@ impl World {
             format!("{seeds} seeds: {status}")
         })?;
         let [there, here] = [Side::Nacos, Side::Muster].map(|side| self.listed(side, "web"));
-        // A link that starts cannot tell whether a provider was enabled on Muster or drained in Nacos meanwhile.
+        // The link ends a drain in Nacos only if it has seen one end on Muster.
         let is_named =
             |port: u64| status.contains(&format!(":{port} of public/DEFAULT_GROUP/web was changed in Nacos"));
         let unnamed = here.iter().filter(|(port, _)| !is_named(*port));

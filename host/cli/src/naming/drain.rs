@@ -9,6 +9,7 @@ use muster_command::namespaces;
 use muster_command::service_client::{Request, ServiceClient};
 use muster_core::ids::ServiceKey;
 use muster_core::naming::OverrideField;
+use muster_import::migration::ensure_link_copies;
 use muster_settings::declaration::parse_address;
 use std::collections::BTreeSet;
 use std::net::Ipv6Addr;
@@ -43,6 +44,10 @@ fn address(text: &str) -> Result<(String, Option<u16>), &'static str> {
     address.ok_or("expected HOST, HOST:PORT or [IPV6]:PORT")
 }
 
+fn is_copied(found: &AddressInstance) -> bool {
+    origin::source(found.instance.origin.as_ref()).is_some()
+}
+
 impl DrainArgs {
     fn client(&self, found: &AddressInstance) -> ServiceClient<'_> {
         let key = ServiceKey::new(&found.namespace_id, &found.group_name, &found.service_name);
@@ -54,9 +59,10 @@ impl DrainArgs {
     }
 
     /// An instance that its client has disabled needs the override too, because the client may enable it again.
+    /// A copied one gets none, because the override would outlast the drain in its source.
     fn needs_change(&self, found: &AddressInstance) -> bool {
         let is_drained = found.instance.overrides.as_ref().is_some_and(|set| set.enabled == Some(false));
-        is_drained == self.undo
+        if self.undo { is_drained } else { !is_drained && !is_copied(found) }
     }
 
     const fn outcome(&self) -> &'static str {
@@ -87,8 +93,12 @@ impl DrainArgs {
         let is_last = |found: &&AddressInstance| {
             found.available_elsewhere == 0 && found.instance.healthy && found.instance.values.enabled
         };
-        let services: BTreeSet<_> =
-            instances.iter().filter(is_last).map(|found| self.client(found).label()).collect();
+        let services: BTreeSet<_> = instances
+            .iter()
+            .filter(|found| !is_copied(found))
+            .filter(is_last)
+            .map(|found| self.client(found).label())
+            .collect();
         if self.undo || self.force || services.is_empty() {
             return Ok(());
         }
@@ -109,12 +119,8 @@ impl DrainArgs {
             };
             let stays_disabled =
                 self.undo && found.instance.registered.as_ref().is_some_and(|own| !own.enabled);
-            let is_partial = self.unreached_source(found).is_some();
             match self.client(found).send(&request).await {
                 Ok(()) if stays_disabled => {}
-                Ok(()) if is_partial => {
-                    print_line(&format!("Disabled {} only on Muster.", self.label(found)))
-                }
                 Ok(()) => print_line(&format!(
                     "{} {}.",
                     if self.undo { "Enabled" } else { "Disabled" },
@@ -187,6 +193,8 @@ pub(super) async fn run(arguments: &DrainArgs) -> Result<(), Failure> {
         let unknown =
             |failure| Failure::failed(format!("the result is not known, so run it again: {failure}"));
         arguments.report(&server.call(&request).await.map_err(unknown)?.data.instances)?;
+        let namespaces: Vec<_> = before.instances.iter().map(|found| found.namespace_id.as_str()).collect();
+        ensure_link_copies(server, &namespaces).await?;
     }
     if before.complete {
         return Ok(());

@@ -15,6 +15,7 @@ use muster_core::facts;
 use muster_core::ids::DEFAULT_CLUSTER;
 use muster_core::naming::OverrideField;
 use muster_core::validate::InvalidInstance;
+use muster_import::migration::ensure_link_copies;
 use muster_settings::declaration::parse_address;
 use serde_json::json;
 
@@ -287,20 +288,19 @@ async fn register(arguments: &RegisterArgs) -> Result<(), Failure> {
 
 async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
     let client = arguments.service.client().await?;
-    let state = client.existing(client.state().await?)?;
+    let state = client.existing(client.state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
     client.send(&Request::deregister(instance, state.ephemeral)).await?;
     let (service, address) = (client.label(), arguments.label());
-    let after = client.state_with_overrides().await?.unwrap_or_default();
-    if let Some(left) = arguments.matching(&after).first() {
-        let origin = left.origin.as_ref();
-        let cause = match origin::source(origin) {
-            Some(source) => format!("it is copied from {source}; deregister it there"),
-            None if origin::lacks_client(origin) => format!("it is {}; wait", origin::describe(origin)),
-            None => "a running client registers it; stop the client".to_owned(),
-        };
+    if let Some(source) = origin::source(instance.origin.as_ref()) {
         return Err(Failure::failed(format!(
-            "{address} is still in {service}, because {cause}, or use `{}`",
+            "{address} is copied from {source}, and returns while {source} lists it: deregister it there"
+        )));
+    }
+    if !arguments.matching(&client.state().await?.unwrap_or_default()).is_empty() {
+        return Err(Failure::failed(format!(
+            "{address} is still in {service}, because a running client registers it; stop the client, or use \
+             `{}`",
             arguments.command("disable", &client)
         )));
     }
@@ -313,16 +313,27 @@ async fn disable(arguments: &InstanceArgs) -> Result<(), Failure> {
     let state = client.existing(client.state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
     client.send(&Request::patch(instance, Some(false), None, None)).await?;
-    ensure_source_agrees(instance, false)?;
+    ensure_all_see(arguments, &client, instance, false).await?;
     print_line(&format!("Disabled {} in {}.", arguments.label(), client.label()));
     Ok(())
 }
 
-/// Fails if the new flag of a copied instance applies only to this cluster's consumers.
-fn ensure_source_agrees(instance: &InstanceState, enabled: bool) -> Result<(), Failure> {
-    let Some(reason) = origin::unreached_source(instance, enabled) else { return Ok(()) };
-    let outcome = if enabled { "enabled" } else { "disabled" };
-    Err(Failure::failed(format!("{} is {outcome} only on Muster. It {reason}", instance.address())))
+/// Fails if the new flag of an instance reaches only this cluster's consumers.
+async fn ensure_all_see(
+    arguments: &InstanceArgs,
+    client: &ServiceClient<'_>,
+    instance: &InstanceState,
+    enabled: bool,
+) -> Result<(), Failure> {
+    let Some(reason) = origin::unreached_source(instance, enabled) else {
+        return ensure_link_copies(client.server, &[client.key.namespace()]).await;
+    };
+    let (outcome, undo) = if enabled { ("enabled", "reset") } else { ("disabled", "enable") };
+    Err(Failure::failed(format!(
+        "{} is {outcome} only on Muster, until you run `{}`. It {reason}",
+        arguments.label(),
+        arguments.command(undo, client)
+    )))
 }
 
 async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
@@ -344,7 +355,7 @@ async fn enable(arguments: &InstanceArgs) -> Result<(), Failure> {
             arguments.command("reset", &client)
         ));
     }
-    ensure_source_agrees(instance, true)
+    ensure_all_see(arguments, &client, instance, true).await
 }
 
 async fn set_health(arguments: &InstanceArgs, health: &str) -> Result<(), Failure> {

@@ -2,7 +2,8 @@
 //!
 //! Nacos lists a copy with the stored values of its address on top, and does not say when they were set. So a value
 //! is an *edit* if Nacos began to show it although the link did not write it. Any other value that hides a written one
-//! is a leftover, which the link replaces.
+//! is a leftover, which the link replaces. A drain is the exception, because it must outlast the restart that it is made
+//! for: the link ends one only after a drain has ended on Muster.
 
 use crate::source::Instance;
 
@@ -29,17 +30,24 @@ impl KnownValues {
     }
 
     /// Returns the overrides that Nacos should have: the edits, and otherwise the written weight and flag.
-    pub(super) fn overrides(&self, written: &Instance, listed: &Instance) -> Instance {
+    pub(super) fn overrides(&self, written: &Instance, listed: &Instance, may_undrain: bool) -> Instance {
         let mut overrides = listed.clone();
-        if listed.weight == self.0.weight {
+        let replaces_weight = if listed.weight == 0.0 { may_undrain } else { listed.weight == self.0.weight };
+        if replaces_weight {
             overrides.weight = written.weight;
         }
-        if listed.enabled == self.0.enabled {
+        let replaces_flag = if listed.enabled { self.0.enabled } else { may_undrain };
+        if replaces_flag {
             overrides.enabled = written.enabled;
         }
         overrides.metadata.retain(|key, value| self.is_edited_key(written, key, value));
         overrides
     }
+}
+
+/// Returns whether consumers send an instance no requests.
+pub(super) fn is_drained(instance: &Instance) -> bool {
+    !instance.enabled || instance.weight == 0.0
 }
 
 /// Returns how Nacos lists `written` with `overrides` on top.

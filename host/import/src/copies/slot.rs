@@ -7,7 +7,7 @@
 //! - What its operators have set for an address applies to the copy too, and can be replaced but not removed.
 //! - Its lists lag half a second behind; its table of clients does not.
 
-use super::edits::{KnownValues, differ, overlaid};
+use super::edits::{KnownValues, differ, is_drained, overlaid};
 use crate::source::{Instance, Publishers};
 use muster_core::Millis;
 use muster_core::instance::{
@@ -27,6 +27,8 @@ const HANDOVER_TIME: Millis = Millis::from_secs(20);
 const BEAT_TOLERANCE: Millis = Millis::from_secs(3);
 /// Time after a write from which other values in a list are surely an operator's, also in a cluster that lags.
 const READ_BACK_DELAY: Millis = Millis::from_secs(4);
+/// Time for which the drain of a provider that has left is remembered. Nacos keeps its values for a minute by default.
+const DRAIN_MEMORY: Millis = Millis::from_secs(600);
 const RETRY_DELAY: Millis = Millis::from_secs(5);
 
 /// Muster's state for one address.
@@ -94,8 +96,11 @@ pub(super) fn copy_of(instance: &Instance, owner: &str) -> Instance {
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
     presence: Presence,
-    /// When the provider appeared on Muster.
+    /// When the provider appeared on Muster, and when it left.
     arrived: Millis,
+    left: Millis,
+    /// Whether it was drained on Muster since both sides last served it. Nacos may have stored that drain.
+    was_drained: bool,
     listed: Listed,
     /// The copy as it was sent. Nacos lists it with its operators' values on top.
     written: Option<Instance>,
@@ -131,8 +136,12 @@ impl Slot {
         if presence == self.presence {
             return;
         }
-        if !matches!(self.presence, Presence::Registered(_)) {
-            self.arrived = now;
+        match &self.presence {
+            Presence::Registered(before) => {
+                self.was_drained |= is_drained(before);
+                self.left = now;
+            }
+            _ => self.arrived = now,
         }
         (self.presence, self.waiting_since) = (presence, None);
     }
@@ -150,8 +159,11 @@ impl Slot {
         let Some(listed) = &self.listed.copy else {
             // What is set while the provider is in Nacos predates its next copy.
             self.known.take_if(|_| self.listed.real.is_some());
+            self.was_drained &=
+                self.listed.real.is_none() || matches!(self.presence, Presence::Registered(_));
             return;
         };
+        self.was_drained &= is_drained(listed) || self.written.as_ref().is_some_and(is_drained);
         match (&self.written, &self.presence, listed.metadata.get(KEY_COPY)) {
             (Some(written), ..) => {
                 self.known.get_or_insert_with(|| KnownValues(listed.clone())).confirm(written, listed);
@@ -169,7 +181,8 @@ impl Slot {
     /// Returns whether nothing is left to do or to remember.
     pub(super) fn is_unused(&self, now: Millis) -> bool {
         let is_absent = matches!(self.presence, Presence::Gone | Presence::Unknown);
-        is_absent && self.listed.copy.is_none() && now >= self.settles
+        let remembers_drain = self.was_drained && now.since(self.left) < DRAIN_MEMORY;
+        is_absent && !remembers_drain && self.listed.copy.is_none() && now >= self.settles
     }
 
     /// Returns whether Nacos lacks an instance that Muster has.
@@ -193,7 +206,8 @@ impl Slot {
         let (written, listed) = self.written.as_ref().zip(self.listed.copy.as_ref())?;
         let known = self.known.as_ref()?;
         let is_read_back = self.settles >= self.read_back_at;
-        (is_read_back && differ(written, listed)).then(|| (written, listed, known.overrides(written, listed)))
+        (is_read_back && differ(written, listed))
+            .then(|| (written, listed, known.overrides(written, listed, self.was_drained)))
     }
 
     /// Returns whether leftovers in Nacos hide values of the copy.
@@ -419,14 +433,14 @@ mod tests {
     fn values_that_predate_the_copy_are_replaced_but_a_lagging_list_is_not_taken_for_them() {
         let mut slot = slot(Presence::Registered(real(true)), Listed::default());
         inspect(&mut slot, 0, Listed::default(), NOBODY);
-        let drained = || listing(Instance { enabled: false, ..copy(true) });
-        slot.set_listed(drained(), Millis(2_000));
+        let weighted = || listing(Instance { weight: 7.0, ..copy(true) });
+        slot.set_listed(weighted(), Millis(2_000));
         assert!(!slot.is_overridden() && slot.need(OWNER, Millis(5_000)).is_none());
-        slot.set_listed(drained(), Millis(5_000));
-        assert_eq!(inspect(&mut slot, 5, drained(), http(1)), None);
-        assert_eq!(inspect(&mut slot, 6, drained(), http(1)), repair(true, 2.0));
-        slot.set_listed(drained(), Millis(8_000));
-        assert!(slot.is_edited() && !slot.is_overridden(), "it was drained again");
+        slot.set_listed(weighted(), Millis(5_000));
+        assert_eq!(inspect(&mut slot, 5, weighted(), http(1)), None);
+        assert_eq!(inspect(&mut slot, 6, weighted(), http(1)), repair(true, 2.0));
+        slot.set_listed(weighted(), Millis(8_000));
+        assert!(slot.is_edited() && !slot.is_overridden(), "it was set again");
         assert!(matches!(slot.need(OWNER, Millis(30_000)), Some(Need::Beat(_))), "a repair is no heartbeat");
     }
 
@@ -458,13 +472,34 @@ mod tests {
     }
 
     #[test]
+    fn new_copy_ends_a_drain_in_nacos_only_if_its_provider_was_drained_on_muster() {
+        for (enabled, weight) in [(false, 2.0), (true, 0.0)] {
+            for (before, expected) in
+                [(registered(true, 2.0), None), (registered(enabled, weight), repair(true, 2.0))]
+            {
+                let mut slot = slot(before, Listed::default());
+                inspect(&mut slot, 0, Listed::default(), NOBODY);
+                assert_eq!(show(&mut slot, 1, enabled, weight), None);
+                slot.set_presence(Presence::Gone, Millis(15_000));
+                slot.record(Write::Remove(copy(true)), true, Millis(15_000));
+                assert_eq!(slot.is_unused(Millis(19_000)), expected.is_none());
+                slot.set_presence(registered(true, 2.0), Millis(20_000));
+                inspect(&mut slot, 20, Listed::default(), NOBODY);
+                assert_eq!(show(&mut slot, 21, enabled, weight), expected);
+                assert_eq!(show(&mut slot, 40, enabled, weight), None);
+                assert!(slot.is_edited());
+            }
+        }
+    }
+
+    #[test]
     fn repair_keeps_only_the_metadata_that_was_added_later() {
         let with = |keys: &[&str]| {
             let mut listed = copy(true);
             listed.metadata.extend(keys.iter().map(|key| ((*key).to_owned(), "1".to_owned())));
             listed
         };
-        let overrides = KnownValues(with(&["old"])).overrides(&copy(true), &with(&["old", "new"]));
+        let overrides = KnownValues(with(&["old"])).overrides(&copy(true), &with(&["old", "new"]), false);
         assert_eq!(Vec::from_iter(overrides.metadata.into_keys()), ["new"]);
     }
 

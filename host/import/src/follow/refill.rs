@@ -1,7 +1,7 @@
 //! Keeps what Nacos had before an outage, until its providers have had time to register again. No I/O.
 
 use crate::services::SourceServices;
-use crate::source::Instance;
+use crate::source::{Instance, ServiceName};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -16,7 +16,7 @@ pub(super) struct Refill {
     /// When that counts as gone. `None` during the outage.
     until: Option<Instant>,
     /// Whether the link has started during the outage, so that only the node knows what Nacos had.
-    lacks_history: bool,
+    pub lacks_history: bool,
 }
 
 impl Refill {
@@ -24,10 +24,14 @@ impl Refill {
         Self { lacks_history: follows_outage, ..Self::default() }
     }
 
-    /// Returns for how long a completed listing may still lack what Nacos had before its outage.
-    pub(super) fn incomplete_for(&self, now: Instant) -> Duration {
-        let until = self.until.filter(|_| self.lacks_history);
-        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now))
+    /// Returns whether the node must be asked what Nacos had of `service`.
+    pub(super) fn lacks(&self, service: &ServiceName) -> bool {
+        self.lacks_history && !self.unseen.0.contains_key(service)
+    }
+
+    /// Takes the node's answer.
+    pub(super) fn restore(&mut self, service: ServiceName, instances: Vec<Instance>) {
+        self.unseen.0.insert(service, (None, instances));
     }
 
     /// Records that Nacos cannot be read. It may come back empty.
@@ -65,22 +69,7 @@ impl Refill {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::{Record, ServiceName};
-
-    #[test]
-    fn listings_are_incomplete_only_after_an_outage_that_precedes_the_link() {
-        let start = Instant::now();
-        let read = |refill: &mut Refill, second| {
-            let now = start + Duration::from_secs(second);
-            refill.complete(&mut SourceServices::default(), now, Duration::from_secs(60));
-            refill.incomplete_for(now).as_secs()
-        };
-        assert_eq!(read(&mut Refill::new(false), 0), 0);
-        let mut refill = Refill::new(true);
-        assert_eq!([0, 45, 60].map(|second| read(&mut refill, second)), [60, 15, 0]);
-        refill.lose_sight();
-        assert_eq!(read(&mut refill, 100), 0);
-    }
+    use crate::source::Record;
 
     #[test]
     fn what_nacos_had_stays_until_it_is_seen_or_the_time_is_over() {
@@ -115,5 +104,14 @@ mod tests {
         assert_eq!(read(&mut refill, 610, &[1]), [1, 2]);
         assert_eq!(read(&mut refill, 659, &[]), [2]);
         assert!(read(&mut refill, 660, &[]).is_empty());
+
+        read(&mut refill, 700, &[1, 2]);
+        let (service, (_, on_node)) = refill.last.0.pop_first().unwrap();
+        let mut restarted = Refill::new(true);
+        assert!(restarted.lacks(&service) && !refill.lacks(&service));
+        restarted.restore(service.clone(), on_node);
+        assert_eq!(read(&mut restarted, 800, &[1]), [1, 2]);
+        assert_eq!(read(&mut restarted, 860, &[1]), [1]);
+        assert!(!restarted.lacks(&service));
     }
 }

@@ -5,7 +5,7 @@ use super::refill::Refill;
 use super::{Follower, Lane, REMOVED_IN_NACOS, Stop, in_turn};
 use crate::bases::{self, ServiceBases};
 use crate::report::Report;
-use crate::seeds::Seeder;
+use crate::seeds::{self, Seeder};
 use crate::services::{self, DurableService, PartId, SourceServices};
 use crate::source::{Record, ServiceCache, ServiceName};
 use crate::target::Mode;
@@ -88,6 +88,12 @@ impl Follower<'_> {
             }
         }
         if link.is_some() {
+            // The node itself keeps the instances of the services that Nacos does not list yet.
+            for name in services.0.keys() {
+                if refill.lacks(name) {
+                    refill.restore(name.clone(), seeds::read_copied(self.server, name).await?);
+                }
+            }
             let unseen = refill.complete(&mut services, Instant::now(), self.refill_time);
             if unseen > 0 {
                 let item = format!(
@@ -103,15 +109,14 @@ impl Follower<'_> {
         let source = self.read_services(lane, link).await?;
         let instances = source.0.values().flat_map(|(_, instances)| instances);
         self.status.borrow_mut().seeds = instances.filter(|instance| instance.ephemeral).count();
-        let incomplete_for = lane.refill.incomplete_for(Instant::now());
         // A member that cannot take the instances must not hold up the durable data.
-        let seeded = lane.seeder.send(self.server, &source, incomplete_for).await;
+        let seeded = lane.seeder.send(self.server, &source).await;
         let listed = source.durable(&mut Report::default());
         // Without bases, whatever differs may have been changed on Muster.
         let bases = lane.bases.get_or_insert_with(|| listed.clone());
         let previous = std::mem::replace(&mut lane.previous, listed.clone());
-        // What an incomplete listing lacks does not count as removed.
-        let previous = if incomplete_for.is_zero() { previous } else { bases.clone() };
+        // What Nacos lacks just after an outage does not count as removed.
+        let previous = if lane.refill.lacks_history { bases.clone() } else { previous };
         let written = self.write_services(listed, previous, bases).await;
         if let Some(lease) = self.lease {
             bases::store_services(lease, bases).await?;
