@@ -4,15 +4,18 @@ use crate::naming::{NamingHandle, Proposal};
 use futures_util::{FutureExt, StreamExt, stream};
 use muster_base::clock::Clock;
 use muster_base::tasks::Tasks;
+use muster_core::ServiceKey;
 use muster_core::persist::Command;
 use muster_core::persist::outcome::DeleteOutcome;
 use muster_raft::AuditContext;
+use std::collections::HashMap;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
-/// Maximum number of durable writes in flight.
-const MAX_CONCURRENT_WRITES: usize = 64;
+/// Maximum number of durable writes in flight. Clients' writes wait behind these, while the proposals that wait here
+/// can be merged.
+const MAX_CONCURRENT_WRITES: usize = 16;
 /// Minimum time between two batches. In an outage, thousands of transitions would otherwise be a write each.
 const BATCH_INTERVAL: Duration = Duration::from_millis(20);
 const MAX_BATCH_PROPOSALS: usize = 4_096;
@@ -46,35 +49,84 @@ async fn commit(naming: NamingHandle, clock: Clock, Proposal { command, transiti
     }
 }
 
-/// Joins consecutive health transitions of persistent instances. The order of all changes is kept.
-fn merge(mut batch: Vec<Proposal>) -> Vec<Proposal> {
-    batch.dedup_by(|next, previous| {
-        let (Command::SetHealth { transitions: merged }, Command::SetHealth { transitions }) =
-            (&mut previous.command, &mut next.command)
-        else {
-            return false;
+/// Joins the results of checks into few writes. The order of the changes to each row is kept.
+fn merge(batch: Vec<Proposal>) -> Vec<Proposal> {
+    let mut merged: Vec<Proposal> = Vec::new();
+    // The latest write to the overlays of each service, and under `None` that to persistent instances.
+    let mut latest: HashMap<Option<ServiceKey>, usize> = HashMap::new();
+    for mut proposal in batch {
+        let rows = match &proposal.command {
+            Command::SetHealth { .. } => None,
+            Command::BatchMetadata { service, .. } => Some(service.clone()),
+            _ => {
+                // Nothing may overtake it. For example, facts must precede the health that goes with them.
+                latest.clear();
+                merged.push(proposal);
+                continue;
+            }
         };
-        // A command does not see its own changes, so it must name an instance only once.
-        let repeats_instance = || {
-            merged.iter().any(|one| {
-                transitions.iter().any(|other| one.address == other.address && one.service == other.service)
-            })
-        };
-        if merged.len() >= MAX_MERGED_TRANSITIONS || repeats_instance() {
-            return false;
+        let is_joined = latest.get(&rows).is_some_and(|&index| join(&mut merged[index], &mut proposal));
+        if !is_joined {
+            latest.insert(rows, merged.len());
+            merged.push(proposal);
         }
-        merged.append(transitions);
-        previous.transitions.append(&mut next.transitions);
-        true
-    });
-    batch
+    }
+    merged
+}
+
+/// Moves the changes of `next` into `previous` if one command can make both, and returns whether it did.
+fn join(previous: &mut Proposal, next: &mut Proposal) -> bool {
+    match (&mut previous.command, &mut next.command) {
+        (Command::SetHealth { transitions: merged }, Command::SetHealth { transitions }) => {
+            // A command does not see its own changes, so it must name an instance only once.
+            let repeats_instance = || {
+                merged.iter().any(|one| {
+                    transitions
+                        .iter()
+                        .any(|other| one.address == other.address && one.service == other.service)
+                })
+            };
+            if merged.len() >= MAX_MERGED_TRANSITIONS || repeats_instance() {
+                return false;
+            }
+            merged.append(transitions);
+        }
+        (
+            Command::BatchMetadata { metadata_ids: merged, edit: merged_edit, .. },
+            Command::BatchMetadata { metadata_ids, edit, .. },
+        ) if merged_edit == edit && merged.len() < MAX_MERGED_TRANSITIONS => merged.append(metadata_ids),
+        _ => return false,
+    }
+    previous.transitions.append(&mut next.transitions);
+    true
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use muster_core::ServiceKey;
-    use muster_core::persist::HealthTransition;
+    use muster_core::persist::{HealthTransition, MetadataEdit};
+
+    #[test]
+    fn equal_edits_of_a_service_share_a_write_unless_they_would_overtake_another() {
+        let edit = |service: &str, key: &str, ids: &[&str]| Command::BatchMetadata {
+            service: ServiceKey::new("", "", service),
+            metadata_ids: ids.iter().map(ToString::to_string).collect(),
+            edit: MetadataEdit::Remove(vec![key.into()]),
+        };
+        let merged = |commands: &[Command]| -> Vec<Command> {
+            let batch = commands.iter().cloned().map(|command| Proposal { command, transitions: Vec::new() });
+            merge(batch.collect()).into_iter().map(|proposal| proposal.command).collect()
+        };
+        assert_eq!(
+            merged(&[edit("web", "a", &["1"]), edit("db", "a", &["2"]), edit("web", "a", &["3"])]),
+            [edit("web", "a", &["1", "3"]), edit("db", "a", &["2"])]
+        );
+        let facts = Command::SetFacts { service: ServiceKey::new("", "", "web"), facts: [].into() };
+        for between in [edit("web", "b", &["2"]), facts] {
+            let commands = [edit("web", "a", &["1"]), between, edit("web", "a", &["2"])];
+            assert_eq!(merged(&commands), commands);
+        }
+    }
 
     #[test]
     fn transitions_of_different_instances_share_a_write() {
