@@ -16,6 +16,10 @@ const STREAM: &str = "/BiRequestStream/requestBiStream";
 const SUCCESS: &[u8] = br#""resultCode":200"#;
 /// The error for a call that overtakes the connection's setup message.
 const UNREGISTERED: &[u8] = br#""errorCode":301"#;
+/// Nacos's error for a registration or subscription on a connection that its naming module has not heard of yet.
+const UNKNOWN_TO_NAMING: &[u8] = b"connection already disconnect";
+/// The pauses after which such a call is repeated, as SDKs repeat a failed call.
+const SETUP_PAUSES: [Duration; 3] = [Duration::from_millis(500); 3];
 
 #[derive(Debug)]
 pub(crate) struct Client {
@@ -46,6 +50,13 @@ impl Client {
 
     /// Makes a unary call, which must succeed, and returns the encoded response.
     pub(crate) async fn call(&mut self, request: &[u8]) -> anyhow::Result<Bytes> {
+        for pause in SETUP_PAUSES {
+            let response = self.exchange(request).await?;
+            match ensure_success(response.clone()) {
+                Err(_) if memmem::find(&response, UNKNOWN_TO_NAMING).is_some() => sleep(pause).await,
+                result => return result,
+            }
+        }
         ensure_success(self.exchange(request).await?)
     }
 
