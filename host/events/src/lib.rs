@@ -4,6 +4,7 @@
 //! The model and the rules are in `muster_core::events`.
 
 mod bus;
+mod contact;
 pub mod hooks;
 pub mod http;
 mod log;

@@ -4,15 +4,17 @@
 //! event.
 
 use crate::bus::Events;
+use crate::contact::{Contact, ContactTracker};
 use crate::plugins::PluginTracker;
 use crate::services::ObservedServices;
+use futures_util::future::BoxFuture;
 use muster_base::clock::Clock;
 use muster_base::status::NodeStatus;
 use muster_base::tasks::Tasks;
 use muster_cluster::MemberList;
 use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::cluster::date;
-use muster_core::events::{HealthState, ServiceTracker, ServiceUpdate};
+use muster_core::events::{Event, EventKind, HealthHistory, HealthState, ServiceTracker, ServiceUpdate};
 use muster_core::{Instance, Millis};
 use muster_rollout::RolloutHandle;
 use muster_rollout::desired_state::DesiredPlugins;
@@ -36,6 +38,8 @@ pub struct Sources {
     pub rollouts: RolloutHandle,
     /// Whether the data are up to date.
     pub status: Arc<NodeStatus>,
+    /// Waits until this node has applied all committed writes. Returns whether a quorum has confirmed that.
+    pub read_barrier: Box<dyn Fn() -> BoxFuture<'static, bool> + Send + Sync>,
     /// The node's clock.
     pub clock: Clock,
 }
@@ -45,6 +49,11 @@ struct Observer {
     sources: Sources,
     services: ServiceTracker,
     plugins: PluginTracker,
+    contact: ContactTracker,
+    /// The pending call of [`Sources::read_barrier`].
+    barrier: Option<BoxFuture<'static, bool>>,
+    /// The members as events have reported them. The bus's history also has what this node saw in isolation.
+    reported: HealthHistory,
     /// The offset of the date that the health history is based on.
     date_offset: i64,
     /// The hooks that the other members were told of.
@@ -80,13 +89,14 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
         sources,
         services: ServiceTracker::default(),
         plugins,
+        contact: ContactTracker::default(),
+        barrier: None,
+        reported: HealthHistory::default(),
         date_offset,
         advertised: Vec::new(),
     };
-    observer
-        .events
-        .history_mut()
-        .observe_members(now, &member_states(&observer.sources.members.list().load()));
+    let members = observer.sources.members.list().load_full();
+    observer.member_events(now, &members);
     observer.events.open(observer.sources.clock.clone());
     if is_current {
         observer.go_live();
@@ -120,12 +130,19 @@ impl Observer {
             let is_last = stop.is_cancelled();
             let goes_live = !self.events.is_live()
                 && stop.run_until_cancelled(self.sources.has_current_data()).await == Some(true);
+            let members = self.sources.members.list().load_full();
+            let is_confirmed = stop.run_until_cancelled(self.check_contact(&members)).await == Some(true);
             let now = self.date();
-            self.observe_members(now);
+            self.observe_members(now, &members);
             self.observe_services(|_| true).await;
             self.events.publish(self.plugins.observe(now, &self.sources.desired, &self.sources.rollouts));
             self.events.log().expire(now);
             self.events.reasons().expire(now);
+            // Only now have the changes that this node caught up on become events.
+            if is_confirmed {
+                self.contact.confirm(self.sources.clock.now());
+                self.observe_members(now, &members);
+            }
             if goes_live {
                 self.go_live();
             }
@@ -135,6 +152,21 @@ impl Observer {
             }
             stop.run_until_cancelled(tokio::time::sleep(INTERVAL)).await;
         }
+    }
+
+    /// Updates the contact, and returns whether a quorum has just confirmed that the services are up to date.
+    async fn check_contact(&mut self, members: &[Member]) -> bool {
+        let is_fresh = self.sources.status.fitness().is_fresh();
+        let should_ask =
+            self.events.is_live() && self.contact.observe(self.sources.clock.now(), is_fresh, members);
+        if !should_ask {
+            self.barrier = None;
+            return false;
+        }
+        let barrier = self.barrier.get_or_insert_with(&self.sources.read_barrier);
+        let Ok(has_passed) = tokio::time::timeout(INTERVAL, barrier).await else { return false };
+        self.barrier = None;
+        has_passed && self.sources.services.sync().await
     }
 
     /// Returns the date, and moves the health history along if it has jumped.
@@ -155,7 +187,8 @@ impl Observer {
     }
 
     fn advertise_hooks(&mut self) {
-        let names: Vec<_> = self.events.hooks().iter().map(|hook| hook.name.clone()).collect();
+        let hooks = if self.contact.contact() == Contact::Lost { Vec::new() } else { self.events.hooks() };
+        let names: Vec<_> = hooks.iter().map(|hook| hook.name.clone()).collect();
         if self.events.is_live() && names != self.advertised {
             self.sources.members.set_info(HOOKS_INFO, names.clone().into());
             self.advertised = names;
@@ -163,14 +196,30 @@ impl Observer {
     }
 
     fn assign_hooks(&self, now: Millis, members: &[Member], is_live: bool) {
-        self.events.hooks().iter().for_each(|hook| hook.lock().set_members(now, members, is_live));
+        for hook in self.events.hooks() {
+            let mut queue = hook.lock();
+            queue.set_contact(now, self.contact.contact(), members);
+            queue.set_members(now, members, is_live);
+        }
     }
 
-    fn observe_members(&self, now: Millis) {
-        let members = self.sources.members.list().load_full();
-        self.assign_hooks(now, &members, self.events.is_live());
-        let events = self.events.history_mut().observe_members(now, &member_states(&members));
+    fn observe_members(&mut self, now: Millis, members: &[Member]) {
+        self.assign_hooks(now, members, self.events.is_live());
+        let events = self.member_events(now, members);
         self.events.publish(events);
+    }
+
+    fn member_events(&mut self, now: Millis, members: &[Member]) -> Vec<Event> {
+        let states = member_states(members);
+        let seen = self.events.history_mut().observe_members(now, &states);
+        match self.contact.contact() {
+            Contact::Confirmed => self.reported.observe_members(now, &states),
+            Contact::InDoubt => Vec::new(),
+            // Streams still learn that this node's list has changed.
+            Contact::Lost => {
+                seen.into_iter().map(|event| Event { kind: EventKind::MemberChanged, ..event }).collect()
+            }
+        }
     }
 
     async fn observe_services(&mut self, is_observed: fn(&ServiceUpdate) -> bool) {

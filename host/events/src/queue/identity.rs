@@ -13,6 +13,16 @@ use std::sync::LazyLock;
 /// Fields that depend on when a member observed the event, or on what it knew by then.
 const LOCAL_FIELDS: [&str; 6] = ["healthy", "total", "cause", "code", "message", "version"];
 
+/// Groups of kinds in which an event outdates the earlier ones about its subject.
+const STATES: [&[EventKind]; 6] = [
+    &[EventKind::InstanceUnhealthy, EventKind::InstanceHealthy],
+    &[EventKind::InstanceAdded, EventKind::InstanceRemoved],
+    &[EventKind::ServiceDown, EventKind::ServiceUp],
+    &[EventKind::ServiceNoPrimary, EventKind::ServiceMultiplePrimaries, EventKind::ServiceSinglePrimary],
+    &[EventKind::ServiceUnchecked, EventKind::ServiceChecked],
+    &[EventKind::MemberDown, EventKind::MemberUp],
+];
+
 /// Randomly keyed, so that a client cannot choose a name that collides with another.
 static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
@@ -29,9 +39,18 @@ pub(super) fn subject_member(event: &HookEvent) -> Option<&str> {
     event.fields.iter().find(|(key, _)| is_state && key == "member").map(|(_, address)| address.as_str())
 }
 
+/// Returns whether the event reports a state as a member saw it, and not a committed write.
+pub(super) fn is_observation(event: &HookEvent) -> bool {
+    ["instance.", "service.", "member."].iter().any(|prefix| event.kind.starts_with(prefix))
+}
+
 fn fingerprint(event: &HookEvent) -> u64 {
+    fingerprint_as(&event.kind, event)
+}
+
+fn fingerprint_as(kind: &str, event: &HookEvent) -> u64 {
     let mut hasher = HASHER.build_hasher();
-    event.kind.hash(&mut hasher);
+    kind.hash(&mut hasher);
     let shared = event.fields.iter().filter(|(key, _)| !LOCAL_FIELDS.contains(&key.as_str()));
     shared.for_each(|field| field.hash(&mut hasher));
     hasher.finish()
@@ -73,6 +92,21 @@ impl<T> Unpaired<T> {
         let key = *self.by_fingerprint.range((fingerprint, 0)..=(fingerprint, u64::MAX)).next()?;
         self.by_fingerprint.remove(&key);
         self.by_age.remove(&key.1).map(|(_, value)| value)
+    }
+
+    /// Removes the values that wait for an earlier state of the subject of `event`.
+    pub(super) fn remove_outdated(&mut self, event: &HookEvent, is_earlier: impl Fn(&T) -> bool) {
+        let states = STATES.into_iter().find(|kinds| kinds.iter().any(|kind| kind.as_str() == event.kind));
+        for kind in states.unwrap_or_default() {
+            let fingerprint = fingerprint_as(kind.as_str(), event);
+            while let Some(&key) =
+                self.by_fingerprint.range((fingerprint, 0)..=(fingerprint, u64::MAX)).next()
+                && self.by_age.get(&key.1).is_some_and(|(_, value)| is_earlier(value))
+            {
+                self.by_fingerprint.remove(&key);
+                self.by_age.remove(&key.1);
+            }
+        }
     }
 
     /// Removes the oldest value if it satisfies `condition`.

@@ -4,6 +4,7 @@
 //! made good by the next.
 
 use super::backlog::{Backlog, Entry};
+use muster_core::Millis;
 use muster_core::cluster::NodeId;
 use muster_wasm::HookEvent;
 use serde::{Deserialize, Serialize};
@@ -112,6 +113,10 @@ impl Mirror {
 
     pub(super) fn ids(&self) -> impl Iterator<Item = &str> {
         self.events.values().map(|event| event.id.as_str())
+    }
+
+    pub(super) fn has_event_before(&self, date: Millis) -> bool {
+        self.events.values().any(|event| event.time_ms < date.0)
     }
 
     /// Returns the events of `update` that are new here, or `None` if it is outdated or leaves a gap.

@@ -3,11 +3,15 @@
 //! One member queues an event, and announces it to the others before it delivers it. They replace their own copy by
 //! the announced one. A member that takes over thus has the events that were not delivered, with their ids, and the
 //! events that it saw and its predecessor did not.
+//!
+//! Without a confirmed [`Contact`], the queue is *on hold*: it collects events, but delivers and announces none, and
+//! ignores the member list. Afterwards it drops them if another member has carried on, and otherwise delivers them.
 
 use super::backlog::{Attempt, Backlog, Entry, HookStats, Outcome};
 use super::duty::Deliverers;
-use super::identity::{Unpaired, is_within, subject_member};
+use super::identity::{Unpaired, is_observation, is_within, subject_member};
 use super::mirror::{Intent, Mirror, QueueUpdate, UpdateContent, UpdateReply};
+use crate::contact::Contact;
 use muster_cluster::member::{Member, MemberState};
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
@@ -19,6 +23,10 @@ use std::time::Duration;
 
 /// Time within which a member that died is no longer seen as up.
 const FAILURE_DETECTION: Millis = Millis::from_secs(10);
+/// Time within which a member that is up, but stale or without a leader, is seen to give up its hooks.
+const STALL_DETECTION: Millis = Millis::from_secs(30);
+/// Longest time that a member which begins to deliver waits for the older events of the others.
+const MAX_HAND_OVER_WAIT: Millis = Millis::from_secs(10);
 /// Time by which a member may derive an event later than another. Beyond it, the two copies count as two events.
 const MAX_LAG: Millis = Millis::from_secs(3);
 /// Time around a member's start in which it may or may not derive an event that another member derives. The others
@@ -41,6 +49,16 @@ struct Transferred {
     event: Arc<HookEvent>,
 }
 
+/// A period without a confirmed [`Contact`].
+#[derive(Debug)]
+struct Hold {
+    is_lost: bool,
+    /// The number of the first event that was queued in it.
+    first: u64,
+    /// The members that had the hook when it began, and have not restarted since.
+    witnesses: BTreeSet<NodeId>,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// The node's data are not yet up to date.
@@ -56,6 +74,9 @@ enum Phase {
 pub(crate) struct QueueState {
     settings: Arc<HookSettings>,
     phase: Phase,
+    hold: Option<Hold>,
+    /// Whether another member has older events, which those of this node must not overtake.
+    awaits_hand_over: bool,
     backlog: Backlog,
     own_id: Option<NodeId>,
     deliverers: Deliverers,
@@ -83,6 +104,8 @@ impl QueueState {
         Self {
             settings: Arc::new(settings),
             phase: Phase::Starting,
+            hold: None,
+            awaits_hand_over: false,
             backlog: Backlog::default(),
             own_id: None,
             deliverers: Deliverers::default(),
@@ -112,12 +135,22 @@ impl QueueState {
     }
 
     pub(crate) fn stats(&self) -> HookStats {
-        HookStats { is_active: self.deliverers.is_local_first(), ..self.backlog.stats() }
+        HookStats {
+            is_active: self.deliverers.is_local_first() && !self.is_contact_lost(),
+            ..self.backlog.stats()
+        }
     }
 
-    /// Returns the events that this node has to deliver, oldest first.
+    /// Returns the events that this node has to deliver, oldest first, without what it observed in isolation.
     pub(crate) fn events(&self) -> Vec<Arc<HookEvent>> {
-        self.backlog.entries().map(|entry| entry.event.clone()).collect()
+        let lost_from = self.hold.as_ref().filter(|hold| hold.is_lost).map_or(u64::MAX, |hold| hold.first);
+        let is_unconfirmed =
+            |entry: &Entry| entry.number >= lost_from && entry.is_derived && is_observation(&entry.event);
+        self.backlog
+            .entries()
+            .filter(|entry| !is_unconfirmed(entry))
+            .map(|entry| entry.event.clone())
+            .collect()
     }
 
     /// Returns the number that the next queued event gets.
@@ -132,7 +165,9 @@ impl QueueState {
 
     /// Adds an event that this node derived.
     pub(super) fn offer(&mut self, event: HookEvent) {
-        if self.phase != Phase::Left && self.expected.take(&event).is_none() {
+        if self.may_pair(&event) && self.expected.take(&event).is_some() {
+            self.standby.remove_outdated(&event, |_| true);
+        } else if self.phase != Phase::Left {
             self.route(Arc::new(event));
         }
     }
@@ -148,6 +183,9 @@ impl QueueState {
 
     /// Returns the next attempt if one is due, and otherwise when it is. It has only events with numbers below `end`.
     pub(crate) fn take(&mut self, now: Millis, end: u64) -> Result<Attempt, Option<Millis>> {
+        if self.hold.is_some() || self.awaits_hand_over {
+            return Err(None);
+        }
         self.backlog.take(now, end, &self.settings)
     }
 
@@ -165,6 +203,53 @@ impl QueueState {
         }
     }
 
+    /// Begins or ends a hold. Call it before [`Self::set_members`], with the same list.
+    pub(crate) fn set_contact(&mut self, date: Millis, contact: Contact, members: &[Member]) {
+        if !matches!(self.phase, Phase::Live(_)) {
+            return;
+        }
+        if contact != Contact::Confirmed {
+            let hold = self.hold.get_or_insert_with(|| Hold {
+                is_lost: false,
+                first: self.backlog.next_number(),
+                witnesses: self.deliverers.others().collect(),
+            });
+            hold.is_lost = contact == Contact::Lost;
+        } else if let Some(hold) = self.hold.take().filter(|hold| hold.is_lost) {
+            self.phase = Phase::Live(date);
+            // The others have discarded their copies of the backlog.
+            self.cursors.clear();
+            let deliverers = Deliverers::new(&self.settings.name, members, &self.left);
+            if hold.witnesses.iter().any(|member| deliverers.is_up(*member)) {
+                self.rejoin(deliverers);
+            }
+        }
+    }
+
+    /// Forgets the events that `deliverers` have taken over or derived themselves.
+    fn rejoin(&mut self, deliverers: Deliverers) {
+        let only_here =
+            self.backlog.entries().filter(|entry| !entry.is_derived && entry.number >= self.announced);
+        let only_here: BTreeSet<_> = only_here.map(|entry| entry.number).collect();
+        self.backlog.remove(|number| !only_here.contains(&number));
+        self.standby = Unpaired::default();
+        self.transferred.clear();
+        self.mirrors.retain(|member, _| deliverers.contains(*member));
+        self.deliverers = deliverers;
+    }
+
+    fn is_contact_lost(&self) -> bool {
+        self.hold.as_ref().is_some_and(|hold| hold.is_lost)
+    }
+
+    /// Returns whether another member's copy may replace this node's. Observations that are on hold stay complete:
+    /// if they are delivered late, a failure must still be followed by its recovery.
+    fn may_pair(&self, event: &HookEvent) -> bool {
+        let may_deliver_late =
+            self.hold.as_ref().is_some_and(|hold| hold.is_lost || self.deliverers.is_local_first());
+        !(may_deliver_late && is_observation(event))
+    }
+
     /// Applies the member list, whose first entry is this node, and takes over from members that have gone.
     pub(crate) fn set_members(&mut self, date: Millis, members: &[Member], is_live: bool) {
         let was_live = self.phase != Phase::Starting;
@@ -174,6 +259,7 @@ impl QueueState {
                 while self.expected.pop_if(|announced| !is_within(date, *announced, JOIN_OVERLAP)).is_some() {
                 }
             }
+            Phase::Live(_) if self.hold.is_some() => return,
             Phase::Starting | Phase::Live(_) => {}
             Phase::Stopping | Phase::Left => return,
         }
@@ -183,9 +269,9 @@ impl QueueState {
         self.left.retain(|id| states.get(id).is_some_and(|state| state.is_serving()));
         let up = states.iter().filter(|(_, state)| **state == MemberState::Up);
         self.cursors = up.map(|(id, _)| (*id, self.cursors.get(id).copied().unwrap_or_default())).collect();
-        self.expire(date);
         let deliverers = Deliverers::new(&self.settings.name, members, &self.left);
         let previous = std::mem::replace(&mut self.deliverers, deliverers);
+        self.joined.retain(|_, joined| is_within(date, *joined, JOIN_OVERLAP));
         let joined = self.deliverers.others().filter(|member| was_live && !previous.contains(*member));
         self.joined.extend(joined.map(|member| (member, date)));
         for member in previous.others() {
@@ -194,16 +280,25 @@ impl QueueState {
             }
         }
         self.mirrors.retain(|id, _| states.contains_key(id));
+        self.expire(date);
+        self.awaits_hand_over = self.is_hand_over_pending(date);
+    }
+
+    fn is_hand_over_pending(&self, date: Millis) -> bool {
+        let Phase::Live(since) = self.phase else { return false };
+        let mut mirrors = self.deliverers.others().filter_map(|member| self.mirrors.get(&member));
+        is_within(date, since, MAX_HAND_OVER_WAIT) && mirrors.any(|mirror| mirror.has_event_before(since))
     }
 
     fn expire(&mut self, date: Millis) {
-        let max_age = FAILURE_DETECTION + millis(self.settings.batch_delay);
         let is_delivered = |(member, event): &(NodeId, Arc<HookEvent>)| {
+            let announces = self.mirrors.contains_key(member);
+            let detection = if announces { STALL_DETECTION } else { FAILURE_DETECTION };
+            let max_age = detection + millis(self.settings.batch_delay);
             self.deliverers.is_up(*member) && !is_within(date, Millis(event.time_ms), max_age)
         };
         while self.standby.pop_if(is_delivered).is_some() {}
         while self.expected.pop_if(|announced| !is_within(date, *announced, MAX_LAG)).is_some() {}
-        self.joined.retain(|_, joined| is_within(date, *joined, JOIN_OVERLAP));
     }
 
     fn route(&mut self, event: Arc<HookEvent>) {
@@ -238,9 +333,14 @@ impl QueueState {
 
     // Sending updates.
 
+    /// Returns whether the queue must not reach other members. A member that stops during an election hands it over.
+    fn is_silent(&self) -> bool {
+        self.hold.as_ref().is_some_and(|hold| hold.is_lost || matches!(self.phase, Phase::Live(_)))
+    }
+
     /// Returns the members whose copy of the backlog is outdated.
     pub(crate) fn outdated_members(&self) -> Vec<NodeId> {
-        let cursors = self.cursors.iter().filter(|_| self.phase != Phase::Starting);
+        let cursors = self.cursors.iter().filter(|_| self.phase != Phase::Starting && !self.is_silent());
         cursors
             .filter(|(_, cursor)| cursor.version != Some(self.backlog.version()))
             .map(|(id, _)| *id)
@@ -255,7 +355,7 @@ impl QueueState {
     /// Returns the member that should deliver the events that are queued here, if there are any.
     pub(crate) fn rightful_member(&self) -> Option<NodeId> {
         let first = self.deliverers.first_other(|_, _| false).filter(|first| self.deliverers.is_up(*first));
-        first.filter(|_| self.backlog.entries().next().is_some())
+        first.filter(|_| !self.is_silent() && self.backlog.entries().next().is_some())
     }
 
     /// Returns the members that could take over from this node, in order.
@@ -263,8 +363,11 @@ impl QueueState {
         self.deliverers.others().filter(|member| self.deliverers.is_up(*member)).collect()
     }
 
-    /// Returns the next update for `member`, with events below `end`, or `None` if it is not up.
+    /// Returns the next update for `member`, with events below `end`, or `None` if it is not up or must get none.
     pub(crate) fn update_for(&mut self, member: NodeId, end: u64, is_hand_over: bool) -> Option<QueueUpdate> {
+        if self.is_silent() {
+            return None;
+        }
         let (from, cursor) = (self.own_id?, self.cursors.get(&member)?);
         let content = UpdateContent::new(&self.backlog, cursor.next..end.max(cursor.next));
         self.announced = self.announced.max(content.numbers.end);
@@ -330,6 +433,9 @@ impl QueueState {
         if known_run != Some(update.run) {
             if is_live && known_run.is_some() {
                 // It has restarted unnoticed.
+                if let Some(hold) = &mut self.hold {
+                    hold.witnesses.remove(&from);
+                }
                 self.joined.insert(from, date);
                 self.take_over_from(from);
             }
@@ -343,7 +449,8 @@ impl QueueState {
         if let Some(news) = mirror.news(update) {
             reply.duplicates = self.pair(date, from, news);
             mirror.apply(update, news, 2 * (self.settings.max_queued + self.settings.max_batch));
-            reply.is_adopted = update.intent == Intent::HandOver && is_live && mirror.is_complete(update);
+            let can_adopt = is_live && !self.is_contact_lost();
+            reply.is_adopted = update.intent == Intent::HandOver && can_adopt && mirror.is_complete(update);
             mirror.forget(&reply.duplicates);
         }
         if reply.is_adopted {
@@ -361,8 +468,14 @@ impl QueueState {
     /// Pairs announced events with this node's copies. Returns those that this node delivers instead of the sender:
     /// while their member lists differ, two members may queue the same event.
     fn pair(&mut self, date: Millis, from: NodeId, news: &[Entry]) -> Vec<u64> {
-        let mut unpaired = news.iter().filter(|entry| entry.is_derived).collect::<Vec<_>>();
-        unpaired.retain(|entry| self.standby.take(&entry.event).is_none());
+        let mut unpaired =
+            news.iter().filter(|entry| entry.is_derived && self.may_pair(&entry.event)).collect::<Vec<_>>();
+        unpaired.retain(|entry| {
+            let Some((_, own)) = self.standby.take(&entry.event) else { return true };
+            // A copy that was derived too late to be paired must not follow this event at a take-over.
+            self.standby.remove_outdated(&own, |(_, other)| other.time_ms < own.time_ms);
+            false
+        });
         unpaired.retain(|entry| is_within(date, Millis(entry.event.time_ms), FAILURE_DETECTION));
         if unpaired.is_empty() {
             return Vec::new();

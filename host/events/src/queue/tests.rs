@@ -1,6 +1,7 @@
 use super::backlog::Outcome;
 use super::duty::Deliverers;
 use super::state::QueueState;
+use crate::contact::Contact;
 use muster_cluster::member::{HOOKS_INFO, Member, MemberState};
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
@@ -195,6 +196,27 @@ impl Trio {
         }
     }
 
+    /// Like [`Self::derive`], for the health of one instance.
+    fn observe(&mut self, health: &str, nodes: &[usize]) {
+        for node in nodes {
+            let event = event(&format!("{health}{node}"), "instance", self.now);
+            self.nodes[*node].offer(HookEvent { kind: format!("instance.{health}"), ..event });
+        }
+    }
+
+    fn set_contact(&mut self, node: usize, contact: Contact) {
+        let hooks = if contact == Contact::Lost { vec![] } else { vec!["webhook"] };
+        self.members[node].extend_info.insert(HOOKS_INFO.into(), hooks.into());
+        let mut members = self.members.clone();
+        members.swap(0, node);
+        self.nodes[node].set_contact(self.now, contact, &members);
+        self.pass(0);
+    }
+
+    fn can_deliver(&mut self, node: usize) -> bool {
+        self.nodes[node].take(self.now, u64::MAX).is_ok()
+    }
+
     fn send(&mut self, from: usize, to: usize, is_hand_over: bool) -> bool {
         let (receiver, end) = (self.id(to), self.nodes[from].next_number());
         let Some(update) = self.nodes[from].update_for(receiver, end, is_hand_over) else { return false };
@@ -387,4 +409,102 @@ fn long_backlog_is_copied_in_parts() {
     trio.announce(0);
     trio.set_state(0, MemberState::Down);
     assert_eq!(trio.nodes[1].events(), trio.nodes[0].events());
+}
+
+#[test]
+fn member_that_returns_from_a_partition_repeats_nothing() {
+    for (isolated, others) in [(0, [1, 2]), (1, [0, 2]), (2, [0, 1])] {
+        let mut trio = Trio::new();
+        trio.derive("before", &[0, 1, 2]);
+        trio.announce(0);
+        trio.set_contact(isolated, Contact::Lost);
+        trio.observe("unhealthy", &others);
+        trio.pass(60);
+        trio.observe("healthy", &others);
+        let deliverer = others[0];
+        assert_eq!(trio.queued()[deliverer], format!("before0 unhealthy{deliverer} healthy{deliverer}"));
+        trio.deliver(deliverer);
+
+        // It catches up.
+        trio.observe("unhealthy", &[isolated]);
+        trio.observe("healthy", &[isolated]);
+        assert!(!trio.can_deliver(isolated));
+        assert!(!trio.send(isolated, deliverer, true));
+        trio.set_contact(isolated, Contact::Confirmed);
+        assert_eq!(trio.queued(), ["", "", ""]);
+        for other in others {
+            trio.set_state(other, MemberState::Down);
+        }
+        trio.observe("unhealthy", &[isolated]);
+        assert_eq!(trio.queued()[isolated], format!("unhealthy{isolated}"));
+    }
+}
+
+#[test]
+fn events_of_a_time_without_any_quorum_are_delivered_once() {
+    for (contact, order) in
+        [(Contact::InDoubt, [0, 1, 2]), (Contact::Lost, [0, 1, 2]), (Contact::Lost, [2, 1, 0])]
+    {
+        let mut trio = Trio::new();
+        (0..3).for_each(|node| trio.set_contact(node, Contact::InDoubt));
+        (0..3).for_each(|node| trio.set_contact(node, contact));
+        trio.observe("unhealthy", &[0, 1, 2]);
+        trio.pass(600);
+        assert!(!trio.can_deliver(0));
+        for node in order {
+            trio.set_contact(node, Contact::Confirmed);
+        }
+        assert_eq!(trio.queued().concat(), format!("unhealthy{}", order[0]));
+        assert!(trio.can_deliver(order[0]));
+    }
+}
+
+#[test]
+fn late_events_of_the_only_survivor_end_with_the_true_state() {
+    let mut trio = Trio::new();
+    trio.announce(1);
+    trio.set_contact(0, Contact::Lost);
+    trio.set_state(2, MemberState::Down);
+    trio.observe("unhealthy", &[0]);
+    assert_eq!(trio.queued()[0], "", "a stop would not save it");
+    trio.nodes[1] = queue("", 9);
+    trio.pass(60);
+    trio.observe("healthy", &[0, 1]);
+    trio.deliver(1);
+    trio.set_contact(0, Contact::Confirmed);
+    assert_eq!(trio.queued()[0], "unhealthy0 healthy0");
+}
+
+#[test]
+fn returning_member_does_not_overtake_the_backlog_of_another() {
+    let mut trio = Trio::new();
+    trio.set_contact(0, Contact::Lost);
+    trio.observe("unhealthy", &[1, 2]);
+    trio.announce(1);
+    trio.pass(60);
+    trio.set_contact(0, Contact::Confirmed);
+    trio.pass(2);
+    trio.observe("healthy", &[0, 1, 2]);
+    assert!(!trio.can_deliver(0));
+    assert!(trio.send(1, 0, true));
+    trio.pass(0);
+    assert_eq!(trio.queued(), ["unhealthy1 healthy0", "", ""]);
+    assert!(trio.can_deliver(0));
+}
+
+#[test]
+fn successor_that_lagged_does_not_repeat_a_failure_after_its_recovery() {
+    for (early, late) in [(&[0, 1][..], &[][..]), (&[0], &[1])] {
+        let mut trio = Trio::new();
+        trio.observe("unhealthy", &[0]);
+        trio.deliver(0);
+        trio.pass(4);
+        trio.observe("unhealthy", &[1]);
+        trio.pass(1);
+        trio.observe("healthy", early);
+        trio.deliver(0);
+        trio.observe("healthy", late);
+        trio.set_state(0, MemberState::Down);
+        assert_eq!(trio.queued()[1], "");
+    }
 }

@@ -46,7 +46,12 @@ pub(super) async fn start_hooks(
 /// Starts deriving events, until the node closes its clients' connections. Undelivered ones are saved once the naming
 /// loop has stopped.
 pub(super) async fn start_observer(context: &StartContext<'_>, registry: &RunningRegistry) {
+    let store = context.store.clone();
     let sources = Sources {
+        read_barrier: Box::new(move || {
+            let store = store.clone();
+            Box::pin(async move { store.read_barrier().await.is_ok() })
+        }),
         services: Arc::new(RegistryServices(registry.naming.clone())),
         members: registry.members.clone(),
         desired: registry.binder.desired.clone(),
