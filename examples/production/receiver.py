@@ -3,12 +3,16 @@
 import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from socketserver import TCPServer
+from threading import Lock
+
+OUTPUT_LOCK = Lock()
 
 
 class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        print(body.decode(errors="replace"), flush=True)
+        with OUTPUT_LOCK:
+            print(body.decode(errors="replace"), flush=True)
         self.send_response_only(204)
         self.end_headers()
 
