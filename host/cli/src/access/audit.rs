@@ -76,7 +76,8 @@ fn format_entry(entry: &AuditEntry) -> String {
             (true, true) => ("changed", &change.fields[..]),
         };
         lines.push(format!("    {} {action}", change.what));
-        for field in fields {
+        // A check need not give a reason for its verdict.
+        for field in fields.iter().filter(|field| field.name != "because" || !field.after.is_empty()) {
             let [before, after] = [&field.before, &field.after].map(|text| format_field(&field.name, text));
             let before = if before.is_empty() { String::new() } else { format!("{before} -> ") };
             lines.push(format!("        {}: {before}{after}", field.name));
@@ -103,7 +104,11 @@ mod tests {
 
     #[test]
     fn entry_shows_actor_and_changes() {
-        let fields = json!([{"name": "roles", "before": "a", "after": "a, b"}, {"name": "until", "before": "", "after": "0"}]);
+        let fields = json!([
+            {"name": "roles", "before": "a", "after": "a, b"},
+            {"name": "until", "before": "", "after": "0"},
+            {"name": "because", "before": "", "after": ""}
+        ]);
         let change = json!([{"what": "user dana", "object": {"kind": "user"}, "was": true, "is": true, "fields": fields}]);
         let entry = json!({"number": 1, "at": 0, "by": "nacos", "from": "127.0.0.1", "note": "", "altered": change, "more": 2});
         let expected = "1970-01-01 00:00:00 UTC  nacos, from 127.0.0.1\n    user dana changed\n        roles: a -> a, b\n        \
