@@ -88,9 +88,10 @@ test('configurations are promoted, exported, deleted and imported, each after a 
   await page.goto(`#/configs/compare?ns=${source}`);
   await page.getByLabel('Into').selectOption(target);
   await expect(row(page, '.yaml')).toHaveText([/a.yaml.*Different/, /b.yaml.*Only in/]);
-  for (const name of ['a.yaml', 'b.yaml']) await page.getByRole('checkbox', { name: `Select ${name}` }).check();
+  await expect(row(page, 'a.yaml').getByRole('checkbox')).toHaveCount(0);
+  await page.getByRole('checkbox', { name: 'Select b.yaml' }).check();
   await page.getByRole('link', { name: 'a.yaml' }).click();
-  await page.getByRole('checkbox', { name: 'url' }).uncheck();
+  for (const name of ['pool', 'new']) await page.getByRole('checkbox', { name }).check();
   await expectAccessible(page);
   await button(page, 'Review 2 configurations').click();
   await expect(dialog).toContainText('1 key changed, 1 added, 0 removed');
@@ -121,10 +122,14 @@ test('configurations are promoted, exported, deleted and imported, each after a 
   expect([await existing.content(), await cloned.content()]).toEqual(['url: staging\npool: 2\nnew: 1\n', 'b: 1\n']);
 
   await new Config(page, source, 'c.yaml').publish('poolSize: 2\n');
-  await new Config(page, target, 'c.yaml').publish('pool-size: 1\n');
   await page.goto(`#/configs/compare?ns=${source}`);
   await page.getByLabel('Into').selectOption(target);
   await page.getByRole('checkbox', { name: 'Select c.yaml' }).check();
+  await new Config(page, target, 'c.yaml').publish('pool-size: 1\n');
+  await button(page, 'Review 1 configuration').click();
+  await expect(page.getByText('c.yaml has changed since you chose it')).toBeVisible();
+  await page.getByRole('link', { name: 'c.yaml' }).click();
+  await page.getByRole('checkbox', { name: 'poolSize' }).check();
   await button(page, 'Review 1 configuration').click();
   await expect(page.getByText('pool-size, which Spring takes for the same key as poolSize')).toBeVisible();
 });

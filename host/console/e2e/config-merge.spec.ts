@@ -1,14 +1,12 @@
 // Merging and taking keys need no browser.
 import { expect, test } from '@playwright/test';
+import { keyChanges } from '../src/pages/configs/editor/keys';
 import { hasConflictMarkers, merge } from '../src/pages/configs/editor/merge';
 import { takeKeys } from '../src/pages/configs/editor/take';
+import { type Bound, bind, type Format, generateFile, NAMES, PROFILES, seeded } from './support/spring';
 
 test('a merge keeps every change of both sides, blank lines included', () => {
-  let seed = 1;
-  function random(limit: number): number {
-    seed = (seed * 48_271) % 2_147_483_647;
-    return seed % limit;
-  }
+  const random = seeded(1);
   const join = (lines: string[]): string => lines.join('\n') + (random(4) ? '\n' : '');
   const change = (lines: string[], side: string): string[] =>
     lines.flatMap((line, at) => [[], [`${side}${at}`], [line, `${side}${at}`], [line, '']][random(8)] ?? line);
@@ -63,13 +61,14 @@ zones: # in order
 ---
 mode: old
 `;
-  const keys = ['db.pool', 'db.retry.attempts', 'db.legacy', 'banner', 'zones', '[1].extra'];
+  const keys = ['db.pool', 'db.retry.attempts', 'db.legacy', 'banner', 'zones', 'extra'];
   const expected = `# Production
 db:
   url: production-db
 
   pool:   40 # measured
   retry:
+      # Only here.
       attempts: 3
 # shown at the start
 banner: |
@@ -78,10 +77,10 @@ banner: |
 zones: # in order
 - a
 - c
+extra: 1
 # The rest.
 ---
 mode: old
-extra: 1
 `;
   const crlf = (text: string): string => text.replaceAll('\n', '\r\n');
   expect(takeKeys('yaml', staging, crlf(production), new Set(keys))).toBe(crlf(expected));
@@ -93,11 +92,7 @@ extra: 1
 });
 
 test('any choice of keys between generated documents gives exactly those values', () => {
-  let seed = 1;
-  function random(limit: number): number {
-    seed = (seed * 48_271) % 2_147_483_647;
-    return seed % limit;
-  }
+  const random = seeded(1);
   type Tree = { [name: string]: Tree | number | number[] };
   function generate(depth: number): Tree {
     const tree: Tree = { always: random(2) };
@@ -125,3 +120,76 @@ test('any choice of keys between generated documents gives exactly those values'
     );
   }
 });
+
+const take = (format: Format, source: string, target: string, ...keys: string[]): string | undefined =>
+  takeKeys(format, source, target, new Set(keys));
+
+test('sections are matched by profile, wherever they are', () => {
+  const on = (profile: string, lines: string): string => `---\nspring.profiles: ${profile}\n${lines}\n`;
+  expect(take('yaml', 'a: 2\n', 'a: 1\n--- # empty\n---\nb: 1\n', 'a')).toBe('a: 2\n--- # empty\n---\nb: 1\n');
+  expect(take('yaml', 'a: 2\n---\nb: 2\n', 'b: 1\n---\na: 1\n', 'a')).toBe('b: 1\n---\na: 2\n');
+  expect(take('yaml', 'a: 2\n', '# Empty', 'a')).toBe('# Empty\na: 2\n');
+  const source = `a: 1\n${on('[prod, dev]', 'a: 2')}`;
+  expect(take('yaml', source, on('dev | prod', 'a: 3'), '[dev | prod] a')).toBe(on('dev | prod', 'a: 2'));
+  expect(take('yaml', source, `a: 1\n${on('prod', 'a: 3')}`, '[dev | prod] a')).toBe(source + on('prod', 'a: 3'));
+  expect(take('yaml', on('dev', 'a: 2'), on('prod', 'a: 1'), 'a')).toBe(on('prod', 'a: 2'));
+  const properties = (profile: string): string => `a=1\n#---\nspring.profiles=${profile}\nb=1\n`;
+  const changes = keyChanges('properties', properties('"prod"'), properties('prod'));
+  expect(changes.map(({ key }) => key)).toEqual(['[prod] b', '["prod"] b']);
+});
+
+test('a mapping with an anchor has keys, and aliases keep their meaning', () => {
+  const file = (timeout: number, url: string): string =>
+    `base: &b\n  timeout: ${timeout}\n  db:\n    url: ${url}\na:\n  <<: *b\n`;
+  expect(take('yaml', file(5, 'staging'), file(3, 'prod'), 'base.timeout')).toBe(file(5, 'prod'));
+  expect(take('yaml', file(5, 'staging'), 'c: 1\n', 'a.<<')).toBeUndefined();
+  expect(take('yaml', 'a:\n  db:\n    pool: 1\n', file(3, 'prod'), 'a.db.pool')).toBeUndefined();
+});
+
+test('a list is taken whole, and a value with its comments', () => {
+  const items = 'r[0].id=orders\n\n# Balanced\nr[0].uri=lb://orders\n';
+  const old = '# Routes\nr[0].id=legacy\nr[0].filters[0]=Strip\nown=1\n# Second\nr[1].id=orders\n';
+  expect(take('properties', items, old, 'r')).toBe(`# Routes\n${items}own=1\n`);
+  const routes = (id: string): string => `r: # in order\n  # First\n  - ${id} # a\n  # Last\n  - z # b\n`;
+  expect(take('yaml', routes('new'), routes('old'), 'r')).toBe(routes('new'));
+  expect(take('yaml', '# A\na: 2\n# B\nb: 2 # s\n', '\uFEFFa: 1\n', 'b')).toBe('\uFEFFa: 1\n# B\nb: 2 # s\n');
+  expect(take('properties', '# A\na=2\n# B\nb=2\n', 'a=1\n', 'b')).toBe('a=1\n# B\nb=2\n');
+});
+
+for (const format of ['yaml', 'properties'] as const)
+  test(`host/spring finds exactly the chosen keys promoted between generated ${format} files`, () => {
+    const random = seeded(Number(process.env.CONSOLE_SEED ?? 1));
+    const cases = Array.from({ length: 100 }, () => {
+      const source = generateFile(format, 'source', random);
+      const target = generateFile(format, 'target', random);
+      const offered = keyChanges(format, target, source).map(({ key }) => key);
+      const keys = offered.filter(() => random(3) === 0);
+      return { source, target, offered, keys, result: take(format, source, target, ...keys) };
+    });
+    const bound = bind(
+      format,
+      cases.flatMap(({ source, target, result }) => [source, target, result ?? '']),
+    );
+    const failures = cases.flatMap(({ source, target, offered, keys, result }, index) => {
+      const [from, into, taken] = bound.slice(3 * index);
+      function isRight(profile: string, name: string): boolean {
+        const value = (file?: Bound, active = profile): string =>
+          JSON.stringify((file?.[active] ?? file?.[''])?.[name] ?? null);
+        const isOwn = (file?: Bound): boolean => value(file).includes(`_${profile}_`);
+        const key = profile ? `[${profile}] ${name}` : name;
+        const origin = keys.includes(key) ? from : into;
+        if ((isOwn(from) || isOwn(into)) && !offered.includes(key)) return false;
+        const isUntouched = !keys.includes(key) && !keys.includes(name);
+        if (!profile || isOwn(origin) || isUntouched) return value(taken) === value(origin);
+        // The profile has the general value, or its own that a general one overrode before.
+        const side = origin === from ? 'source' : 'target';
+        return value(taken) === value(taken, '') || value(taken).includes(`${side}_${profile}_`);
+      }
+      const wrong = PROFILES.flatMap((one) => NAMES.flatMap((name) => (isRight(one, name) ? [] : `${one} ${name}`)));
+      const items = [...(result ?? '').matchAll(/- id: (\S+)/g)].map(([, item]) => item);
+      const hasComments = items.every((id) => result?.includes(`# Above ${id}`) && result.includes(`# beside ${id}`));
+      const isFine = result !== undefined && wrong.length === 0 && hasComments;
+      return isFine ? [] : [source, target, keys, result, wrong].join('\n=====\n');
+    });
+    expect(failures.sort((a, b) => a.length - b.length)[0], `the shortest of ${failures.length}`).toBeUndefined();
+  });

@@ -1,82 +1,79 @@
 // Takes chosen keys from one text into another, and leaves the rest of that text as it is written.
 import type { ConfigType } from '../model';
-import { valuesOf } from './keys';
+import { type Entry, type KeyedText, keyReader } from './keys';
 import { endingOf, withEnding } from './lines';
-import {
-  indentAt,
-  leaves,
-  leavesByKey,
-  lineEnd,
-  lineStart,
-  type Mapping,
-  type Outline,
-  outlineOf,
-  type Pair,
-  type Splice,
-  shift,
-  splice,
-  withoutComments,
-} from './outline';
+import { leaves, type Mapping, type Outline, outlineOf, type Section, type Splice, splice } from './outline';
+import { ALWAYS, covers } from './profiles';
+import { excerpt, insertions, itemReplacement, replacement, sectionRemovals } from './splices';
 
-type Keys = ReadonlySet<string>;
+/** Applies splices and reads the result. */
+type Edit = (text: KeyedText, splices: Splice[]) => KeyedText;
 
-/** Removes the pairs that have only such keys. A comment at the end of a removed line goes with it. */
-function removals(content: string, { pairs, isFlow }: Mapping, keys: Keys): Splice[] {
-  const goes = pairs.map((pair) => leaves([pair]).every(({ key }) => keys.has(key)));
-  const lastKept = goes.lastIndexOf(false);
-  return pairs.flatMap((pair, index): Splice[] => {
-    if (!goes[index]) return pair.mapping ? removals(content, pair.mapping, keys) : [];
-    if (!isFlow) return [{ from: lineStart(content, pair.from), to: lineEnd(content, pair.to) + 1 }];
-    // Each takes one comma along.
-    return index < lastKept
-      ? [{ from: pair.from, to: pairs[index + 1]?.from ?? pair.to }]
-      : [{ from: pairs[index - 1]?.to ?? pair.from, to: pair.to }];
-  });
+function namesakes({ entries }: KeyedText, name: string): Entry[] {
+  return [...entries.values()].filter((other) => other.name === name);
 }
 
-function remove({ content, documents }: Outline, keys: Keys): string {
-  return splice(
-    content,
-    documents.flatMap((document) => removals(content, document, keys)),
-  );
+/** Returns whether a later section sets the key for all its profiles, so that no application gets its value. */
+function isShadowed(text: KeyedText, key: string): boolean {
+  const entry = text.entries.get(key);
+  if (!entry) return false;
+  const later = namesakes(text, entry.name).filter(({ section }) => section.from > entry.section.from);
+  return later.some(({ condition }) => covers(condition, entry.condition));
 }
 
-/** Appends each pair of `from` to the mapping that has its parent. */
-function insertions(source: string, from: Mapping, target: string, into: Mapping): Splice[] {
-  const last = into.pairs.at(-1);
-  const indent = last ? indentAt(target, last.from) : 0;
-  const mappings = new Map(into.pairs.flatMap(({ key, mapping }) => (mapping ? [[key, mapping]] : [])));
-  const added = from.pairs
-    .filter(({ key, mapping }) => !mapping || !mappings.has(key))
-    .map((pair) => shift(source.slice(pair.from, pair.to), indent - indentAt(source, pair.from)));
-  const nested = from.pairs.flatMap(({ key, mapping }) => {
-    const existing = mappings.get(key);
-    return mapping && existing ? insertions(source, mapping, target, existing) : [];
-  });
-  const insertAt = (at: number, insert: string): Splice[] => [...nested, { from: at, to: at, insert }];
-  if (added.length === 0) return nested;
-  if (!last && into.isFlow) return insertAt(into.from + 1, added.join(', '));
-  if (!last) return insertAt(target.length, `${/[^\n]$/.test(target) ? '\n' : ''}${added.join('\n')}\n`);
-  const before = target.slice(lineStart(target, last.from), last.from);
-  const gap = before.trim() ? ' ' : `\n${before}`;
-  const separator = into.isFlow ? `,${gap}` : gap;
-  return insertAt(into.isFlow ? last.to : lineEnd(target, last.to), added.map((text) => separator + text).join(''));
+/** Returns how many leading elements a name shares with the closest key of a section. */
+function affinity({ pairs }: Section, name: string): number {
+  const elements = name.split('.');
+  const shared = (key: string): number => [...key.split('.'), ''].findIndex((one, at) => one !== elements[at]);
+  return leaves(pairs).reduce((most, { key }) => Math.max(most, shared(key)), 0);
 }
 
-function replacement(source: string, from: Pair, target: string, into: Pair): Splice[] {
-  const shape = (content: string, { nameEnd, valueFrom, to }: Pair): string =>
-    valueFrom === to ? 'empty' : content.slice(nameEnd, valueFrom).includes('\n') ? 'below' : 'beside';
-  const isAlike = shape(source, from) === shape(target, into);
-  const [start, at] = isAlike ? [from.valueFrom, into.valueFrom] : [from.nameEnd, into.nameEnd];
-  const insert = shift(source.slice(start, from.to), indentAt(target, at) - indentAt(source, start));
-  const comment = /^\s+(#.*)/.exec(target.slice(into.to, lineEnd(target, into.to)));
-  if (!comment || !insert.includes('\n')) return [{ from: at, to: into.to, insert }];
-  // After several lines of text, the comment would become a part of them.
-  const above = `${comment[1]}\n${' '.repeat(indentAt(target, into.from))}`;
-  return [
-    { from: into.from, to: into.from, insert: above },
-    { from: at, to: into.to + comment[0].length, insert },
-  ];
+/** Inserts a section with an entry and its condition, before `next` or else at the end. */
+function newSection(source: Outline, entry: Entry, { type, content, sections }: Outline, next?: Section): Splice {
+  const { heading, lines } = excerpt(source, entry.section, new Set([...entry.condition.pairs, ...entry.pairs]));
+  const separator = type === 'properties' ? '\n#---\n' : '---\n';
+  // In properties, a comment that follows or touches the separator would disable it.
+  const separated = type === 'properties' ? `${heading}${separator}${lines}\n` : `${separator}${heading}${lines}\n`;
+  const insertAt = (at: number, insert: string): Splice => ({ from: at, to: at, insert });
+  if (next?.separator !== undefined) return insertAt(next.separator, separated);
+  if (next) return insertAt(0, `${heading}${lines}\n${separator}`);
+  const lineBreak = /[^\n]$/.test(content) ? '\n' : '';
+  return insertAt(content.length, lineBreak + (sections.length > 0 ? separated : `${heading}${lines}\n`));
+}
+
+/** Adds an entry to a section of its profile: after the key's more general values, and before its more specific ones. */
+function addition(source: Outline, entry: Entry, target: KeyedText): Splice[] {
+  const others = namesakes(target, entry.name).sort((a, b) => a.section.from - b.section.from);
+  const general = others.findLast(({ condition }) => covers(condition, entry.condition))?.section;
+  const isLateEnough = ({ from }: Section): boolean => !general || from > general.from;
+  const specific = others.find((one) => isLateEnough(one.section) && covers(entry.condition, one.condition))?.section;
+  const [closest] = target.sections
+    .filter((section) => {
+      const condition = target.conditions.get(section) ?? ALWAYS;
+      const isSameProfile = condition.alternatives.join() === entry.condition.alternatives.join();
+      return isSameProfile && isLateEnough(section) && (!specific || section.from < specific.from);
+    })
+    .sort((a, b) => affinity(b, entry.name) - affinity(a, entry.name));
+  if (!closest) return [newSection(source, entry, target, specific)];
+  return insertions(source, entry.section, new Set(entry.pairs), target.content, closest);
+}
+
+function takeKey(source: KeyedText, target: KeyedText, key: string, edit: Edit): KeyedText {
+  const entry = source.entries.get(key);
+  const old = target.entries.get(key);
+  // In the place of a shadowed value, the new one would have no effect.
+  const mustMove = isShadowed(target, key) && !isShadowed(source, key);
+  if (entry && old && !mustMove) {
+    const [from, into] = [entry, old].map(({ pairs }) => pairs.at(-1));
+    const isOnePair = [...entry.pairs, ...old.pairs].every((pair) => pair.key === from?.key);
+    if (from && into && isOnePair) return edit(target, replacement(source, from, target, into));
+    if (target.type === 'properties') {
+      const { lines } = excerpt(source, entry.section, new Set(entry.pairs));
+      return edit(target, itemReplacement(lines, target, old.section, new Set(old.pairs)));
+    }
+  }
+  const rest = old ? edit(target, sectionRemovals(target, new Set([...old.overridden, ...old.pairs]))) : target;
+  return entry ? edit(rest, addition(source, entry, rest)) : rest;
 }
 
 function countDuplicates(mappings: Mapping[]): number {
@@ -89,9 +86,8 @@ function countDuplicates(mappings: Mapping[]): number {
 
 /** Returns the outlines of two texts, if their keys can be matched. */
 function outlines(type: ConfigType, source: string, target: string): [Outline, Outline] | undefined {
-  const [from, into] = [source, target].map((content) => outlineOf(type, withEnding('LF', content)));
-  if (!from?.isComplete || !into?.isComplete || from.documents.length !== into.documents.length) return undefined;
-  return [withoutComments(type, from), into];
+  const [from, into] = [source, target].map((content) => outlineOf(type, content));
+  return from?.isComplete && into?.isComplete ? [from, into] : undefined;
 }
 
 export function canTakeKeys(type: ConfigType, source: string, target: string): boolean {
@@ -102,33 +98,30 @@ export function canTakeKeys(type: ConfigType, source: string, target: string): b
  * Returns `target` with these keys as `source` has them: changed, added or removed. Returns `undefined` if the result
  * would not have exactly those values, for example if a chosen key is below one that has a value and is not chosen.
  */
-export function takeKeys(type: ConfigType, source: string, target: string, keys: Keys): string | undefined {
-  const [from, into] = outlines(type, source, target) ?? [];
-  if (!from || !into) return undefined;
-  const [offered, present] = [leavesByKey(from), leavesByKey(into)];
-  const replacements = [...keys].flatMap((key) => {
-    const [pair, old] = [offered.get(key), present.get(key)];
-    return pair && old ? replacement(from.content, pair, into.content, old) : [];
-  });
-  const replaced = outlineOf(type, splice(into.content, replacements));
+export function takeKeys(
+  type: ConfigType,
+  source: string,
+  target: string,
+  keys: ReadonlySet<string>,
+): string | undefined {
+  const both = outlines(type, source, target);
+  if (!both) return undefined;
+  const read = keyReader(both);
+  const from = read(both[0]);
+  const into = read(both[1]);
+  const edit: Edit = (text, splices) => {
+    const outline = outlineOf(type, splice(text.content, splices));
+    return outline ? read(outline) : { ...text, isComplete: false };
+  };
+  // Removals come last, so that a parent whose keys are all exchanged keeps its place and its comments.
+  const known = [...new Set([...from.entries.keys(), ...into.entries.keys()])];
+  const result = known.filter((key) => keys.has(key)).reduce((text, key) => takeKey(from, text, key, edit), into);
 
-  const unwanted = new Set([...offered.keys()].filter((key) => !keys.has(key) || present.has(key)));
-  const additions = from.documents.flatMap((document, index) => {
-    const mapping = replaced?.documents[index];
-    // Only this document is pruned, so that it keeps its number.
-    const pruned = outlineOf(type, splice(from.content, removals(from.content, document, unwanted)));
-    const rest = leaves(document.pairs).some(({ key }) => !unwanted.has(key)) && pruned?.documents[index];
-    return mapping && rest ? insertions(pruned.content, rest, replaced.content, mapping) : [];
-  });
-  const extended = replaced && outlineOf(type, splice(replaced.content, additions));
-
-  const dropped = new Set([...keys].filter((key) => !offered.has(key)));
-  const result = extended && outlineOf(type, remove(extended, dropped));
-  if (!result?.isComplete || countDuplicates(result.documents) > countDuplicates(into.documents)) return undefined;
-
-  const [taken, kept, values] = [valuesOf(type, from), valuesOf(type, into), valuesOf(type, result)];
-  const isExact = [...taken.keys(), ...kept.keys(), ...values.keys()].every(
-    (key) => values.get(key) === (keys.has(key) ? taken : kept).get(key),
+  // Properties may repeat a key.
+  const hasNewDuplicate = type !== 'properties' && countDuplicates(result.sections) > countDuplicates(into.sections);
+  const isExact = [...known, ...result.entries.keys()].every(
+    (key) => result.entries.get(key)?.value === (keys.has(key) ? from : into).entries.get(key)?.value,
   );
-  return isExact ? withEnding(endingOf(target), result.content) : undefined;
+  if (!result.isComplete || hasNewDuplicate || !isExact) return undefined;
+  return (target.startsWith('\uFEFF') ? '\uFEFF' : '') + withEnding(endingOf(target), result.content);
 }

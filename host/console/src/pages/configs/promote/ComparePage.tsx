@@ -67,6 +67,7 @@ function columns(
       <span class="badged">
         <span class="name">{row.dataId}</span>
         {choice && choice !== 'all' && <Badge tone="accent">{t.keyCount(choice.size)}</Badge>}
+        {choice === 'all' && row.status === 'different' && <Badge tone="accent">{t.wholeBadge}</Badge>}
       </span>
     );
   }
@@ -77,8 +78,9 @@ function columns(
       head: null,
       width: 40,
       phone: 'right',
+      // One tick for an existing configuration would also take the source's own addresses.
       cell: (row) =>
-        isOffered(row) && (
+        (row.status === 'source-only' || choices.get(rowKey(row)) === 'all') && (
           <input
             type="checkbox"
             aria-label={listText.select(row.dataId)}
@@ -199,6 +201,7 @@ export function ComparePage(): JSX.Element {
         <FilterInput label={listText.filter} />
         <Segmented label={text.view} choices={views} value={shown} onChange={setShown} />
       </div>
+      {rows.some(isOffered) && <small class="muted">{t.rowsHint}</small>}
       <ErrorNotice error={action.error} />
       <Card flush>
         {target ? (

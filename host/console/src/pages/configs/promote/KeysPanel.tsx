@@ -12,7 +12,7 @@ import { loadPair, type Pair } from '../change/copy';
 import { Values } from '../change/Values';
 import { type ConfigKey, named, published } from '../model';
 import { Concealed } from '../Secret';
-import { type Choice, chosenKeys, offeredKeys } from './plan';
+import { type Choice, offeredKeys } from './plan';
 import { t } from './text';
 
 const MAX_VALUE = 120;
@@ -35,7 +35,7 @@ function Keys({ pair, choice, onChoose }: Choosing & { pair: Pair }): JSX.Elemen
     );
   if ((pair.from.secret || pair.into.secret) && !isRevealed) return <Concealed onReveal={() => setRevealed(true)} />;
   if (offered.length === 0) return <PanelSection>{t.sameKeys}</PanelSection>;
-  const chosen = chosenKeys(offered, choice);
+  const chosen = new Set(choice === 'all' ? [] : choice);
   function toggle(key: string): void {
     const next = new Set(chosen);
     if (!next.delete(key)) next.add(key);

@@ -5,7 +5,7 @@ import { canTakeKeys, takeKeys } from '../editor/take';
 import { type ConfigType, editable, published, typeOfName } from '../model';
 import { t } from './text';
 
-/** What is taken of a configuration: some keys, or else its changed and added keys or its whole content. */
+/** What is taken of a configuration: some keys, or the whole content of one that is new or has no keys. */
 export type Choice = ReadonlySet<string> | 'all';
 
 function syntaxOf({ target, into }: Pair): ConfigType {
@@ -20,12 +20,6 @@ export function offeredKeys(pair: Pair): KeyChange[] | undefined {
     return undefined;
   const type = syntaxOf(pair);
   return canTakeKeys(type, from.content, into.content) ? keyChanges(type, into.content, from.content) : undefined;
-}
-
-/** A key that only the target has is removed only if it is chosen by itself. */
-export function chosenKeys(offered: KeyChange[], choice: Choice | undefined): ReadonlySet<string> {
-  if (choice !== 'all') return choice ?? new Set();
-  return new Set(offered.flatMap(({ key, after }) => (after === undefined ? [] : key)));
 }
 
 /** Returns a key that would be added, and another spelling of it that would stay. Spring would bind only one of them. */
@@ -44,12 +38,15 @@ function findRespelling(offered: KeyChange[], keys: ReadonlySet<string>): [strin
 export async function planChoice(pair: Pair, choice: Choice): Promise<Planned | undefined> {
   const { from, into, target } = pair;
   const [offered, version] = [offeredKeys(pair), published(into)];
-  if (!offered && choice === 'all')
+  if (choice === 'all') {
+    if (offered) throw new Error(t.chooseAgain(target.dataId));
     return from.content === into.content ? undefined : planCopy(pair, { withDetails: !version });
-  const keys = chosenKeys(offered ?? [], choice);
-  const respelling = syntaxOf(pair) === 'json' ? undefined : findRespelling(offered ?? [], keys);
+  }
+  const respelling = syntaxOf(pair) === 'json' ? undefined : findRespelling(offered ?? [], choice);
   if (respelling) throw new Error(t.respelt(target.dataId, ...respelling));
-  const content = offered && takeKeys(syntaxOf(pair), from.content ?? '', into.content ?? '', keys);
+  const content = offered && takeKeys(syntaxOf(pair), from.content ?? '', into.content ?? '', choice);
   if (content === undefined) throw new Error(t.cannotTake(target.dataId));
-  return keys.size === 0 || content === into.content ? undefined : planPublish(pair, { content, type: version?.type });
+  return choice.size === 0 || content === into.content
+    ? undefined
+    : planPublish(pair, { content, type: version?.type });
 }

@@ -26,7 +26,14 @@ export const t = {
     (namespace: string) => `Keys to take into ${namespace}`,
     (namespace) => `要同步到 ${namespace} 的键`,
   ),
-  keysHint: tr('Its comments, its layout and its other keys stay.', '目标的注释、排版和其他键保持不变。'),
+  rowsHint: tr(
+    'Open a configuration that differs to choose its keys. Tick a new one to create it.',
+    '打开有差异的配置以选择要同步的键；勾选新配置即可创建。',
+  ),
+  keysHint: tr(
+    'A value comes with its comments, and a list is one value. The rest of the target stays.',
+    '值会连同其注释一起同步，列表视为一个值。目标的其余内容保持不变。',
+  ),
   sameKeys: tr(
     'The keys are the same. Only comments, layout or the format differ.',
     '键都相同，只有注释、排版或格式不同。',
@@ -34,9 +41,10 @@ export const t = {
   add: tr('Add', '新增'),
   remove: tr('Remove', '删除'),
   whole: tr('Take the whole content', '同步全部内容'),
+  wholeBadge: tr('Whole', '全部内容'),
   wholeHint: tr(
-    'It cannot be compared by key, so this replaces the whole content. You can edit it in the review.',
-    '此配置无法按键对比，因此将替换全部内容。可以在检查时修改。',
+    'This also removes what only the target has. You can edit it in the review. To choose keys, both sides must be valid, unencrypted YAML, JSON or properties with keys at the top level, of at most 200,000 characters.',
+    '这也会删除仅目标才有的内容。可以在检查时修改。要按键同步，两侧都必须是语法正确、未加密且顶层为键值对的 YAML、JSON 或 properties，且不超过 200,000 个字符。',
   ),
   createHint: tr(
     (namespace: string) => `This creates it in ${namespace}. You can edit it in the review.`,
@@ -57,9 +65,13 @@ export const t = {
   ),
   cannotTake: tr(
     (name: string) =>
-      `The chosen keys do not fit into ${name} as it is written. If a key has a value on one side and further keys on the other, choose both. Otherwise, edit it by hand.`,
+      `The chosen keys do not fit into ${name} as it is written. If a key has a value on one side and further keys on the other, choose both. An alias needs its anchor. Otherwise, edit it by hand.`,
     (name) =>
-      `所选的键无法按 ${name} 现有的写法同步。如果某个键在一侧是值、在另一侧还有下级键，请同时选中两者；否则请手动编辑。`,
+      `所选的键无法按 ${name} 现有的写法同步。如果某个键在一侧是值、在另一侧还有下级键，请同时选中两者；别名需要对应的锚点；否则请手动编辑。`,
+  ),
+  chooseAgain: tr(
+    (name: string) => `${name} has changed since you chose it. Open it and choose its keys.`,
+    (name) => `${name} 在选中后已发生变化。请打开该配置并选择要同步的键。`,
   ),
   respelt: tr(
     (name: string, key: string, other: string) =>
