@@ -1,17 +1,18 @@
 //! Second opinions: other members probe a target before it is marked unhealthy.
 
 use crate::naming::{NamingHandle, OpinionRequest};
+use crate::probe::busy_gate::BusyGate;
 use crate::probe::{ProbeContext, ProbeRunner, pacing};
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use muster_base::tasks::Tasks;
 use muster_cluster::{MemberLinks, RequestKind};
-use muster_core::Millis;
 use muster_core::health::is_failure_certain;
 use muster_core::naming::{MAX_ACCEPTED_OPINIONS, MAX_SAVED_STATE_BYTES, ProbeLimits, ProbeReport};
 use muster_core::plugin::{Outcome, Target};
 use muster_core::service::CheckerSettings;
 use muster_core::targets::TargetAllowList;
+use muster_core::{Millis, ServiceKey};
 use muster_settings::plugin_secrets::SecretStore;
 use muster_wasm::PluginHost;
 use parking_lot::Mutex;
@@ -91,7 +92,7 @@ struct ProberState {
     accepted: Semaphore,
     running: Semaphore,
     /// See [`ProbeLimits::busy`].
-    busy: Semaphore,
+    busy: BusyGate,
 }
 
 impl SecondOpinionProber {
@@ -109,7 +110,7 @@ impl SecondOpinionProber {
             runner: Mutex::new(ProbeRunner::new(context)),
             accepted: Semaphore::new(MAX_ACCEPTED_OPINIONS),
             running: Semaphore::new(limits.opinion_probes()),
-            busy: Semaphore::new(limits.busy),
+            busy: BusyGate::new(limits.busy),
         }))
     }
 
@@ -131,10 +132,13 @@ impl SecondOpinionProber {
 impl ProberState {
     async fn run(&self, request: SecondOpinionRequest) -> Option<ProbeReport> {
         let SecondOpinionRequest { target, checker, timeout, state } = request;
-        let permits = async { Some((self.running.acquire().await.ok()?, self.busy.acquire().await.ok()?)) };
+        let service = ServiceKey::new(&target.namespace, &target.group, &target.service);
+        // The fair queue comes first, so that the waiting requests of one service hold nothing.
+        let permits = async { Some((self.busy.acquire(service).await, self.running.acquire().await.ok()?)) };
         let patience = Duration::from_millis(timeout.0) + QUEUE_ALLOWANCE;
-        let (_running, busy) = tokio::time::timeout(patience, permits).await.ok()??;
-        let report = self.runner.lock().probe(target, Arc::new(checker), timeout, state);
-        Some(pacing::run(&self.plugins, Box::pin(report), async move { drop(busy) }).await)
+        let (busy, _running) = tokio::time::timeout(patience, permits).await.ok()??;
+        let checker = Arc::new(checker);
+        let report = self.runner.lock().probe(target, checker.clone(), timeout, state);
+        Some(pacing::run(&self.plugins, &checker.kind, Box::pin(report), async move { drop(busy) }).await)
     }
 }

@@ -203,6 +203,11 @@ impl PluginHost {
         self.0.shared.in_flight.available_permits() > self.0.shared.max_in_flight / 4
     }
 
+    /// Returns whether any call of the named health check holds an instance, or waits for one.
+    pub fn check_uses_instances(&self, name: &str) -> bool {
+        self.0.plugins.slot(PluginKind::HealthCheck, name).is_some_and(|slot| slot.load().uses_instances())
+    }
+
     /// Closes the pooled connections of health checks with their goodbye messages, and pools no more.
     pub fn close_connections(&self) {
         self.0.plugins.of_kind(PluginKind::HealthCheck).iter().for_each(|plugin| drop(plugin.retire()));

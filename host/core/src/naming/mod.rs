@@ -47,8 +47,8 @@ mod view;
 pub use causes::{CauseKind, InstanceCause};
 pub use census::ClientUsage;
 pub use checks::{
-    FactSamples, FactSeries, FactValue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES, MAX_SAVED_STATE_BYTES,
-    MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
+    BusySlots, FactSamples, FactSeries, FactValue, FairQueue, MAX_ACCEPTED_OPINIONS, MAX_FACT_SAMPLES,
+    MAX_SAVED_STATE_BYTES, MAX_STREAKS, ProbeLimits, ProbeReport, ProbeState, VerdictHistory, VerdictStreak,
 };
 pub use comparison::{BindingCoverage, CoveredInstance};
 pub use counters::NamingCounters;

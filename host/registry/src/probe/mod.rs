@@ -3,6 +3,7 @@
 //! Concurrency limits and queueing are decided by the naming loop. Failures that are not the target's fault
 //! (a missing, broken or rejected plugin, an unreadable secret) are inconclusive.
 
+pub(crate) mod busy_gate;
 pub(crate) mod pacing;
 mod proposals;
 mod test_prober;
@@ -68,12 +69,12 @@ pub fn start(
                 job = jobs.recv() => match job {
                     Some(job) => {
                         naming.check_lateness().observe(Duration::from_millis(job.lateness.0));
-                        let id = job.id;
+                        let id = job.id;let checker = job.checker.clone();
                         let run = runner.run(*job);
                         if let Some(shadow) = run.shadow {
                             running.spawn(shadow);
                         }
-                        running.spawn(run_and_report(shared.clone(), id, run.report));
+                        running.spawn(run_and_report(shared.clone(), id, checker, run.report));
                     }
                     None => return Ok(()),
                 },
@@ -86,6 +87,7 @@ pub fn start(
 async fn run_and_report(
     shared: Arc<(NamingHandle, PluginHost)>,
     id: TargetId,
+    checker: Arc<CheckerSettings>,
     probe: BoxFuture<'static, (TargetId, ProbeReport)>,
 ) {
     let (naming, plugins) = &*shared;
@@ -93,7 +95,7 @@ async fn run_and_report(
         // It fails only if the loop has stopped, which is logged below.
         let _ = naming.deliver(move |naming, now| naming.mark_probe_idle(now, id)).await;
     };
-    let (_, report) = pacing::run(plugins, probe, on_idle).await;
+    let (_, report) = pacing::run(plugins, &checker.kind, probe, on_idle).await;
     if naming.complete_probe(id, report).await.is_err() {
         tracing::warn!("failed to deliver probe result to the naming loop");
     }

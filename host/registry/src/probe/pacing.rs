@@ -11,16 +11,17 @@ use tokio::time::sleep;
 /// Time after which an unfinished probe is taken to be waiting.
 const BUSY_TIME: Duration = Duration::from_millis(5);
 
-/// Runs `probe`, and `on_idle` once it is waiting.
+/// Runs a `probe` of the named `check`, and `on_idle` once it is waiting.
 pub(crate) async fn run<T>(
     plugins: &PluginHost,
+    check: &str,
     mut probe: BoxFuture<'_, T>,
     on_idle: impl Future<Output = ()>,
 ) -> T {
     let idle = async {
         sleep(BUSY_TIME).await;
         // Some checks wait inside a plugin instance. More of them would find none, and be inconclusive.
-        while !plugins.has_spare_capacity() {
+        while !plugins.has_spare_capacity() && plugins.check_uses_instances(check) {
             sleep(BUSY_TIME).await;
         }
         on_idle.await;

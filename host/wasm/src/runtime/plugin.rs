@@ -179,6 +179,11 @@ impl LoadedPlugin {
         self.manifest.limits.in_flight < ManifestLimits::default().in_flight
     }
 
+    /// Returns whether any call holds an instance, or waits for one.
+    pub(crate) fn uses_instances(&self) -> bool {
+        self.permits.available_permits() < self.manifest.limits.in_flight as usize
+    }
+
     /// Returns whether half of the instances that its calls may use are taken.
     pub(crate) fn is_short_of_instances(&self) -> bool {
         2 * self.shared.in_flight.available_permits() <= self.shared.max_in_flight

@@ -1,5 +1,6 @@
 //! Counts the running probes, and decides which of the queued ones starts next.
 
+use super::busy_slots::BusySlots;
 use super::fair_queue::FairQueue;
 use super::host_queue::HostQueues;
 use super::limits::ProbeLimits;
@@ -7,7 +8,7 @@ use crate::ids::ServiceKey;
 use crate::naming::TargetId;
 use arcstr::ArcStr;
 
-/// What a probe is for. Each kind has its own queue.
+/// The purpose of a probe. Each kind has its own queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ProbeKind {
     /// The latest verdicts contradict the instance's health, and more are needed to change it.
@@ -26,7 +27,7 @@ const TURNS: [ProbeKind; 10] = {
     [Confirming, Regular, Unhealthy, Regular, Confirming, Regular, Adaptive, Regular, Confirming, Unhealthy]
 };
 
-/// What a running probe occupies.
+/// The capacity that a running probe occupies.
 #[derive(Debug)]
 pub(super) struct ProbeSlot {
     kind: ProbeKind,
@@ -39,7 +40,7 @@ pub(super) struct ProbeCapacity {
     limits: ProbeLimits,
     running: usize,
     running_unhealthy: usize,
-    busy: usize,
+    busy: BusySlots,
     /// Targets with their hosts, by [`ProbeKind`].
     queues: [FairQueue<(TargetId, ArcStr)>; 4],
     /// The position in [`TURNS`].
@@ -54,7 +55,7 @@ impl ProbeCapacity {
             limits,
             running: 0,
             running_unhealthy: 0,
-            busy: 0,
+            busy: BusySlots::new(limits.busy),
             queues: Default::default(),
             turn: 0,
             hosts: HostQueues::new(limits.host),
@@ -70,12 +71,15 @@ impl ProbeCapacity {
         self.queues.iter().map(FairQueue::len).sum::<usize>() + self.hosts.waiting()
     }
 
-    pub(super) fn may_start(&self, kind: ProbeKind, host: &str) -> bool {
-        self.has_room() && self.has_room_for(kind) && !self.hosts.is_full(host)
+    pub(super) fn may_start(&self, kind: ProbeKind, service: &ServiceKey, host: &str) -> bool {
+        self.has_room()
+            && self.has_room_for(kind)
+            && self.busy.has_room_for(service)
+            && !self.hosts.is_full(host)
     }
 
     const fn has_room(&self) -> bool {
-        self.running < self.limits.node && self.busy < self.limits.busy
+        self.running < self.limits.node && self.busy.has_room()
     }
 
     fn has_room_for(&self, kind: ProbeKind) -> bool {
@@ -107,25 +111,30 @@ impl ProbeCapacity {
         (0..TURNS.len()).find_map(|_| {
             let kind = TURNS[self.turn];
             self.turn = (self.turn + 1) % TURNS.len();
-            if self.has_room_for(kind) { self.queues[kind as usize].pop() } else { None }
+            if !self.has_room_for(kind) {
+                return None;
+            }
+            self.queues[kind as usize].pop_eligible(|service| self.busy.has_room_for(service))
         })
     }
 
-    pub(super) fn occupy(&mut self, kind: ProbeKind, host: ArcStr) -> ProbeSlot {
+    pub(super) fn occupy(&mut self, kind: ProbeKind, service: &ServiceKey, host: ArcStr) -> ProbeSlot {
         self.running += 1;
         self.running_unhealthy += usize::from(kind == ProbeKind::Unhealthy);
-        self.busy += 1;
+        self.busy.occupy(service);
         self.hosts.started(host);
         ProbeSlot { kind, is_busy: true }
     }
 
     /// Records that a probe only waits for its target.
-    pub(super) fn mark_idle(&mut self, slot: &mut ProbeSlot) {
-        self.busy -= usize::from(std::mem::take(&mut slot.is_busy));
+    pub(super) fn mark_idle(&mut self, slot: &mut ProbeSlot, service: &ServiceKey) {
+        if std::mem::take(&mut slot.is_busy) {
+            self.busy.release(service);
+        }
     }
 
-    pub(super) fn release(&mut self, mut slot: ProbeSlot, host: &ArcStr) {
-        self.mark_idle(&mut slot);
+    pub(super) fn release(&mut self, mut slot: ProbeSlot, service: &ServiceKey, host: &ArcStr) {
+        self.mark_idle(&mut slot, service);
         self.running -= 1;
         self.running_unhealthy -= usize::from(slot.kind == ProbeKind::Unhealthy);
         self.hosts.ended(host);

@@ -3,8 +3,9 @@
 use crate::ids::{ServiceKey, ServiceMap};
 use std::collections::VecDeque;
 
+/// One first-in, first-out queue for each service, served round-robin.
 #[derive(Debug)]
-pub(super) struct FairQueue<T> {
+pub struct FairQueue<T> {
     /// No queue is empty.
     queues: ServiceMap<VecDeque<T>>,
     /// The keys of `queues`, in the order in which they are served.
@@ -23,7 +24,8 @@ impl<T> FairQueue<T> {
         self.len
     }
 
-    pub(super) fn push(&mut self, service: &ServiceKey, item: T) {
+    /// Appends `item` to the queue of `service`.
+    pub fn push(&mut self, service: &ServiceKey, item: T) {
         let queue = self.queues.entry(service.clone()).or_default();
         if queue.is_empty() {
             self.turns.push_back(service.clone());
@@ -33,7 +35,13 @@ impl<T> FairQueue<T> {
     }
 
     pub(super) fn pop(&mut self) -> Option<T> {
-        let service = self.turns.pop_front()?;
+        self.pop_eligible(|_| true)
+    }
+
+    /// Removes the next item of a service that `is_eligible`. The services that it skips keep their places.
+    pub fn pop_eligible(&mut self, is_eligible: impl FnMut(&ServiceKey) -> bool) -> Option<T> {
+        let position = self.turns.iter().position(is_eligible)?;
+        let service = self.turns.remove(position)?;
         let queue = self.queues.get_mut(&service)?;
         let item = queue.pop_front();
         if queue.is_empty() {

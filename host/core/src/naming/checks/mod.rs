@@ -7,6 +7,7 @@
 //! as an effect, such as a probe or a proposal, or as a mask of facts.
 
 mod batches;
+mod busy_slots;
 mod capacity;
 mod facts;
 mod facts_state;
@@ -32,8 +33,10 @@ mod verdict_gap;
 mod verdicts;
 mod warnings;
 
+pub use busy_slots::BusySlots;
 pub use facts::{FactSamples, FactSeries, MAX_FACT_SAMPLES};
 pub use facts_state::FactValue;
+pub use fair_queue::FairQueue;
 pub use history::{MAX_STREAKS, VerdictHistory, VerdictStreak};
 pub use limits::{MAX_ACCEPTED_OPINIONS, ProbeLimits};
 pub use probe::{ProbeReport, ProbeState};

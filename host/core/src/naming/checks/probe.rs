@@ -246,7 +246,7 @@ impl ProbeScheduler {
             return DueAction::Skip;
         }
         let kind = probe.kind(is_healthy, profile);
-        if capacity.may_start(kind, &probe.host) {
+        if capacity.may_start(kind, &probe.service, &probe.host) {
             return DueAction::Start;
         }
         probe.waiting = true;
@@ -279,15 +279,16 @@ impl ProbeScheduler {
             probe.saved = None;
             probe.opinion_request = None;
         }
-        probe.slot = Some(capacity.occupy(probe.kind(is_healthy, profile), probe.host.clone()));
+        probe.slot =
+            Some(capacity.occupy(probe.kind(is_healthy, profile), &probe.service, probe.host.clone()));
         probe.state.runs += 1;
         probe.state.lateness = now.since(probe.due);
     }
 
     /// Records that a running probe only waits for its target.
     pub(super) fn mark_idle(&mut self, id: TargetId) {
-        if let Some((ProbeTarget { slot: Some(slot), .. }, capacity)) = self.with_capacity(id) {
-            capacity.mark_idle(slot);
+        if let Some((ProbeTarget { slot: Some(slot), service, .. }, capacity)) = self.with_capacity(id) {
+            capacity.mark_idle(slot, service);
         }
     }
 
@@ -343,7 +344,7 @@ impl ProbeScheduler {
         if let Some((probe, capacity)) = self.with_capacity(id)
             && let Some(slot) = probe.slot.take()
         {
-            capacity.release(slot, &probe.host);
+            capacity.release(slot, &probe.service, &probe.host);
         }
     }
 

@@ -20,6 +20,8 @@ struct Site {
     ports: Vec<u16>,
     /// Targets that let probes time out.
     dark: BTreeSet<u16>,
+    /// Whether the probes of dark targets stay busy, as those that wait in a scarce plugin instance do.
+    dark_probes_stay_busy: bool,
     events: BTreeMap<u64, Vec<(TargetId, Event)>>,
     /// The targets of all requests for second opinions.
     asked: Vec<TargetId>,
@@ -47,6 +49,7 @@ impl Site {
             node: TestNode::new(NamingOptions { rules, probe_limits, ..NamingOptions::default() }),
             ports: Vec::new(),
             dark: BTreeSet::new(),
+            dark_probes_stay_busy: false,
             events: BTreeMap::new(),
             asked: Vec::new(),
             max_lateness: BTreeMap::new(),
@@ -106,7 +109,9 @@ impl Site {
                 let lateness = self.max_lateness.entry(job.target.service.clone()).or_default();
                 *lateness = job.lateness.0.max(*lateness);
                 if self.dark.contains(&job.target.port) {
-                    after(STEP, job.id, Event::Idle);
+                    if !self.dark_probes_stay_busy {
+                        after(STEP, job.id, Event::Idle);
+                    }
                     after(TIMEOUT, job.id, Event::Verdict(Outcome::Failed));
                 } else {
                     after(STEP, job.id, Event::Verdict(Outcome::Passed));
@@ -174,8 +179,21 @@ fn a_backlog_spares_other_services_and_is_reported() {
 }
 
 #[test]
+fn services_whose_probes_stay_busy_leave_slots_to_the_others() {
+    let mut site = Site::new(ProbeLimits { busy: 16, ..ProbeLimits::default() });
+    let hanging = ["a", "b", "c"].map(|service| site.add(service, 100)).concat();
+    site.add("working", 200);
+    site.run_for(10_000);
+    site.dark_probes_stay_busy = true;
+    site.dark.extend(hanging);
+    site.run_for(30_000);
+    let lateness = &site.max_lateness;
+    assert!(lateness["working"] <= 200 && lateness["a"] > 10_000, "{lateness:?}");
+}
+
+#[test]
 fn adaptive_intervals_stretch_first() {
-    // 400 probes a second, where the intervals ask for 5,100.
+    // At most 400 probes a second, where the intervals ask for 5,100.
     let mut site = Site::new(ProbeLimits { busy: 4, ..ProbeLimits::default() });
     site.add("adaptive", 500);
     site.add("fixed", 500);
