@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { typeContent } from './support/configs';
-import { expect, expectAccessible, open, screenshot, test, unique } from './support/fixtures';
+import { button, typeContent } from './support/configs';
+import { confirm, expect, expectAccessible, open, screenshot, test, unique } from './support/fixtures';
 
 /** The first use of the plugin compiles it. */
 const SLOW = { timeout: 60_000 };
@@ -50,6 +50,14 @@ test('the editor highlights a script, and shows its results under faults', async
   await expectAccessible(page);
   await screenshot(page, 'script-check');
 
+  await expect(page.locator('.check-results')).toBeVisible();
+  await typeContent(page, script('warning'));
+  await expect(page.locator('.check-results')).toBeHidden();
+  await page.getByRole('link', { name: /^Instances/ }).click();
+  await confirm(page, 'Cancel');
+  await expect(page).toHaveURL(/tab=check/);
+  await expect(editor).toContainText('warning("it lags")');
+
   await page.getByRole('button', { name: 'Save for DEFAULT' }).click();
   await expect(page.getByText('Saved', { exact: true })).toBeVisible();
   await page.getByRole('button', { name: 'English' }).click();
@@ -59,6 +67,11 @@ test('the editor highlights a script, and shows its results under faults', async
     SLOW,
   );
   await screenshot(page, 'script-check-zh');
+  await page.locator('[name="metadata"]').fill('unfinished');
+  await page.getByRole('link', { name: /^实例/ }).click();
+  await screenshot(page, 'unsaved-zh');
+  await confirm(page, '放弃修改并离开');
+  await expect(button(page, '立即测试')).toBeHidden();
   await api('DELETE', '/v3/admin/ns/instance', instance);
   server.close();
 });

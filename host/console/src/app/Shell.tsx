@@ -3,8 +3,9 @@ import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import { followEvents } from '../api/live';
 import { rememberedNamespace } from '../api/namespaces';
 import { useSession } from '../api/session';
-import { hasNavigated, href, navigate, useRoute } from '../lib/router';
+import { cancelLeaving, confirmLeaving, hasNavigated, href, isLeaving, navigate, useRoute } from '../lib/router';
 import { useStore } from '../lib/store';
+import { Dialog } from '../ui/Dialog';
 import { BottomBar } from './BottomBar';
 import { fromNacos } from './bookmarks';
 import { CurrentPage } from './CurrentPage';
@@ -43,6 +44,17 @@ export function Shell(): JSX.Element {
       <CurrentPage key={route.path.split('/')[0]} />
       <BottomBar isMenuOpen={isMenuOpen} onMenu={() => setMenuRoute(isMenuOpen ? undefined : route)} />
       {useStore(isSearchOpen) && <GlobalSearch onClose={() => isSearchOpen.set(false)} />}
+      {useStore(isLeaving) && (
+        <Dialog
+          title={t.unsaved}
+          confirm={t.discardAndLeave}
+          danger
+          onSubmit={async () => confirmLeaving()}
+          onClose={cancelLeaving}
+        >
+          <p>{t.unsavedLost}</p>
+        </Dialog>
+      )}
     </div>
   );
 }

@@ -100,6 +100,9 @@ export const t = {
       </>
     ),
   ),
+  unsaved: tr('Your changes are not saved', '修改尚未保存'),
+  unsavedLost: tr('If you leave this form, they are lost.', '离开此表单后，这些修改将丢失。'),
+  discardAndLeave: tr('Discard and leave', '放弃修改并离开'),
   skip: tr('Skip to the content', '跳到内容'),
   account: tr('Change the password or sign out', '修改密码或退出登录'),
   providerAccount: tr('See your roles or sign out', '查看角色或退出登录'),

@@ -1,5 +1,5 @@
 // Views are addressed as `#/PATH?PARAMETERS`. Names go into parameters, because they may contain any character.
-import { createStore, useStore } from './store';
+import { createStore, type Store, useStore } from './store';
 
 export type Params = Record<string, string | null | undefined>;
 
@@ -16,7 +16,40 @@ function parse(): Route {
 
 const first = parse();
 const route = createStore(first);
-addEventListener('hashchange', () => route.set(parse()));
+const guards = new Set<() => boolean>();
+
+/** The address has changed, but the view stays until the user decides about its unsaved input. */
+export const isLeaving: Store<boolean> = createStore(false);
+
+function hasUnsavedInput(): boolean {
+  return [...guards].some((isEdited) => isEdited());
+}
+
+function followAddress(): void {
+  const next = parse();
+  isLeaving.set(href(next.path, next.params) !== hrefWith({}) && hasUnsavedInput());
+  if (!isLeaving.value) route.set(next);
+}
+
+addEventListener('hashchange', followAddress);
+addEventListener('beforeunload', (event) => {
+  if (hasUnsavedInput()) event.preventDefault();
+});
+
+/** Asks before the view is left while `isEdited` returns true. Returns the function that ends this. */
+export function guardView(isEdited: () => boolean): () => void {
+  guards.add(isEdited);
+  return () => void guards.delete(isEdited);
+}
+
+export function confirmLeaving(): void {
+  isLeaving.set(false);
+  route.set(parse());
+}
+
+export function cancelLeaving(): void {
+  if (isLeaving.value) navigate(hrefWith({}));
+}
 
 /** Returns whether the view has changed since the document was loaded. */
 export function hasNavigated(): boolean {
@@ -40,7 +73,7 @@ export function hrefWith(changes: Params): string {
 
 export function navigate(address: string, { replace = false } = {}): void {
   history[replace ? 'replaceState' : 'pushState'](null, '', address);
-  route.set(parse());
+  followAddress();
 }
 
 /** Keeps a piece of view state, such as a filter, in the address without adding to the browser's history. */

@@ -34,7 +34,7 @@ function SettingsForm(props: SettingsFormProps): JSX.Element {
       }),
   });
   return (
-    <form class="stack narrow-form" onSubmit={form.submit}>
+    <form ref={form.ref} class="stack narrow-form" onSubmit={form.submit}>
       <ServiceFields threshold={protectThreshold} metadata={metadata} />
       <Field label={t.selector} name="selector" hint={t.selectorHint} value={selector.expression} />
       {form.notices}

@@ -1,8 +1,9 @@
-import type { JSX } from 'preact';
+import type { JSX, RefObject } from 'preact';
 import { useState } from 'preact/hooks';
 import { useAction } from '../../api/action';
 import { call, type Schemas } from '../../api/client';
 import { label } from '../../lib/i18n';
+import { useGuardedForm } from '../../lib/useGuardedForm';
 import { Button } from '../../ui/Button';
 import { ErrorNotice } from '../../ui/ErrorState';
 import { Notice } from '../../ui/Notice';
@@ -38,6 +39,7 @@ interface Options {
 }
 
 interface SettingsForm {
+  ref: RefObject<HTMLFormElement | null>;
   submit: (event: SubmitEvent) => void;
   /** Makes another change, and loads its result into the form. */
   replace: (change: () => Promise<unknown>, confirmation: string) => void;
@@ -52,6 +54,7 @@ export function useSettingsForm({ id, original, onReset }: SettingsFormProps, op
   /** The values of others that the user has been shown. */
   const [conflicts, setConflicts] = useState<Fields>({});
   const action = useAction();
+  const ref = useGuardedForm(options.entered);
   const load = (): Promise<Detail> => call('get', '/v3/admin/muster/services/detail', id);
   const reset = (): Promise<void> => load().then(onReset);
   async function save(form: FormData): Promise<void> {
@@ -92,5 +95,5 @@ export function useSettingsForm({ id, original, onReset }: SettingsFormProps, op
   function replace(change: () => Promise<unknown>, confirmation: string): void {
     void action.run(() => change().then(() => reset().finally(() => toast(confirmation))));
   }
-  return { submit: action.submits(save), replace, isPending: action.isPending, notices };
+  return { ref, submit: action.submits(save), replace, isPending: action.isPending, notices };
 }

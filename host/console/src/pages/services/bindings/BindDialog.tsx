@@ -9,10 +9,11 @@ import { Checkbox, Field } from '../../../ui/Field';
 import { NamespaceField } from '../../../ui/Namespace';
 import { Notice } from '../../../ui/Notice';
 import { common } from '../../../ui/text';
-import { CheckerFields } from '../check/CheckerFields';
-import { filled, storedValues, useCheckTypes } from '../check/checkTypes';
-import { TIMING, TimingFields } from '../check/TimingFields';
+import { CheckerFields, PortField } from '../check/CheckerFields';
+import { filled, useCheckTypes } from '../check/checkTypes';
+import { TIMING } from '../check/TimingFields';
 import { t as checkText } from '../check/text';
+import { useChecker } from '../check/useChecker';
 import { parseMetadata } from '../metadata';
 import { Comparison, needsForce } from './Comparison';
 import { scopeText } from './describe';
@@ -65,13 +66,11 @@ export function BindDialog({
   onClose: () => void;
 }): JSX.Element {
   const stored = binding?.check;
-  const checker = stored?.healthChecker ?? { type: 'HTTP' };
   const defaultNamespace = useDefaultNamespace('services');
   const nameOf = useNamespaceName();
   const [entered, setEntered] = useState(NEW_SCOPE);
-  const [type, setType] = useState(checker.type);
-  const [valuesByType, setValues] = useState({ [type]: storedValues(checker) });
-  const [timing, setTiming] = useState(
+  const checker = useChecker(
+    stored?.healthChecker ?? { type: 'HTTP' },
     Object.fromEntries(TIMING.map(({ key, property }) => [key, String(stored?.[property] ?? '')])),
   );
   const [port, setPort] = useState(String(stored?.port ?? ''));
@@ -80,7 +79,7 @@ export function BindDialog({
   const [compared, setCompared] = useState<{ input: string; result: Schemas['BindingComparison'] }>();
 
   const scope = { ...entered, namespace: entered.namespace || defaultNamespace };
-  const values = valuesByType[type] ?? {};
+  const { type, values, timing } = checker;
   const check = {
     healthChecker: { ...filled(values), type },
     ...Object.fromEntries(TIMING.map(({ key, property }) => [property, Number(timing[key]) || null])),
@@ -116,25 +115,9 @@ export function BindDialog({
       )}
       <Async query={useCheckTypes()}>
         {(types) => (
-          <CheckerFields
-            types={types}
-            type={type}
-            onType={setType}
-            values={values}
-            onValues={(next) => setValues({ ...valuesByType, [type]: next })}
-          >
-            <TimingFields timing={timing} onInput={setTiming} />
+          <CheckerFields types={types} checker={checker}>
             <div class="columns timing">
-              <Field
-                label={checkText.port}
-                name="port"
-                type="number"
-                min={1}
-                max={65_535}
-                placeholder={t.ownPort}
-                value={port}
-                onInput={setPort}
-              />
+              <PortField placeholder={t.ownPort} value={port} onInput={setPort} />
               <Field label={t.portKey} name="portKey" hint={t.portKeyHint} value={portKey} onInput={setPortKey} />
             </div>
             <Checkbox label={t.allowEmpty} checked={allowEmpty} onChange={setAllowEmpty} />

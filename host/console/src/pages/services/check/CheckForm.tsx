@@ -4,17 +4,18 @@ import { useState } from 'preact/hooks';
 import { call, type Schemas } from '../../../api/client';
 import { bindingsHref } from '../../../lib/links';
 import { Button } from '../../../ui/Button';
-import { Checkbox, Field, fieldText } from '../../../ui/Field';
+import { Checkbox, fieldText } from '../../../ui/Field';
 import { Notice } from '../../../ui/Notice';
 import { MetadataField } from '../MetadataField';
 import { parseMetadata } from '../metadata';
 import { useWritePermission } from '../service';
 import { type Fields, metadataFields, metadataOf, type SettingsFormProps, useSettingsForm } from '../useSettingsForm';
-import { CheckerFields } from './CheckerFields';
+import { CheckerFields, PortField } from './CheckerFields';
 import { type CheckType, filled, storedValues } from './checkTypes';
-import { TestCheck } from './TestCheck';
-import { splitTiming, TimingFields } from './TimingFields';
+import { type Test, TestCheck } from './TestCheck';
+import { splitTiming } from './TimingFields';
 import { t } from './text';
+import { useChecker } from './useChecker';
 
 interface Props extends SettingsFormProps {
   cluster: Schemas['ServiceCluster'];
@@ -54,20 +55,18 @@ export function CheckForm(props: Props): JSX.Element {
   const clusterIn = ({ clusters }: Schemas['ServiceDetail']): Schemas['ServiceCluster'] =>
     clusters.find(({ name }) => name === props.cluster.name) ?? { ...NEW_CLUSTER, name: props.cluster.name };
   const cluster = clusterIn(props.original);
-  const [type, setType] = useState(cluster.healthChecker.type);
-  const [valuesByType, setValues] = useState({ [type]: storedValues(cluster.healthChecker) });
   const [usesOwnPort, setUsesOwnPort] = useState(cluster.useInstancePort);
   const [port, setPort] = useState(String(cluster.checkPort));
-  const [errors, setErrors] = useState<Schemas['CheckTest']['errors']>([]);
+  const [tested, setTested] = useState<{ input: string; tests?: Test[] }>();
   const [storedTiming, { [BATCHES]: storedBatches, ...metadata }] = splitTiming(cluster.metadata);
-  const [timing, setTiming] = useState(storedTiming);
+  const checker = useChecker(cluster.healthChecker, storedTiming);
   // A check of an earlier release skips batches, and saving it would end that unless the form says so.
   const skipsBatches = detail.service.ephemeral && cluster.checked && !cluster.probesBatches;
   const [batches, setBatches] = useState(storedBatches ?? (skipsBatches ? 'false' : ''));
   const missing = useWritePermission(id);
 
   const { source } = props.cluster;
-  const values = valuesByType[type] ?? {};
+  const { type, values, timing } = checker;
   const target = { ...id, clusterName: cluster.name };
   const entered = {
     checker: checkerJson(type, values),
@@ -86,10 +85,13 @@ export function CheckForm(props: Props): JSX.Element {
     entered: (form) => ({ ...metadataFields(parseMetadata(fieldText(form, 'metadata'))), ...entered }),
     write: (fields, expectedVersion) => call('put', '/v3/admin/ns/cluster', { ...request(fields), expectedVersion }),
   });
+  // A result holds only for the check that was tested, even if it arrives after an edit.
+  const input = JSON.stringify(entered);
+  const tests = tested?.input === input ? tested.tests : undefined;
   const instances = detail.instances.filter(({ clusterName }) => clusterName === cluster.name);
   return (
     <div class="columns main-and-side check">
-      <form class="stack" onSubmit={form.submit}>
+      <form ref={form.ref} class="stack" onSubmit={form.submit}>
         {detail.service.ephemeral && !props.cluster.checked && <Notice tone="accent">{t.notChecked}</Notice>}
         {source.kind === 'named' && <Notice tone="accent">{t.named(source.name ?? '')}</Notice>}
         {source.kind === 'binding' && (
@@ -97,32 +99,12 @@ export function CheckForm(props: Props): JSX.Element {
             {t.bound(source.rule ?? '')}
           </Notice>
         )}
-        <CheckerFields
-          types={types}
-          type={type}
-          onType={setType}
-          values={values}
-          onValues={(next) => setValues({ ...valuesByType, [type]: next })}
-          errors={errors}
-        >
-          <TimingFields timing={timing} onInput={setTiming} />
-        </CheckerFields>
+        <CheckerFields types={types} checker={checker} errors={tests?.[0]?.errors} />
         {detail.service.ephemeral && (
           <Checkbox label={t.batches} checked={batches !== 'false'} onChange={(isOn) => setBatches(String(isOn))} />
         )}
         <Checkbox label={t.ownPort} checked={usesOwnPort} onChange={setUsesOwnPort} />
-        {!usesOwnPort && (
-          <Field
-            label={t.port}
-            name="port"
-            type="number"
-            min={1}
-            max={65_535}
-            value={port}
-            onInput={setPort}
-            required
-          />
-        )}
+        {!usesOwnPort && <PortField value={port} onInput={setPort} required />}
         <MetadataField metadata={metadata} />
         {form.notices}
         <div class="row">
@@ -142,7 +124,13 @@ export function CheckForm(props: Props): JSX.Element {
         </div>
       </form>
       {type !== 'NONE' && (
-        <TestCheck check={request(entered)} instances={instances} missing={missing} onErrors={setErrors} />
+        <TestCheck
+          check={request(entered)}
+          instances={instances}
+          missing={missing}
+          tests={tests}
+          onTests={(tests) => setTested({ input, tests })}
+        />
       )}
     </div>
   );

@@ -1,6 +1,5 @@
 import { Play } from 'lucide-preact';
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
 import { useAction } from '../../../api/action';
 import { call, type Input, type Schemas } from '../../../api/client';
 import { outcomeTone } from '../../../health/HealthStatus';
@@ -23,13 +22,15 @@ const CONCURRENCY = 4;
 /** Maximum number of unchanged verdicts that are listed after the changed ones. */
 const MAX_UNCHANGED = 3;
 
-type Test = Schemas['CheckTest'] & { address: string };
+export type Test = Schemas['CheckTest'] & { address: string };
 
 interface Props {
   check: Omit<Input<typeof ROUTE, 'post'>, 'ip' | 'port'>;
   instances: Instance[];
   missing: string | undefined;
-  onErrors: (errors: Schemas['CheckTest']['errors']) => void;
+  /** The results for `check`. */
+  tests: Test[] | undefined;
+  onTests: (tests: Test[] | undefined) => void;
 }
 
 function Verdict({ outcome, code, message, facts, durationMillis }: Schemas['CheckTestResult']): JSX.Element {
@@ -80,8 +81,7 @@ function Results({ tests, total }: { tests: Test[]; total: number }): JSX.Elemen
   );
 }
 
-export function TestCheck({ check, instances, missing, onErrors }: Props): JSX.Element {
-  const [tests, setTests] = useState<Test[]>();
+export function TestCheck({ check, instances, missing, tests, onTests }: Props): JSX.Element {
   const action = useAction();
   if (instances.length === 0)
     return (
@@ -98,14 +98,13 @@ export function TestCheck({ check, instances, missing, onErrors }: Props): JSX.E
     return { ...test, address: address(ip, port) };
   };
   const run = async (): Promise<void> => {
-    setTests(undefined);
+    onTests(undefined);
     const waiting = instances.slice(0, MAX_INSTANCES);
     const done: Test[] = [];
     while (waiting.length > 0 && done.every(({ result }) => result)) {
       done.push(...(await Promise.all(waiting.splice(0, CONCURRENCY).map(probe))));
     }
-    setTests(done);
-    onErrors(done[0]?.errors ?? []);
+    onTests(done);
   };
   return (
     <div class="stack">
