@@ -23,6 +23,13 @@ test('a member of a group signs in at the provider, once the group has a role', 
     await page.getByRole('link', { name: 'Sign in with SSO' }).click();
     await page.getByRole('link', { name: 'Continue as dana' }).click();
   }
+  async function signInAsAdministrator(): Promise<void> {
+    await page.goto(`${node.url}#/access`);
+    await page.getByLabel('Username').fill('nacos');
+    await page.getByLabel('Password').fill(PASSWORD);
+    await screenshot(page, 'login-sso');
+    await page.keyboard.press('Enter');
+  }
   try {
     const session = async () => (await (await page.request.get(`${node.url}v3/auth/session`)).json()).data;
     await expect.poll(session).toMatchObject({ setupRequired: false });
@@ -30,11 +37,7 @@ test('a member of a group signs in at the provider, once the group has a role', 
     await signInAtProvider();
     await expect(page.locator('#message')).toContainText('has no role in Muster');
 
-    await page.goto(`${node.url}#/access`);
-    await page.getByLabel('Username').fill('nacos');
-    await page.getByLabel('Password').fill(PASSWORD);
-    await screenshot(page, 'login-sso');
-    await page.keyboard.press('Enter');
+    await signInAsAdministrator();
     await page.getByRole('button', { name: 'Add group' }).click();
     await page.getByRole('dialog').getByLabel('Name').fill('dev');
     await page.getByRole('dialog').getByLabel('Role').fill('developers');
@@ -63,6 +66,14 @@ test('a member of a group signs in at the provider, once the group has a role', 
     await expect(button).not.toHaveAttribute('href', /prompt/);
     await signInAtProvider();
     await expect(page.getByRole('button', { name: 'oidc:dana' })).toBeVisible();
+
+    await page.goto('about:blank');
+    await context.clearCookies();
+    await signInAsAdministrator();
+    await page.getByRole('link', { name: 'Single sign-on' }).click();
+    await row(page, 'oidc:dana').getByRole('link').click();
+    await expect(page.getByRole('region', { name: 'oidc:dana' })).toContainText(/Identifier.*Expires/);
+    await screenshot(page, 'access-logins');
     await page.goto('about:blank');
   } finally {
     await node.stop();

@@ -7,7 +7,7 @@ import { Notice } from '../../ui/Notice';
 import { Tabs } from '../../ui/Tabs';
 import { text } from './text';
 
-const TABS = (['users', 'roles', 'keys', 'check'] as const).map((id) => ({ id, label: text[id] }));
+const TABS = (['users', 'logins', 'roles', 'keys', 'check'] as const).map((id) => ({ id, label: text[id] }));
 
 interface Props {
   tab: (typeof TABS)[number]['id'];
@@ -17,13 +17,14 @@ interface Props {
 }
 
 export function AccessFrame({ tab, action, panel, children }: Props): JSX.Element {
-  const { authEnabled } = useSession();
+  const { authEnabled, oidcLoginUrl, ldap } = useSession();
+  const tabs = TABS.filter(({ id }) => id !== 'logins' || oidcLoginUrl || ldap);
   return (
     <Page title={pageTitles.access} panel={panel}>
       <Heading title={pageTitles.access} subtitle={text.subtitle}>
         {action}
       </Heading>
-      <Tabs tabs={TABS} current={tab} clears={['name', 'user', 'action', 'resource']} />
+      <Tabs tabs={tabs} current={tab} clears={['name', 'user', 'action', 'resource']} />
       {!authEnabled && <Notice tone="accent">{text.open}</Notice>}
       {children}
     </Page>

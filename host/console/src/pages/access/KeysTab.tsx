@@ -21,6 +21,7 @@ import { text } from './text';
 type Key = Schemas['ApiKey'];
 
 const permissions = (key: Key): string => key.permissions.map(permissionText).join(', ');
+const creator = (key: Key): string => key.createdBy ?? text.notRecorded;
 
 function expiry({ until }: Key): JSX.Element | string {
   if (until === null) return text.never;
@@ -34,6 +35,14 @@ const COLUMNS: Column<Key>[] = [
     title: text.permissions,
     phone: 'below',
     cell: (key) => <span class="secondary">{permissions(key)}</span>,
+  },
+  {
+    id: 'creator',
+    title: text.createdBy,
+    width: 170,
+    phone: 'below-right',
+    sort: creator,
+    cell: (key) => <span class="secondary">{creator(key)}</span>,
   },
   {
     id: 'expires',
@@ -66,6 +75,7 @@ function KeyPanel({ apiKey, onClose }: { apiKey: Key; onClose: () => void }): JS
         <Properties
           items={[
             [text.created, dateTime(apiKey.created)],
+            [text.createdBy, creator(apiKey)],
             [text.expires, expiry(apiKey)],
           ]}
         />
@@ -88,7 +98,7 @@ export function KeysTab(): JSX.Element {
         query={query}
         rows={query.data}
         columns={COLUMNS}
-        keywords={permissions}
+        keywords={(key) => `${permissions(key)} ${creator(key)}`}
         empty={
           <Empty icon={KeyRound} title={text.noKeys}>
             <p>{text.noKeysHint}</p>

@@ -67,6 +67,16 @@ export const text = {
     '组内成员将立即失去该组的角色。没有其他用户的角色及其权限将一并删除。',
   ),
 
+  logins: tr('Single sign-on', '单点登录'),
+  noLogins: tr('No login through OIDC or LDAP is known', '没有已知的 OIDC 或 LDAP 登录'),
+  loginsHint: tr(
+    'People from an identity provider are listed while they are signed in. They have the roles of their groups.',
+    '来自身份提供方的用户仅在登录期间列出，其角色来自所在的用户组。',
+  ),
+  signedIn: tr('Signed in', '登录时间'),
+  identifier: tr('Identifier', '标识'),
+  aliases: tr('Other names', '其他名称'),
+
   createRole: tr('Create role', '新建角色'),
   roleExists: tr('A role with this name exists.', '同名角色已存在。'),
   noRoles: tr('No roles yet', '还没有角色'),
@@ -112,6 +122,8 @@ export const text = {
   addPermission: tr('Add a permission', '添加权限'),
   removePermission: tr('Remove this permission', '移除此权限'),
   created: tr('Created', '创建时间'),
+  createdBy: tr('Created by', '创建人'),
+  notRecorded: tr('Not recorded', '未记录'),
   expires: tr('Expires', '过期时间'),
   expired: tr('Expired', '已过期'),
   never: tr('Never', '永不'),
