@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Page } from '@playwright/test';
-import { api, button, Config, editor, review, typeContent } from './support/configs';
+import { api, button, Config, editor, review, section, typeContent } from './support/configs';
 import { test as base, confirm, expect, expectAccessible, MARKUP, row, screenshot, unique } from './support/fixtures';
 import { type Node, startNode } from './support/node';
 
@@ -59,7 +59,7 @@ test('an approver sees what the author saw, a rejected text is proposed again, a
     resource: `prod:*:config/${config.name}*`,
     action: 'r',
   });
-  const proposal = (on: Page) => on.getByRole('region', { name: 'Proposal' });
+  const proposal = (on: Page) => on.getByRole('main');
   const approve = (on: Page) => button(on, /^Approve and /);
   const findings = /10 → 2000.*Line 1: pool: .*100.*line endings change to CRLF/;
   await signIn(page, lee);
@@ -98,17 +98,26 @@ test('an approver sees what the author saw, a rejected text is proposed again, a
     await expect(proposal(approver)).toContainText(shows);
     await approve(approver).click();
     await expect(proposal(page)).toContainText(`Approved by ${kim}`);
+    await expect(proposal(page), 'the difference outlasts the approval').toContainText(shows);
   }
+  const colleague = await browser.newPage({ baseURL });
+  await signIn(colleague, 'nacos');
+  await new Config(colleague, 'prod', config.name).publish('pool: 10\nfix: 1\n');
+  await colleague.close();
+  await expect(proposal(page)).toContainText('has changed since this was proposed');
   await button(page, 'Edit and propose again').click();
-  await expect(page.getByText('Draft, not published')).toBeVisible();
-  await expect(editor(page)).toContainText('pool: 2000');
+  await expect(page.getByText('Merged with what was published since')).toBeVisible();
+  await expect(editor(page)).toContainText(/pool: 2000.*fix: 1/);
   await typeContent(page, 'pool: 30\n');
   await button(page, 'Review and publish').click();
   await page.getByLabel('Some clients first').check();
   await page.getByLabel('Beta rule').fill('127.0.6.41');
   await button(page, 'Request approval of the beta for 127.0.6.41 in prod').click();
   await approveIt(/Beta for 127.0.6.41.*10 → 30/);
-  expect([await config.content(), await config.receivedAt('127.0.6.41')]).toEqual(['pool: 10\n', 'pool: 30\r\n']);
+  expect([await config.content(), await config.receivedAt('127.0.6.41')]).toEqual([
+    'pool: 10\nfix: 1\n',
+    'pool: 30\r\n',
+  ]);
   await config.open();
   await button(page, 'Publish to everyone').click();
   await button(page, 'Request approval for everyone in prod').click();
@@ -147,11 +156,10 @@ test('an approver sees what the author saw, a rejected text is proposed again, a
   await button(page, 'Preview').click();
   await confirm(page, 'Request approval of 2 changes in prod');
   await button(page, 'Edit and propose again').click();
-  await page.getByRole('dialog').getByRole('textbox', { name: 'Content', exact: true }).press('Control+a');
-  await page.keyboard.insertText('pool: 40\n');
+  await typeContent(section(page.getByRole('dialog'), copy.name), 'pool: 40\n');
   await confirm(page, 'Request approval of 2 changes in prod');
   await approveIt(/pool/);
-  expect([await config.content(), await copy.content()].sort()).toEqual(['pool: 30\r\n', 'pool: 40\r\n']);
+  expect([await config.content(), await copy.content()]).toEqual(['pool: 30\r\n', 'pool: 40\r\n']);
   await page.goto('#/proposals?show=ended');
   await expect(row(page, config.name)).toContainText(['Replaced', 'Rejected']);
   await approver.close();

@@ -1,12 +1,23 @@
 // An author, an approver, an operator and a pipeline change configurations of `examples/production` at random, and its
 // leader is killed during an approval. No page receives events, so each user confirms what was loaded some steps ago.
 // After every step, each client must have what the confirmed dialogs promised, and each proposal its text.
+// Proposing again and reverting must change no value that the author has not edited.
 // CONSOLE_SEED and CONSOLE_STEPS select other runs.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser, Locator, Page } from '@playwright/test';
-import { api, button, editor, review, typeContent } from './support/configs';
+import { api, button, editor, review, section, typeContent } from './support/configs';
 import { test as base, expect } from './support/fixtures';
-import { APP, Model, PAIR, type Promised, type Proposal, pairContent } from './support/model';
+import {
+  APP,
+  carriedOver,
+  FIRST_CONTENT,
+  Model,
+  namesOf,
+  PAIR,
+  type Promised,
+  type Proposal,
+  withValue,
+} from './support/model';
 import { Production } from './support/production';
 
 const SEED = Number(process.env.CONSOLE_SEED ?? 1);
@@ -14,8 +25,8 @@ const SEED = Number(process.env.CONSOLE_SEED ?? 1);
 const STEPS = Number(process.env.CONSOLE_STEPS ?? 0);
 const ROLES = {
   author: ['edit', 'beta', 'promote the beta', 'promote from staging', 'propose again'],
-  operator: ['roll back', 'stop'],
-  approver: ['approve', 'approve the pair', 'reject'],
+  operator: ['roll back', 'stop', 'revert'],
+  approver: ['approve', 'approve the pair', 'approve the revert', 'reject'],
   pipeline: ['deploy', 'deploy the pair', 'deploy a beta'],
 } as const;
 
@@ -28,6 +39,10 @@ function text(textbox: Locator): Promise<string> {
   return textbox.evaluate((element) =>
     [...element.querySelectorAll(':scope > .cm-line')].map((line) => line.textContent).join('\n'),
   );
+}
+
+async function expectContents(scope: Page | Locator, kind: Proposal['kind'], content: string): Promise<void> {
+  for (const name of namesOf(kind)) await expect.poll(() => text(editor(section(scope, name))), name).toBe(content);
 }
 
 /** Loads a view anew. */
@@ -71,32 +86,52 @@ class Run {
       .join();
   }
 
+  /** Returns the proposals to which an action applies. */
   proposals(action: Action): Proposal[] {
-    return this.model.proposals.filter(({ kind, state }) => {
-      if (action === 'propose again') return kind === 'publish' && !['waiting', 'approved'].includes(state);
-      if (action === 'reject') return kind === 'publish' && state === 'waiting';
-      return (kind === 'pair') === (action === 'approve the pair') && state === 'waiting';
-    });
+    const applies = ({ kind, origin, state }: Proposal): boolean => {
+      if (action === 'propose again') return kind !== 'promote' && !['waiting', 'approved'].includes(state);
+      if (action === 'revert') return ['publish', 'pair'].includes(kind) && state === 'approved';
+      const approval = origin === 'revert' ? 'approve the revert' : kind === 'pair' ? 'approve the pair' : 'approve';
+      return state === 'waiting' && (action === 'reject' || action === approval);
+    };
+    const isFree = this.step <= STEPS || action === 'approve';
+    return this.model.proposals.filter((proposal) => (isFree ? applies(proposal) : this.nextFor(proposal) === action));
+  }
+
+  /** After the free steps, a pair is rejected, overtaken by a fix, proposed again, approved and reverted. */
+  nextFor({ kind, origin, state, base, content }: Proposal): Action | undefined {
+    if (kind !== 'pair') return undefined;
+    const today = this.model.current(kind);
+    if (state === 'approved') return content === today ? 'revert' : undefined;
+    if (state !== 'waiting') return base === today ? 'deploy the pair' : 'propose again';
+    if (origin === 'revert') return 'approve the revert';
+    return origin === 'propose again' ? 'approve the pair' : 'reject';
   }
 
   isPossible(action: Action): boolean {
     const hasBeta = !!this.model.promised.beta;
     if (action === 'stop' || action === 'promote the beta') return hasBeta;
     if (action === 'beta' || action === 'deploy a beta') return !hasBeta;
-    return !/^(approve|reject|propose)/.test(action) || this.proposals(action).length > 0;
+    const needsProposal =
+      action === 'deploy the pair' ? this.step > STEPS : /^(approve|reject|propose|revert)/.test(action);
+    return !needsProposal || this.proposals(action).length > 0;
   }
 
-  /** Returns whether an action is still to be confirmed, or makes such a one possible. */
+  /** Returns whether an action is still to be confirmed, or leads to such a one. */
   isWanted(action: Action): boolean {
     const prepares: Partial<Record<Action, Action[]>> = {
-      edit: ['approve', 'reject'],
-      'promote from staging': ['approve the pair'],
+      edit: ['approve'],
+      'promote from staging': ['reject'],
+      reject: ['deploy the pair'],
+      'deploy the pair': ['propose again'],
+      'propose again': ['approve the pair'],
+      'approve the pair': ['revert'],
+      revert: ['approve the revert'],
       'deploy a beta': ['stop', 'promote the beta'],
       stop: ['beta', 'deploy a beta'],
     };
     return (
-      this.unconfirmed.has(action) ||
-      !!prepares[action]?.some((next) => this.unconfirmed.has(next) && !this.isPossible(next))
+      this.unconfirmed.has(action) || !!prepares[action]?.some((next) => !this.isPossible(next) && this.isWanted(next))
     );
   }
 
@@ -122,11 +157,11 @@ class Run {
 
   async deploy(action: Action): Promise<boolean> {
     const { model, step } = this;
-    const pair = Object.fromEntries(PAIR.map((name) => [name, pairContent(step)]));
+    const pair = Object.fromEntries(PAIR.map((name) => [name, withValue(model.current('pair'), 'fix', step)]));
     if (action === 'deploy the pair') await model.watchingPair(() => model.deploy(pair, `step ${step}.`));
     else
       await model.deploy(
-        { [APP]: `pipeline: ${step}\n` },
+        { [APP]: withValue(model.current('publish'), 'fix', step) },
         `step ${step}.`,
         action === 'deploy' ? undefined : this.rule(),
       );
@@ -136,6 +171,8 @@ class Run {
   begin(page: Page, action: Action): Promise<Confirm> {
     if (action === 'stop') return this.beginStop(page);
     if (action === 'promote from staging') return this.beginPair(page);
+    if (action === 'propose again') return this.beginAgain(page);
+    if (action === 'revert') return this.beginRevert(page);
     return /^(approve|reject)/.test(action) ? this.beginDecision(page, action) : this.beginDraft(page, action);
   }
 
@@ -144,28 +181,67 @@ class Run {
     await expect.poll(() => text(editor(page))).toBe(this.model.promised.everyone[APP]);
   }
 
-  /** Returns the confirmation of a proposal whose review shows `texts`. */
-  proposing(target: Locator, kind: Proposal['kind'], texts: string[]): Confirm {
-    const [page, seen] = [target.page(), this.model.promised];
-    const proposed = (): string | undefined => /proposals\?id=([^&]+)/.exec(page.url())?.[1];
+  /** Returns the confirmation of a proposal whose review, in `scope`, shows `content`. */
+  async proposing(scope: Locator, kind: Proposal['kind'], origin: Action, content: string): Promise<Confirm> {
+    const page = scope.page();
+    const request = button(scope, /^Request approval/);
+    await expect(request).toBeEnabled();
+    const seen = this.model.promised;
+    const base = this.model.current(kind);
+    const address = page.url();
+    const isDraft = address.includes('configs/detail');
+    const proposed = (): string | undefined =>
+      page.url() === address ? undefined : /proposals\?id=([^&]+)/.exec(page.url())?.[1];
     return async () => {
-      const isAccepted = await press(target, async () => !!proposed());
-      if (isAccepted) this.model.proposals.push({ id: proposed() ?? '', kind, texts, state: 'waiting' });
-      else expect(this.model.promised, 'a refusal needs a concurrent change').not.toEqual(seen);
-      return isAccepted;
+      if (await press(request, async () => !!proposed())) {
+        this.model.proposals.push({ id: proposed() ?? '', kind, origin, base, content, state: 'waiting' });
+        return true;
+      }
+      expect(this.model.promised, 'a refusal needs a concurrent change').not.toEqual(seen);
+      if (!isDraft) return false;
+      await page.reload();
+      await expect.poll(() => text(editor(page)), 'a refused draft is kept').toBe(content);
+      await page.evaluate('sessionStorage.removeItem("muster.drafts")');
+      return false;
     };
+  }
+
+  async beginAgain(page: Page): Promise<Confirm> {
+    const proposal = this.pick(this.proposals('propose again'));
+    const { id, kind } = proposal;
+    const { merged, conflicts } = carriedOver(proposal, this.model.current(kind));
+    const content = withValue(merged, 'release', this.step);
+    await load(page, `proposals?id=${id}`);
+    await button(page, 'Edit and propose again').click();
+    const isDraft = kind === 'publish' || (kind === 'beta' && !this.model.promised.beta);
+    if (isDraft) await button(page, 'Review and publish').click();
+    const scope = page.getByRole(isDraft ? 'main' : 'dialog');
+    for (const name of namesOf(kind)) {
+      const edit = isDraft ? scope : section(scope, name);
+      if (conflicts) await expect(edit).toContainText('Resolve the conflicts');
+      else await expect.poll(() => text(editor(edit)), 'only the author’s edits are carried over').toBe(merged);
+      await typeContent(edit, content);
+    }
+    return this.proposing(scope, kind, 'propose again', content);
+  }
+
+  async beginRevert(page: Page): Promise<Confirm> {
+    const { id, kind, base, content } = this.pick(this.proposals('revert'));
+    await load(page, `proposals?id=${id}`);
+    await expectContents(page, kind, content);
+    await button(page, 'Revert').click();
+    if (this.model.current(kind) !== content) {
+      await expect(page.getByRole('alert'), 'a revert undoes no later change').toContainText(/since/);
+      return async () => false;
+    }
+    await expectContents(page.getByRole('dialog'), kind, base);
+    return this.proposing(page.getByRole('dialog'), kind, 'revert', base);
   }
 
   async beginDraft(page: Page, action: Action): Promise<Confirm> {
     const { promised, history } = this.model;
-    let content = `author: ${this.step}\n`;
-    if (action === 'propose again') {
-      const { id, texts } = this.pick(this.proposals(action));
-      await load(page, `proposals?id=${id}`);
-      await button(page, 'Edit and propose again').click();
-      await expect(page.getByText('Draft, not published')).toBeVisible();
-      await expect.poll(() => text(editor(page))).toBe(texts[0]);
-    } else await this.openApp(page);
+    let content = withValue(this.model.current('publish'), 'release', this.step);
+    await this.openApp(page);
     if (action === 'promote the beta') {
       await button(page, 'Publish to everyone').click();
       content = promised.beta?.content ?? '';
@@ -193,15 +269,8 @@ class Run {
       await typeContent(page, content);
     }
     await expect.poll(() => text(editor(page))).toBe(content);
-    await expect(request).toBeEnabled();
-    const confirm = this.proposing(request, action === 'promote the beta' ? 'promote' : 'publish', [content]);
-    return async () => {
-      if (await confirm()) return true;
-      await page.reload();
-      await expect.poll(() => text(editor(page)), 'a refused draft is kept').toBe(content);
-      await page.evaluate('sessionStorage.removeItem("muster.drafts")');
-      return false;
-    };
+    const kind = action === 'promote the beta' ? 'promote' : action === 'beta' ? 'beta' : 'publish';
+    return this.proposing(review(page), kind, action, content);
   }
 
   async beginPair(page: Page): Promise<Confirm> {
@@ -216,14 +285,9 @@ class Run {
       await page.getByRole('region', { name }).getByLabel('release').check();
     }
     await button(page, 'Review 2 configurations').click();
-    const texts = PAIR.map(() => pairContent(this.step));
-    for (const name of PAIR) {
-      await button(page.getByRole('dialog'), RegExp(`^${name}`)).click();
-      await expect.poll(() => text(editor(page))).toBe(texts[0]);
-    }
-    const request = button(page, /^Request approval of 2 changes/);
-    await expect(request).toBeEnabled();
-    return this.proposing(request, 'pair', texts);
+    const promoted = withValue(this.model.current('pair'), 'release', this.step);
+    await expectContents(page.getByRole('dialog'), 'pair', promoted);
+    return this.proposing(page.getByRole('dialog'), 'pair', 'promote from staging', promoted);
   }
 
   async beginStop(page: Page): Promise<Confirm> {
@@ -245,18 +309,12 @@ class Run {
   }
 
   /** Reads each edit of the open proposal, and returns the state that they promise. */
-  async readProposal(page: Page, { kind, texts }: Proposal): Promise<(before: Promised) => Promised> {
-    const heading = page.getByRole('region', { name: 'Proposal' }).getByRole('heading', { level: 3 });
-    const names = kind === 'pair' ? PAIR : [APP];
-    for (const [index, name] of names.entries()) {
-      if (kind === 'pair') await button(page.getByRole('list', { name: 'Changes' }), RegExp(`^${name}`)).click();
-      await expect(heading).toContainText(name);
-      await expect.poll(() => text(editor(page)), 'the approver reads the author’s text').toBe(texts[index]);
-    }
-    const [title, content = ''] = [await heading.innerText(), texts[0]];
+  async readProposal(page: Page, { kind, content }: Proposal): Promise<(before: Promised) => Promised> {
+    await expectContents(page, kind, content);
+    const title = await page.locator('.edit-head').first().innerText();
     const [, rule] = /Beta for (\S+)/.exec(title) ?? [];
     if (rule) return ({ everyone }) => ({ everyone, beta: { rule, content } });
-    const published = Object.fromEntries(names.map((name) => [name, content]));
+    const published = Object.fromEntries(namesOf(kind).map((name) => [name, content]));
     const endsBeta = title.includes('Publish the beta to everyone');
     return ({ everyone, beta }) => ({ everyone: { ...everyone, ...published }, ...(beta && !endsBeta && { beta }) });
   }
@@ -344,8 +402,8 @@ async function prepare(cluster: Production): Promise<Model> {
   await model.admin('DELETE', 'auth/permission', { role: 'prod-owners', resource: 'prod:*:*', action: 'rw' });
   await model.admin('POST', 'auth/permission', { role: 'prod-owners', resource: 'prod:*:*', action: 'r' });
   await model.admin('POST', 'auth/permission', { role: 'developers', resource: 'staging:*:*', action: 'r' });
-  await model.deploy({ [APP]: 'first: 1\n', [PAIR[0]]: pairContent(0), [PAIR[1]]: pairContent(0) }, 'first version.');
-  await model.deploy({ [APP]: 'second: 1\n' }, 'second version.');
+  await model.deploy({ [APP]: FIRST_CONTENT, [PAIR[0]]: FIRST_CONTENT, [PAIR[1]]: FIRST_CONTENT }, 'first version.');
+  await model.deploy({ [APP]: withValue(FIRST_CONTENT, 'fix', -1) }, 'second version.');
   await model.verify();
   return model;
 }

@@ -73,8 +73,8 @@ export class Config {
   }
 }
 
-export function editor(page: Page): Locator {
-  return page.getByRole('textbox', { name: 'Content', exact: true });
+export function editor(scope: Page | Locator): Locator {
+  return scope.getByRole('textbox', { name: 'Content', exact: true });
 }
 
 export function review(page: Page): Locator {
@@ -101,7 +101,12 @@ export async function beforeNextWrite(page: Page, change: () => Promise<unknown>
   });
 }
 
-export async function typeContent(page: Page, content: string): Promise<void> {
-  await editor(page).press('Control+a');
-  await page.keyboard.insertText(content);
+export async function typeContent(scope: Page | Locator, content: string): Promise<void> {
+  await editor(scope).press('Control+a');
+  await editor(scope).page().keyboard.insertText(content);
+}
+
+/** Returns the part of a proposal or dialog that shows the edit of a configuration. */
+export function section(scope: Page | Locator, name: string): Locator {
+  return scope.getByRole('region', { name, exact: true });
 }

@@ -8,8 +8,22 @@ export const APP = 'app.yaml';
 /** These two always have the same content, because only changes of both edit them. */
 export const PAIR = ['a.yaml', 'b.yaml'] as const;
 
-export function pairContent(release: number): string {
-  return `url: production-db # in the EU\nrelease: ${release}\n`;
+/** Authors edit `release`, and the pipeline edits `fix`. */
+export const FIRST_CONTENT = 'release: 0\nurl: production-db # in the EU\nfix: 0\n';
+
+export function withValue(content: string, key: 'release' | 'fix', value: number): string {
+  return content.replace(RegExp(`${key}: .*`), `${key}: ${value}`);
+}
+
+/** Returns today's content with the values that a proposal has edited, and whether another user has changed one too. */
+export function carriedOver({ base, content }: Proposal, today: string): { merged: string; conflicts: boolean } {
+  const [old = [], proposed = [], current = []] = [base, content, today].map((text) => text.split('\n'));
+  const merged = proposed.map((line, at) => (line === old[at] ? current[at] : line));
+  return { merged: merged.join('\n'), conflicts: current.some((line, at) => line !== old[at] && line !== merged[at]) };
+}
+
+export function namesOf(kind: Proposal['kind']): readonly string[] {
+  return kind === 'pair' ? PAIR : [APP];
 }
 
 export interface Promised {
@@ -21,9 +35,13 @@ export interface Promised {
 
 export interface Proposal {
   id: string;
-  kind: 'publish' | 'promote' | 'pair';
-  /** Of its edits, as its author confirmed them. */
-  texts: string[];
+  kind: 'publish' | 'beta' | 'promote' | 'pair';
+  /** The action that made it. */
+  origin: string;
+  /** What its clients had when it was proposed. */
+  base: string;
+  /** Of each of its edits, as its author confirmed it. */
+  content: string;
   state: string;
 }
 
@@ -40,6 +58,12 @@ export class Model {
 
   admin<T>(method: string, path: string, params: Record<string, string> = {}, member?: string): Promise<T> {
     return this.cluster.api(method, path, { token: this.tokens.admin, params }, member);
+  }
+
+  /** Returns the content that a proposal of this kind would replace. */
+  current(kind: Proposal['kind']): string {
+    const { everyone, beta } = this.promised;
+    return (kind === 'beta' && beta?.content) || (everyone[kind === 'pair' ? PAIR[0] : APP] ?? '');
   }
 
   /** Publishes in one change, as the deployment pipeline. */
@@ -68,7 +92,7 @@ export class Model {
     const watch = async (member: string): Promise<void> => {
       while (!isDone && this.cluster.members.includes(member)) {
         const seen: string[] = [];
-        // No content returns, so `a` has not changed in between if it is the same again.
+        // No content returns within one change, so `a` has not changed in between if it is the same again.
         for (const name of [...PAIR, PAIR[0]])
           seen.push(
             await this.received(member, name).catch((error) => {
@@ -87,6 +111,19 @@ export class Model {
     expect(halves, 'halves of a change').toEqual([]);
   }
 
+  /** Returns the state of a proposal on a member. */
+  private async verifyProposal({ id, kind, base, content }: Proposal, member: string): Promise<string> {
+    const { release, review } = await this.admin<Schemas['ReleaseDetail']>(
+      'GET',
+      'admin/muster/config/release',
+      { id },
+      member,
+    );
+    const texts = review?.edits.map((edit) => [edit.base?.version?.content, edit.after?.content]);
+    expect(texts).toEqual(namesOf(kind).map(() => [base, content]));
+    return release.state;
+  }
+
   /** Waits until every member serves what was promised, and has the text of every proposal. */
   async verify(): Promise<void> {
     const { everyone, beta } = this.promised;
@@ -96,28 +133,18 @@ export class Model {
       ...PAIR.map((name) => everyone[name]),
     ];
     await expect(async () => {
-      const states = new Set<string>();
-      for (const member of this.cluster.members) {
-        const reads = [
-          ...clients.map((from) => this.received(member, APP, from)),
-          ...PAIR.map((name) => this.received(member, name)),
-        ];
-        expect(await Promise.all(reads), `the clients of ${member}`).toEqual(expected);
-        for (const proposal of this.proposals) {
-          const { release, review } = await this.admin<Schemas['ReleaseDetail']>(
-            'GET',
-            'admin/muster/config/release',
-            { id: proposal.id },
-            member,
-          );
-          proposal.state = release.state;
-          // A promotion has no text of its own.
-          if (proposal.kind !== 'promote')
-            expect(review?.edits.map(({ after }) => after?.content)).toEqual(proposal.texts);
-        }
-        states.add(this.proposals.map(({ state }) => state).join());
-      }
-      expect(states.size).toBe(1);
+      const [states = [], ...others] = await Promise.all(
+        this.cluster.members.map(async (member) => {
+          const reads = [
+            ...clients.map((from) => this.received(member, APP, from)),
+            ...PAIR.map((name) => this.received(member, name)),
+          ];
+          expect(await Promise.all(reads), `the clients of ${member}`).toEqual(expected);
+          return Promise.all(this.proposals.map((proposal) => this.verifyProposal(proposal, member)));
+        }),
+      );
+      for (const other of others) expect(other).toEqual(states);
+      for (const [index, proposal] of this.proposals.entries()) proposal.state = states[index] ?? '';
     }).toPass({ timeout: 10_000, intervals: [50] });
   }
 }

@@ -98,6 +98,16 @@ const MESSAGES: [pattern: RegExp, zh: string, en?: string][] = [
     '此申请已经结束，未做任何修改。',
     'This proposal has ended meanwhile. Nothing was changed.',
   ],
+  [
+    /would undo later changes of (.+): undo those/,
+    '$1 在批准后又被修改过。请先撤销那些修改，或在历史中逐个回滚配置。',
+    'This would undo what has changed in $1 since the approval. Revert that first, or roll back each configuration from its history.',
+  ],
+  [
+    /has not kept the earlier version of (.+), because .* (\d+) MiB/,
+    '此申请早于 0.6.0 或替换的内容超过 $2 MiB，未保留 $1 之前的版本。请在历史中逐个回滚配置。',
+  ],
+  [/there is nothing to revert/, '此申请没有修改任何内容，无需撤销。'],
   [/another user's proposal/, '其他用户的申请正在等待审批，请先批准或驳回。'],
   [/needs? every member to be upgraded/, '此操作需要所有节点完成升级，未做任何修改。'],
   [/can have at most (\d+) edits and (\d+) MiB/, '包含多个配置的变更最多 $1 项、$2 MiB，请拆分后再试。'],

@@ -1,3 +1,4 @@
+import type { RefObject } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 
 /** Returns the time, and renders again at every interval. */
@@ -18,4 +19,18 @@ export function useDebounced<T>(value: T, delay = 200): T {
     return () => clearTimeout(timer);
   }, [value, delay]);
   return settled;
+}
+
+/** Returns whether an element has been on the screen. */
+export function useWasSeen(element: RefObject<Element | null>): boolean {
+  const [wasSeen, setSeen] = useState(false);
+  useEffect(() => {
+    if (wasSeen || !element.current) return;
+    const observer = new IntersectionObserver((entries) => {
+      if (entries.some(({ isIntersecting }) => isIntersecting)) setSeen(true);
+    });
+    observer.observe(element.current);
+    return () => observer.disconnect();
+  }, [element, wasSeen]);
+  return wasSeen;
 }

@@ -1,6 +1,7 @@
 // Drafts belong to the browser tab. They survive navigation, a reload and a new login, but are not left on the disk
 // of a shared computer; closing the tab asks first. The draft of a secret is only in memory, so a reload loses it.
 import { createStore, useStore } from '../../lib/store';
+import type { Rebased } from './change/change';
 import { endingOf, type LineEnding } from './editor/lines';
 import {
   ABSENT,
@@ -44,7 +45,7 @@ export interface Draft {
   details?: Details;
   comment?: string;
   /** The proposal that the draft continues. A new one replaces it, if it is the user's own. */
-  proposal?: { id: string; own: boolean; isSuperseded: boolean };
+  proposal?: { id: string; own: boolean; rebased?: Rebased };
   /** Keeps the draft out of the browser's storage. */
   secret?: boolean;
 }

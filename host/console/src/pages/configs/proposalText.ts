@@ -38,6 +38,10 @@ export const proposalText = {
     (user) => `${user} (removed)`,
     (user) => `${user}（已删除）`,
   ),
+  loggedOutAuthor: by(
+    (user) => `${user} (logins ended)`,
+    (user) => `${user}（已强制登出）`,
+  ),
   state: tr('State', '状态'),
   proposedAt: tr('Proposed', '申请时间'),
   states: {
@@ -80,7 +84,6 @@ export const proposalText = {
   ),
   approvedInEmergency: tr('self-approved in an emergency', '紧急自行批准'),
 
-  edits: tr('Changes', '变更'),
   create: tr('Create', '新建'),
   actions: {
     publish: tr('Publish', '发布'),
@@ -89,14 +92,39 @@ export const proposalText = {
     delete: tr('Delete', '删除'),
     details: tr('Edit details', '编辑详情'),
   },
-  hasErrors: tr('Has errors', '有错误'),
-  hasWarnings: tr('Has warnings', '有警告'),
+  errorsIn: tr(
+    (names: string) => `Errors in ${names}`,
+    (names) => `${names} 有错误`,
+  ),
+  conflictsIn: tr(
+    (names: string) => `Conflicts with later changes in ${names}`,
+    (names) => `${names} 与此后的修改冲突`,
+  ),
+  mayUndoIn: tr(
+    (names: string) => `This may undo later changes of ${names}`,
+    (names) => `可能会撤销 ${names} 此后的修改`,
+  ),
   noContent: tr('This content is no longer available', '此内容已不可用'),
   removed: tr('That version no longer exists', '该版本已不存在'),
   notLoaded: tr('could not be loaded', '无法加载'),
   editable: tr('you can edit it', '可以编辑'),
-  inHistory: tr('The configuration’s history shows what this changed.', '具体变更见配置的历史。'),
-  againstCurrent: tr('Compared with what is published now.', '与当前已发布的内容对比。'),
+  inHistory: tr(
+    'The version before this proposal is unknown. The configuration’s history shows what changed.',
+    '此申请之前的版本未知，具体变更见配置的历史。',
+  ),
+  againstCurrent: tr(
+    'The version that this was based on is unknown, so it is compared with what is published now.',
+    '此申请所基于的版本未知，因此与当前已发布的内容对比。',
+  ),
+  changedSince: tr('The configuration has changed since this was proposed.', '提交申请后，此配置已发生变化。'),
+  applyCount: tr(
+    (count: number, namespace: string) => `Apply ${plural(count, 'change')} in ${namespace}`,
+    (count, namespace) => `在 ${namespace} 应用 ${count} 项变更`,
+  ),
+  appliedCount: tr(
+    (count: number) => `Applied ${plural(count, 'change')}`,
+    (count) => `已应用 ${count} 项变更`,
+  ),
 
   requestIn: tr(
     (namespace: string) => `Request approval for everyone in ${namespace}`,
@@ -132,9 +160,22 @@ export const proposalText = {
   ),
   open: tr('Review the proposal', '查看申请'),
   again: tr('Edit and propose again', '修改后重新申请'),
-  mayUndo: tr(
-    'The configuration has changed since this text was proposed. Check that the difference undoes no later change.',
-    '此内容提交申请后，配置已发生变化。请确认这些差异不会撤销此后的修改。',
+  rebased: {
+    merged: tr('Merged with what was published since the proposal.', '已合并提交申请后发布的修改。'),
+    changed: tr('This discards a change that was published since the proposal.', '此操作会丢弃提交申请后发布的修改。'),
+    deleted: tr(
+      'The configuration was deleted since the proposal. This creates it again.',
+      '提交申请后，此配置已被删除。此操作会重新创建它。',
+    ),
+    unknown: tr(
+      'The version that the proposal was based on is unknown, so nothing was merged. Check that the difference undoes no later change.',
+      '此申请所基于的版本未知，因此未做合并。请确认这些差异不会撤销此后的修改。',
+    ),
+  },
+  revert: tr('Revert', '撤销变更'),
+  revertEffect: tr(
+    'Restores everything that the proposal changed, in one change. If a job publishes these configurations from Git, revert the commit too.',
+    '通过一次变更恢复此申请修改的全部内容。如果这些配置由任务从 Git 发布，请同时撤销对应的提交。',
   ),
   approveIn: tr(
     (namespace: string) => `Approve and publish to everyone in ${namespace}`,

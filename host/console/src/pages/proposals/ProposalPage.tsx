@@ -2,31 +2,32 @@ import { EyeOff } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { useApi } from '../../api/query';
+import { missingPermission, useSession } from '../../api/session';
 import { Page } from '../../app/Page';
 import { pageTitles } from '../../app/text';
 import { dotted, time } from '../../lib/format';
 import { label } from '../../lib/i18n';
 import { configHref } from '../../lib/links';
-import { href, useParam } from '../../lib/router';
+import { href } from '../../lib/router';
 import { Async } from '../../ui/Async';
 import { Button } from '../../ui/Button';
 import { ErrorNotice } from '../../ui/ErrorState';
 import { NamespaceName } from '../../ui/Namespace';
 import { Panel, PanelSection } from '../../ui/Panel';
 import { Badge, Status } from '../../ui/Status';
-import { EditSummary } from '../configs/change/EditSummary';
-import { EditDiff, EditList, editTitle } from '../configs/change/EditViews';
-import { Findings } from '../configs/change/Findings';
+import type { EditReview } from '../configs/change/change';
+import { EditSection, Flagged } from '../configs/change/EditViews';
+import { Findings, isFaulty } from '../configs/change/Findings';
 import { diffLayout } from '../configs/detail/Diff';
 import { ReviewTitle } from '../configs/detail/ReviewTitle';
-import type { Release } from '../configs/model';
+import { editedConfigs, named, type Release } from '../configs/model';
 import { proposalText as t } from '../configs/proposalText';
-import { Concealed, SecretBadge } from '../configs/Secret';
 import { secretText } from '../configs/secretText';
 import { text } from '../configs/text';
 import { Decision } from './Decision';
-import { authorOf, subject } from './ProposalTable';
+import { authorOf, hasAuthorLeft, subject } from './ProposalTable';
 import { ProposeAgain } from './ProposeAgain';
+import { Revert } from './Revert';
 
 const CRUMBS = [{ label: pageTitles.proposals, href: href('proposals') }];
 
@@ -40,14 +41,19 @@ function Outcome({ outcome, emergency, decidedBy, decided, reason }: Release): J
   );
 }
 
+/** Says what the difference of an ended proposal does not show. */
+function remarkOn({ base }: EditReview, isApproved: boolean): string | undefined {
+  if (!base) return isApproved ? t.inHistory : t.againstCurrent;
+  return base.changed && !isApproved ? t.changedSince : undefined;
+}
+
 /** The review of a proposal. A proposal never changes, so an approval applies to exactly what this page has shown. */
 export function ProposalPage({ id }: { id: string }): JSX.Element {
   const [reveal, setRevealed] = useState(false);
-  const [position, select] = useParam('edit', '0');
+  const session = useSession();
   const query = useApi('/v3/admin/muster/config/release', { id, reveal }, { keepPrevious: true });
   const { release, review } = query.data ?? {};
-  const edit = review?.edits[Number(position)] ?? review?.edits[0];
-  if (!release || !review || !edit)
+  if (!release || !review)
     return (
       <Page title={t.proposal} crumbs={CRUMBS} full>
         <h1 class="visually-hidden">{t.proposal}</h1>
@@ -57,10 +63,15 @@ export function ProposalPage({ id }: { id: string }): JSX.Element {
   const isWaiting = release.state === 'waiting';
   const isApproved = release.state === 'approved';
   const hasSecret = review.edits.some(({ secret }) => secret);
-  const isHidden = edit.secret && !reveal;
-  const config = { namespace: release.namespaceId, group: edit.groupName, name: edit.dataId };
+  const missing = editedConfigs(release)
+    .map((key) => missingPermission(session, 'write', 'configs', named(key)))
+    .find(Boolean);
   const title = isWaiting ? t.waiting : label(t.states, release.outcome ?? release.state);
-  const again = !isApproved && <ProposeAgain proposal={release} edits={review.edits} />;
+  const followUp = isApproved ? (
+    <Revert id={id} missing={missing} />
+  ) : (
+    <ProposeAgain proposal={release} edits={review.edits} missing={missing} />
+  );
   const footer = isWaiting ? (
     <Decision
       proposal={release}
@@ -68,57 +79,61 @@ export function ProposalPage({ id }: { id: string }): JSX.Element {
       isConcealed={hasSecret && !reveal}
       isChecked={query.isSuccess && !query.isPlaceholderData}
     >
-      {release.own && again}
+      {release.own && followUp}
     </Decision>
   ) : (
-    again
+    followUp
   );
   const panel = (
     <Panel label={t.proposal} head={<ReviewTitle>{title}</ReviewTitle>} footer={footer}>
       <PanelSection>
-        <small class={release.authorRemoved ? 'warning' : 'secondary'}>
+        <small class={hasAuthorLeft(release) ? 'warning' : 'secondary'}>
           {text.byAt(authorOf(release), time(release.proposed))}
         </small>
         {release.comment && <p class="config-comment">{release.comment}</p>}
         <Outcome {...release} />
-      </PanelSection>
-      <PanelSection>
-        <h3>
-          <a href={configHref(config, { tab: isApproved ? 'history' : null })}>{edit.dataId}</a>{' '}
-          <Badge tone={edit.after?.rule ? 'accent' : edit.after ? 'muted' : 'bad'}>{editTitle(edit)}</Badge>
-        </h3>
-        {!isHidden && !isApproved && <EditSummary edit={edit} />}
-        {!isHidden && isWaiting && <Findings edit={edit} />}
-        {!isWaiting && <small class="muted">{isApproved ? t.inHistory : t.againstCurrent}</small>}
+        {isWaiting && review.edits.length > 1 && (
+          <Flagged tone="bad" edits={review.edits.filter(isFaulty)} sentence={t.errorsIn} />
+        )}
       </PanelSection>
     </Panel>
   );
+  const sections = [...review.edits.entries()].map(([position, edit]) => {
+    const base = isWaiting ? null : edit.base;
+    const remark = !isWaiting && remarkOn(edit, isApproved);
+    const config = { namespace: release.namespaceId, group: edit.groupName, name: edit.dataId };
+    return (
+      <EditSection
+        key={position}
+        edit={base ? { ...edit, before: base.version } : edit}
+        position={position}
+        count={review.edits.length}
+        href={configHref(config, { tab: isApproved ? 'history' : null })}
+        layout={isApproved && !base ? 'edit' : diffLayout()}
+        isPast={!!base}
+        isConcealed={edit.secret && !reveal}
+        onReveal={() => setRevealed(true)}
+        remarks={remark && <p class="muted">{remark}</p>}
+        findings={isWaiting && <Findings edit={edit} />}
+      />
+    );
+  });
   return (
     <Page title={subject(release)} crumbs={CRUMBS} full panel={panel}>
       <div class="config-head">
         <h1>{subject(release)}</h1>
         <Badge>
-          <NamespaceName id={release.namespaceId} /> · {edit.groupName}
+          <NamespaceName id={release.namespaceId} />
         </Badge>
-        {edit.secret && <SecretBadge />}
         {reveal && (
           <Button icon={EyeOff} onClick={() => setRevealed(false)}>
             {secretText.hide}
           </Button>
         )}
       </div>
-      <div class="editor-area grow">
+      <div class="stack proposal-edits">
         <ErrorNotice error={query.error} />
-        <div class="history">
-          <EditList edits={review.edits} selected={edit} onSelect={(next) => select(String(next))} />
-          <div class="editor-area">
-            {isHidden ? (
-              <Concealed onReveal={() => setRevealed(true)} />
-            ) : (
-              <EditDiff key={position} edit={edit} layout={isApproved ? 'edit' : diffLayout()} />
-            )}
-          </div>
-        </div>
+        {sections}
       </div>
     </Page>
   );

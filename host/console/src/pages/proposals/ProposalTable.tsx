@@ -18,8 +18,13 @@ export function subject(proposal: Release): string {
   return count > 1 ? t.several(proposal.dataId, count) : proposal.dataId;
 }
 
-export function authorOf({ author, authorRemoved }: Release): string {
-  return authorRemoved ? t.removedAuthor(author) : author;
+export function authorOf({ author, authorRemoved, authorLoggedOut }: Release): string {
+  if (authorRemoved) return t.removedAuthor(author);
+  return authorLoggedOut ? t.loggedOutAuthor(author) : author;
+}
+
+export function hasAuthorLeft({ authorRemoved, authorLoggedOut }: Release): boolean {
+  return !!(authorRemoved || authorLoggedOut);
 }
 
 export function ProposalStatus(proposal: Release): JSX.Element {
@@ -70,10 +75,14 @@ const COLUMNS: Column<Release>[] = [
   {
     id: 'author',
     title: t.author,
-    width: 160,
+    width: 230,
     phone: 'below-right',
     sort: (row) => row.author,
-    cell: (row) => <span class={row.authorRemoved ? 'warning' : ''}>{authorOf(row)}</span>,
+    cell: (row) => (
+      <span class={hasAuthorLeft(row) ? 'warning' : ''} title={authorOf(row)}>
+        {authorOf(row)}
+      </span>
+    ),
   },
   { id: 'state', title: t.state, width: 140, phone: 'right', cell: ProposalStatus },
   {

@@ -1,83 +1,68 @@
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useMemo, useState } from 'preact/hooks';
 import { useAction } from '../../api/action';
-import { usePermission } from '../../api/session';
 import { configHref } from '../../lib/links';
 import { navigate } from '../../lib/router';
 import { Button } from '../../ui/Button';
 import { Dialog } from '../../ui/Dialog';
 import { ErrorNotice } from '../../ui/ErrorState';
-import { Notice } from '../../ui/Notice';
 import { ChangeDialog } from '../configs/change/ChangeDialog';
-import type { Edit, EditReview, Planned } from '../configs/change/change';
+import type { Edit, EditReview } from '../configs/change/change';
 import { type Details, newDraft, setDraft, useDrafts } from '../configs/draft';
 import { ABSENT, editable, named, type Release, resource } from '../configs/model';
 import { proposalText as t } from '../configs/proposalText';
 import { loadState } from '../configs/publish';
 import { text } from '../configs/text';
+import { rebase } from './rebase';
 
-/** Returns an edit again, on the condition of today's state, unless there is nothing left for it to remove. */
-function replan({ action, groupName, dataId, version, before, after, secret }: EditReview): Planned[] {
-  const target = { action, groupName, dataId };
-  const md5 = before?.md5 ?? ABSENT;
-  const notes = { description: after?.description ?? '', tags: after?.tags };
-  const plan = (edit: Partial<Edit>): Planned[] => [
-    {
-      edit: { ...target, ...edit },
-      before: before?.content ?? null,
-      after: action === 'promote' ? after?.content : undefined,
-    },
-  ];
-  if (action === 'details') return plan(notes);
-  if (action === 'promote') return plan({ version, expectedMd5: after?.md5 ?? undefined, expectedFormalMd5: md5 });
-  // `before` is the version for everyone while a beta does not exist.
-  const exists = !!before && !!before.rule === !!version;
-  const conditions = exists
-    ? { expectedMd5: md5, expectedRule: before.rule?.expression }
-    : { expectedMd5: ABSENT, expectedFormalMd5: md5 };
-  if (!after) return exists ? plan({ version: version || undefined, ...conditions }) : [];
-  const { content, type, rule, appName } = after;
-  return plan({
-    content: content ?? undefined,
-    type,
-    rule: rule ?? undefined,
-    secret,
-    ...(!rule && { appName, ...notes }),
-    ...conditions,
-  });
+interface Props {
+  proposal: Release;
+  edits: EditReview[];
+  /** A write permission that the user lacks. */
+  missing: string | undefined;
 }
 
-function changedDetails({ before, after }: EditReview): Details | undefined {
-  const [old, details] = [before, after].map((version) => ({
-    appName: version?.appName ?? '',
-    desc: version?.description ?? '',
-    configTags: version?.tags.join() ?? '',
-  })) as [Details, Details];
-  const changed = Object.entries(details).filter(([name, value]) => old[name as keyof Details] !== value);
-  return changed.length > 0 && !after?.rule ? Object.fromEntries(changed) : undefined;
+function detailsOf({ appName, description, tags }: Edit): Details | undefined {
+  const fields = Object.entries({ appName, desc: description, configTags: tags?.join() });
+  const edited = fields.filter(([, value]) => value !== undefined);
+  return edited.length > 0 ? Object.fromEntries(edited) : undefined;
 }
 
-/** Continues with a proposal's text: in the editor if it is one publish, and otherwise in the review of a change. */
-export function ProposeAgain({ proposal, edits }: { proposal: Release; edits: EditReview[] }): JSX.Element {
+/** Returns whether an edit is a text on top of the version for everyone, as a draft is. */
+function fitsDraft({ action, before }: EditReview): boolean {
+  return action === 'publish' && !before?.rule && before?.content !== null;
+}
+
+/** Continues with a proposal's edits: in the editor if they fit one draft, and otherwise in the review of a change. */
+export function ProposeAgain({ proposal, edits, missing }: Props): JSX.Element {
   const { id, own = false, namespaceId, groupName, dataId, comment } = proposal;
   const config = { namespaceId, groupName, dataId };
-  const isSuperseded = proposal.outcome === 'superseded';
   const hasDraft = !!useDrafts()[resource(config)];
-  const missing = usePermission('write', 'configs', named(config));
   const action = useAction();
   const [dialog, setDialog] = useState<'draft' | 'change'>();
   const close = (): void => setDialog(undefined);
-  const [only] = edits.length === 1 ? edits.filter(({ action }) => action === 'publish') : [];
-  const plan = edits.flatMap(replan);
-  const isLost = edits.some(({ action, after }) => action === 'publish' && after?.content === null);
+  const [only] = edits.length === 1 ? edits.filter(fitsDraft) : [];
+  const plan = useMemo(() => edits.flatMap(rebase), [edits]);
+  const isLost = edits.some(
+    ({ action, after }) => ['publish', 'promote'].includes(action) && typeof after?.content !== 'string',
+  );
 
   async function openEditor(): Promise<void> {
-    if (!only?.after) return;
-    const { content, type, rule } = only.after;
+    if (!only || !plan[0]) return;
+    const { edit, rebased } = plan[0];
+    const { before } = only;
+    const blank = newDraft(config, await loadState(config));
     setDraft(config, {
-      ...newDraft(config, await loadState(config)),
-      ...{ content: content ?? '', type: editable(type), rule: rule ?? undefined, details: changedDetails(only) },
-      ...{ comment: comment ?? '', secret: only.secret, proposal: { id, own, isSuperseded } },
+      ...blank,
+      // The version that was merged. If this page was out of date, the editor reports a conflict with the newer one.
+      base: { md5: before?.md5 ?? ABSENT, content: before?.content ?? '', type: editable(before?.type ?? blank.type) },
+      content: edit.content ?? '',
+      type: editable(edit.type ?? blank.type),
+      rule: edit.rule ?? undefined,
+      details: detailsOf(edit),
+      comment: comment ?? '',
+      secret: only.secret || blank.secret,
+      proposal: { id, own, rebased },
     });
     navigate(configHref(named(config)));
   }
@@ -99,9 +84,7 @@ export function ProposeAgain({ proposal, edits }: { proposal: Release; edits: Ed
           change={{ namespaceId, comment: comment ?? undefined, propose: true, replaces: own ? [id] : [] }}
           plan={plan}
           onClose={close}
-        >
-          {isSuperseded && <Notice tone="warning">{t.mayUndo}</Notice>}
-        </ChangeDialog>
+        />
       )}
     </>
   );

@@ -7,12 +7,13 @@ import { Async } from '../../../ui/Async';
 import { Dialog } from '../../../ui/Dialog';
 import { ErrorNotice } from '../../../ui/ErrorState';
 import { Checkbox } from '../../../ui/Field';
+import { Status } from '../../../ui/Status';
 import { toast } from '../../../ui/Toasts';
 import { CommentField } from '../DetailFields';
 import { endingOf, withEnding } from '../editor/lines';
+import { hasConflictMarkers } from '../editor/merge';
 import { listText } from '../list/text';
 import { proposalText } from '../proposalText';
-import { Concealed } from '../Secret';
 import { text } from '../text';
 import {
   approversOf,
@@ -25,9 +26,8 @@ import {
   submitChange,
   withContents,
 } from './change';
-import { EditSummary } from './EditSummary';
-import { EditDiff, EditList } from './EditViews';
-import { Findings, hasErrors } from './Findings';
+import { EditSection, Flagged } from './EditViews';
+import { Findings, hasErrors, isFaulty, RebasedStatus } from './Findings';
 
 interface Props {
   title: string;
@@ -47,11 +47,14 @@ async function rehearse(change: Change, signal: AbortSignal): Promise<Review> {
   return { ...review, refusal: (await checkChange({ ...change, propose: true }, signal)).refusal };
 }
 
+function isUnresolved({ edit, rebased }: Planned): boolean {
+  return rebased === 'merged' && hasConflictMarkers(edit.content ?? '');
+}
+
 /** Reviews a change of any number of configurations, whose contents can still be edited, and applies or proposes it. */
 export function ChangeDialog({ title, change, onDone, onClose, children, ...props }: Props): JSX.Element {
   const namespace = useNamespaceName()(change.namespaceId);
   const [plan, setPlan] = useState(props.plan);
-  const [position, select] = useState(0);
   const [comment, setComment] = useState(change.comment ?? '');
   const [reveal, setRevealed] = useState(false);
   const [acceptsErrors, setAcceptsErrors] = useState(false);
@@ -73,63 +76,68 @@ export function ChangeDialog({ title, change, onDone, onClose, children, ...prop
   const approvers = approversOf(edits);
   const propose = !!change.propose || !!approvers;
   const refusal = query.data && refusalOf(query.data);
-  const asksToAccept = !refusal && edits.some(hasErrors);
+  const unresolved = plan.filter(isUnresolved).map(({ edit }) => edit);
+  const undoing = plan.filter(({ rebased }) => rebased && rebased !== 'merged').map(({ edit }) => edit);
+  const isBlocked = !!refusal || unresolved.length > 0;
+  const onlyPublishes = plan.every(({ edit }) => edit.action === 'publish');
+  const asksToAccept = !isBlocked && edits.some(hasErrors);
   const isChecked = checked === plan && query.isSuccess && !query.isPlaceholderData;
 
   async function submit(): Promise<void> {
     const id = await submitChange({ ...change, edits: plan.map(({ edit }) => edit), comment, propose });
     onDone?.();
     if (id) showProposal(id);
-    else toast(listText.publishedCount(plan.length));
+    else toast((onlyPublishes ? listText.publishedCount : proposalText.appliedCount)(plan.length));
   }
-  function setContent(value: string): void {
+  function setContent(position: number, value: string): void {
     const edited = ({ edit, ...rest }: Planned): Planned => ({
       ...rest,
       edit: { ...edit, content: withEnding(endingOf(props.plan[position]?.edit.content ?? ''), value) },
     });
     setPlan((plan) => plan.map((one, index) => (index === position ? edited(one) : one)));
   }
-  const edit = edits[position];
-  const planned = plan[position]?.edit;
-  const isEditable = planned?.action === 'publish' && !planned.encryptedDataKey;
-  const isHidden = !!(edit?.secret || planned?.secret) && !reveal;
+  function section(planned: Planned, position: number): JSX.Element | undefined {
+    const edit = edits[position];
+    if (!edit) return undefined;
+    const isEditable = planned.edit.action === 'publish' && !planned.edit.encryptedDataKey;
+    const remarks = isUnresolved(planned) ? (
+      <Status tone="bad">{text.unresolved}</Status>
+    ) : (
+      planned.rebased && <RebasedStatus rebased={planned.rebased} />
+    );
+    return (
+      <EditSection
+        key={position}
+        edit={edit}
+        position={position}
+        count={plan.length}
+        layout="unified"
+        isConcealed={!!(edit.secret || planned.edit.secret) && !reveal}
+        onReveal={() => setRevealed(true)}
+        remarks={remarks}
+        findings={!isUnresolved(planned) && <Findings edit={edit} isValidated={isChecked} />}
+        onChange={isEditable ? (value) => setContent(position, value) : undefined}
+      />
+    );
+  }
+  const apply = onlyPublishes ? listText.publishCount : proposalText.applyCount;
   return (
     <Dialog
       title={title}
-      confirm={(propose ? proposalText.requestCount : listText.publishCount)(plan.length, namespace)}
+      confirm={(propose ? proposalText.requestCount : apply)(plan.length, namespace)}
       size="large"
-      disabled={!isChecked || !!refusal || (asksToAccept && !acceptsErrors)}
+      disabled={!isChecked || isBlocked || (asksToAccept && !acceptsErrors)}
       onSubmit={submit}
       onClose={onClose}
     >
       {children}
-      <Async query={query}>
-        {() =>
-          edit && (
-            <div class="change-review">
-              <EditList edits={edits} selected={edit} onSelect={select} />
-              <div class="editor-area">
-                {isHidden ? (
-                  <Concealed onReveal={() => setRevealed(true)} />
-                ) : (
-                  <EditDiff
-                    key={position}
-                    edit={edit}
-                    layout="unified"
-                    onChange={isEditable ? setContent : undefined}
-                  />
-                )}
-              </div>
-              {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls */}
-              <section class="stack findings" aria-label={edit.dataId} tabIndex={0}>
-                <h3>{edit.dataId}</h3>
-                {!isHidden && <EditSummary edit={edit} />}
-                {!isHidden && <Findings edit={edit} isValidated={isChecked} />}
-              </section>
-            </div>
-          )
-        }
-      </Async>
+      <Flagged tone="warning" edits={undoing} sentence={proposalText.mayUndoIn} />
+      {unresolved.length > 0 ? (
+        <Flagged tone="bad" edits={unresolved} sentence={proposalText.conflictsIn} />
+      ) : (
+        edits.length > 1 && <Flagged tone="bad" edits={edits.filter(isFaulty)} sentence={proposalText.errorsIn} />
+      )}
+      <Async query={query}>{() => <div class="stack change-edits">{plan.map(section)}</div>}</Async>
       {!edits.some(({ refusal }) => refusal) && <ErrorNotice error={refusal} />}
       {asksToAccept && <Checkbox label={text.publishInvalid} checked={acceptsErrors} onChange={setAcceptsErrors} />}
       <CommentField value={comment} onInput={setComment} />

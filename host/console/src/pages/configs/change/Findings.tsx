@@ -1,19 +1,24 @@
+import { GitMerge } from 'lucide-preact';
 import type { JSX } from 'preact';
 import { ApiError } from '../../../api/client';
 import { label } from '../../../lib/i18n';
 import { errorText } from '../../../ui/ErrorState';
 import { Status } from '../../../ui/Status';
-import type { Tone } from '../../../ui/tone';
 import { endingOf, hasMixedEndings } from '../editor/lines';
 import { editable, isChecked, TYPE_NAMES } from '../model';
 import { describeProblem, problemsOf } from '../problems';
+import { proposalText } from '../proposalText';
 import { text } from '../text';
-import type { EditReview } from './change';
+import type { EditReview, Rebased } from './change';
 
 const SHOWN = 10;
 
 export function hasErrors(edit: EditReview): boolean {
   return problemsOf(edit).some(({ tone }) => tone === 'bad');
+}
+
+export function isFaulty(edit: EditReview): boolean {
+  return !!edit.refusal || hasErrors(edit);
 }
 
 /** Returns the effects that a comparison of the lines does not show. */
@@ -31,10 +36,13 @@ function warningsOf({ before, after, remainingBetas }: EditReview): string[] {
   ].filter((warning) => typeof warning === 'string');
 }
 
-/** Returns the worst finding of an edit, for a list of edits. */
-export function worstTone(edit: EditReview): Tone | undefined {
-  if (edit.refusal || hasErrors(edit)) return 'bad';
-  return problemsOf(edit).length + warningsOf(edit).length > 0 ? 'warning' : undefined;
+export function RebasedStatus({ rebased }: { rebased: Rebased }): JSX.Element {
+  const isMerged = rebased === 'merged';
+  return (
+    <Status tone={isMerged ? 'accent' : 'warning'} icon={isMerged ? GitMerge : undefined}>
+      {proposalText.rebased[rebased]}
+    </Status>
+  );
 }
 
 /** What the checks of an edit found. Its author and its approver see the same list. */

@@ -15,12 +15,23 @@ export type Edit = Change['edits'][number];
 export type Review = Schemas['ChangeReview'];
 export type EditReview = Schemas['EditReview'];
 
+/**
+ * How an edit that is proposed again relates to what was published since its proposal:
+ *
+ * - `merged`: it includes that
+ * - `changed`: it discards that
+ * - `deleted`: it brings back what was deleted
+ * - `unknown`: the proposal has no base to tell from
+ */
+export type Rebased = 'merged' | 'changed' | 'deleted' | 'unknown';
+
 /** An edit, and the content that the user compares it with. Its conditions ensure that this is what it replaces. */
 export interface Planned {
   edit: Edit;
   before: string | null;
   /** The content of an edit that does not carry its own. */
   after?: string | null;
+  rebased?: Rebased;
 }
 
 /** The node's limit. */

@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { hrefWith } from '../../../lib/router';
 import { errorText } from '../../../ui/ErrorState';
 import { Status } from '../../../ui/Status';
-import { Findings } from '../change/Findings';
+import { Findings, RebasedStatus } from '../change/Findings';
 import { findConflict } from '../conflict';
 import { hasConflictMarkers } from '../editor/merge';
 import { proposalText } from '../proposalText';
@@ -35,8 +35,8 @@ export function Checks({ editing }: { editing: Editing }): JSX.Element {
           {reason}
         </Status>
       ))}
-      {draft.proposal?.isSuperseded ? (
-        <Status tone="warning">{proposalText.mayUndo}</Status>
+      {draft.proposal?.rebased ? (
+        <RebasedStatus rebased={draft.proposal.rebased} />
       ) : (
         !findConflict(draft, state) && <Status tone="good">{text.unchangedSince}</Status>
       )}

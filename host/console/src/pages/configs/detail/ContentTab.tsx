@@ -10,6 +10,7 @@ import { findConflict } from '../conflict';
 import { comparedVersion, lineEndingOf } from '../draft';
 import { type LineEnding, withEnding } from '../editor/lines';
 import { ABSENT, type ConfigVersion, published } from '../model';
+import { proposalText } from '../proposalText';
 import { Concealed } from '../Secret';
 import { StopBetaDialog } from '../StopBetaDialog';
 import { secretText } from '../secretText';
@@ -53,6 +54,7 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
     );
   }
   const conflict = findConflict(draft, state);
+  const rebased = draft.proposal?.rebased;
   const isReadOnly = isEncrypted || missing !== undefined;
   const isAgainstBeta = comparedVersion(draft) === draft.source;
   const version = isAgainstBeta ? state.versions.find(({ name }) => name === draft.source?.name) : published(state);
@@ -72,6 +74,9 @@ export function ContentTab({ editing }: { editing: Editing }): JSX.Element {
         </Notice>
       )}
       {conflict && <ConflictBand editing={editing} conflict={conflict} />}
+      {layout === 'edit' && rebased && (
+        <Notice tone={rebased === 'merged' ? 'accent' : 'warning'}>{proposalText.rebased[rebased]}</Notice>
+      )}
       {layout === 'edit' && <ProposalBand proposals={proposals} />}
       {layout === 'edit' &&
         state.versions.map(

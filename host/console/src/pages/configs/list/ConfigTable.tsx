@@ -1,5 +1,5 @@
 import type { ComponentChildren, JSX } from 'preact';
-import { dotted, time } from '../../../lib/format';
+import { dateTime, dotted, time } from '../../../lib/format';
 import { configHref } from '../../../lib/links';
 import { Badge } from '../../../ui/Status';
 import { type Column, Table } from '../../../ui/Table';
@@ -107,10 +107,16 @@ export function ConfigTable({ rows, term, showsNamespace, proposed, selection, o
     {
       id: 'modified',
       title: text.modified,
-      width: 160,
+      width: 190,
       numeric: true,
       sort: (row) => -row.modified,
-      cell: (row) => <span class="secondary">{dotted(row.user, time(row.modified))}</span>,
+      cell: ({ user, modified }) => (
+        <span class="secondary modified" title={dotted(user, dateTime(modified))}>
+          <span>{user}</span>
+          {user && ' · '}
+          {time(modified)}
+        </span>
+      ),
     },
   ];
   return (
