@@ -1,7 +1,7 @@
 //! Decides whether this member's view counts as the cluster's. There is no I/O here.
 //!
-//! A member cannot tell the failure of others from its own isolation, and one that catches up sees old changes as
-//! new. So after any sign of either, its hooks wait until a quorum has confirmed that it is up to date.
+//! A member cannot tell the failure of others from its own isolation, and one that catches up sees old
+//! changes as new. So after any sign of either, its hooks wait until a quorum confirms that it is up to date.
 
 use muster_cluster::member::Member;
 use muster_core::Millis;
@@ -9,7 +9,7 @@ use muster_core::cluster::members::RECHECK_INTERVAL;
 use std::collections::BTreeSet;
 
 /// Time in doubt after which a member leaves its hooks to the others. It outlasts an election.
-const MAX_DOUBT: Millis = Millis::from_secs(5);
+pub(crate) const MAX_DOUBT: Millis = Millis::from_secs(5);
 /// Time after a partition within which all members have exchanged reports.
 const SETTLE_TIME: Millis = Millis(RECHECK_INTERVAL.0 + 2_000);
 
@@ -41,8 +41,8 @@ impl ContactTracker {
         self.contact
     }
 
-    /// Returns whether to ask a quorum for confirmation; `false` voids a pending request. `now` is monotonic, and the
-    /// first of `members` is this node.
+    /// Returns whether to ask a quorum for confirmation; `false` voids a pending request. `now` is monotonic
+    /// and includes pauses. The first of `members` is this node.
     pub(crate) fn observe(&mut self, now: Millis, is_fresh: bool, members: &[Member]) -> bool {
         let serving = members.iter().skip(1).filter(|member| member.state.is_serving());
         let serving: BTreeSet<_> = serving.map(|member| member.address.clone()).collect();
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
     use muster_cluster::member::MemberState;
 
-    /// Observes three members at each second, with the freshness and the number that are up. Returns the last result.
+    /// Observes three members at each second, with the freshness and the number that are up.
     fn after(steps: &[(u64, bool, u16)]) -> (Contact, bool) {
         let mut tracker = ContactTracker::default();
         let mut asks = false;

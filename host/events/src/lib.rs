@@ -11,6 +11,7 @@ mod log;
 pub mod observer;
 mod plugins;
 mod queue;
+mod quorum_alert;
 mod rows;
 mod services;
 

@@ -6,6 +6,7 @@
 use crate::bus::Events;
 use crate::contact::{Contact, ContactTracker};
 use crate::plugins::PluginTracker;
+use crate::quorum_alert::{self, QuorumAlert};
 use crate::services::ObservedServices;
 use futures_util::future::BoxFuture;
 use muster_base::clock::Clock;
@@ -50,6 +51,7 @@ struct Observer {
     services: ServiceTracker,
     plugins: PluginTracker,
     contact: ContactTracker,
+    quorum_alert: QuorumAlert,
     /// The pending call of [`Sources::read_barrier`].
     barrier: Option<BoxFuture<'static, bool>>,
     /// The members as events have reported them. The bus's history also has what this node saw in isolation.
@@ -90,6 +92,7 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
         services: ServiceTracker::default(),
         plugins,
         contact: ContactTracker::default(),
+        quorum_alert: QuorumAlert::default(),
         barrier: None,
         reported: HealthHistory::default(),
         date_offset,
@@ -117,6 +120,11 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
 }
 
 impl Sources {
+    /// Returns the monotonic time including pauses of the process, during which the other members carry on.
+    fn elapsed(&self) -> Millis {
+        self.clock.now() + self.clock.paused_time()
+    }
+
     /// Returns whether the published services include all durable data.
     async fn has_current_data(&self) -> bool {
         self.status.data_current.failure().is_none() && self.services.sync().await
@@ -140,9 +148,10 @@ impl Observer {
             self.events.reasons().expire(now);
             // Only now have the changes that this node caught up on become events.
             if is_confirmed {
-                self.contact.confirm(self.sources.clock.now());
+                self.contact.confirm(self.sources.elapsed());
                 self.observe_members(now, &members);
             }
+            self.report_quorum(now, &members);
             if goes_live {
                 self.go_live();
             }
@@ -158,7 +167,7 @@ impl Observer {
     async fn check_contact(&mut self, members: &[Member]) -> bool {
         let is_fresh = self.sources.status.fitness().is_fresh();
         let should_ask =
-            self.events.is_live() && self.contact.observe(self.sources.clock.now(), is_fresh, members);
+            self.events.is_live() && self.contact.observe(self.sources.elapsed(), is_fresh, members);
         if !should_ask {
             self.barrier = None;
             return false;
@@ -167,6 +176,19 @@ impl Observer {
         let Ok(has_passed) = tokio::time::timeout(INTERVAL, barrier).await else { return false };
         self.barrier = None;
         has_passed && self.sources.services.sync().await
+    }
+
+    fn report_quorum(&mut self, date: Millis, members: &[Member]) {
+        let has_quorum = self.sources.status.fitness().has_quorum;
+        let due = self.quorum_alert.observe(self.sources.clock.now(), has_quorum, self.contact.contact());
+        let Some(kind) = due else { return };
+        let id = format!("{:016x}-0", rand::random::<u64>());
+        let Some(event) = quorum_alert::event(id, date, kind, members) else { return };
+        for hook in self.events.hooks() {
+            if hook.settings().filter.kinds.contains(&kind) {
+                hook.lock().alert(event.clone());
+            }
+        }
     }
 
     /// Returns the date, and moves the health history along if it has jumped.

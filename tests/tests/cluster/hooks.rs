@@ -119,13 +119,14 @@ fn one_member_delivers_each_event_and_another_takes_over() {
     let ids: BTreeSet<_> = published.map(|event| event["id"].to_string()).collect();
     assert_eq!(ids.len(), 2, "a repeated event has the same id: {:#?}", receiver.requests());
 
-    // A deliverer that is cut off gives up the hook.
+    // A deliverer that is cut off gives up the hook, and reports that it has no quorum.
     let isolated = deliverer(&cluster);
     cluster.isolate(isolated);
     eventually(ELECTION_TIMEOUT, || {
         let active = cluster.node(isolated).metric(r#"muster_hook_active{hook="webhook"}"#);
         ensure(active == 0.0, || "it still delivers".to_owned())
     });
+    receiver.wait_until(|event| event["fields"]["code"] == "quorum.lost");
 }
 
 #[test]

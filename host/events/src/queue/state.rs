@@ -15,6 +15,7 @@ use crate::contact::Contact;
 use muster_cluster::member::{Member, MemberState};
 use muster_core::Millis;
 use muster_core::cluster::NodeId;
+use muster_core::events::EventKind;
 use muster_settings::{HookSettings, millis};
 use muster_wasm::HookEvent;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -78,12 +79,19 @@ pub(crate) struct QueueState {
     /// Whether another member has older events, which those of this node must not overtake.
     awaits_hand_over: bool,
     backlog: Backlog,
+    /// Events about this node's own quorum. They are neither held nor shared.
+    alerts: Backlog,
+    /// Whether the current attempt is from `alerts`.
+    is_alerting: bool,
     own_id: Option<NodeId>,
     deliverers: Deliverers,
     /// Members that are still seen as serving, but have announced that they are stopping.
     left: BTreeSet<NodeId>,
     /// When members began to deliver, for [`JOIN_OVERLAP`].
     joined: BTreeMap<NodeId, Millis>,
+    /// For the address of each member that went down, the members that began to deliver since. They never
+    /// saw it fail, so they will not report its return.
+    missed_failures: BTreeMap<String, BTreeSet<NodeId>>,
     /// Events that this node derived and that the given member has not announced. An older release never does.
     standby: Unpaired<(NodeId, Arc<HookEvent>)>,
     /// When events were announced that this node has not derived yet.
@@ -107,10 +115,13 @@ impl QueueState {
             hold: None,
             awaits_hand_over: false,
             backlog: Backlog::default(),
+            alerts: Backlog::default(),
+            is_alerting: false,
             own_id: None,
             deliverers: Deliverers::default(),
             left: BTreeSet::new(),
             joined: BTreeMap::new(),
+            missed_failures: BTreeMap::new(),
             standby: Unpaired::default(),
             expected: Unpaired::default(),
             mirrors: BTreeMap::new(),
@@ -165,11 +176,21 @@ impl QueueState {
 
     /// Adds an event that this node derived.
     pub(super) fn offer(&mut self, event: HookEvent) {
+        if let Some(address) = subject_member(&event).filter(|_| event.kind == EventKind::MemberDown.as_str())
+        {
+            self.missed_failures.insert(address.to_owned(), self.joined.keys().copied().collect());
+        }
         if self.may_pair(&event) && self.expected.take(&event).is_some() {
             self.standby.remove_outdated(&event, |_| true);
         } else if self.phase != Phase::Left {
             self.route(Arc::new(event));
         }
+    }
+
+    /// Queues an event that this node delivers itself, even on hold.
+    pub(crate) fn alert(&mut self, event: HookEvent) {
+        self.alerts.push(Arc::new(event), &self.settings);
+        self.alerts.retry_now();
     }
 
     pub(super) fn is_batch_begun_or_full(&self) -> bool {
@@ -183,15 +204,18 @@ impl QueueState {
 
     /// Returns the next attempt if one is due, and otherwise when it is. It has only events with numbers below `end`.
     pub(crate) fn take(&mut self, now: Millis, end: u64) -> Result<Attempt, Option<Millis>> {
-        if self.hold.is_some() || self.awaits_hand_over {
-            return Err(None);
+        let alert = self.alerts.take(now, u64::MAX, &self.settings);
+        self.is_alerting = alert.is_ok();
+        if self.is_alerting || self.hold.is_some() || self.awaits_hand_over {
+            return alert;
         }
         self.backlog.take(now, end, &self.settings)
     }
 
     /// Records the result of an attempt, and returns the number of events that this drops.
     pub(crate) fn finish(&mut self, now: Millis, attempt: &Attempt, outcome: Outcome) -> u64 {
-        self.backlog.finish(now, attempt, outcome, &self.settings)
+        let source = if self.is_alerting { &mut self.alerts } else { &mut self.backlog };
+        source.finish(now, attempt, outcome, &self.settings)
     }
 
     /// Stops collecting batches and taking over events.
@@ -215,7 +239,13 @@ impl QueueState {
                 witnesses: self.deliverers.others().collect(),
             });
             hold.is_lost = contact == Contact::Lost;
-        } else if let Some(hold) = self.hold.take().filter(|hold| hold.is_lost) {
+        } else if let Some(hold) = self.hold.take() {
+            // A member that has started meanwhile will not derive the changes that this node reports now.
+            let started = self.deliverers.others().filter(|member| !hold.witnesses.contains(member));
+            self.joined.extend(started.map(|member| (member, date)));
+            if !hold.is_lost {
+                return;
+            }
             self.phase = Phase::Live(date);
             // The others have discarded their copies of the backlog.
             self.cursors.clear();
@@ -274,6 +304,10 @@ impl QueueState {
         self.joined.retain(|_, joined| is_within(date, *joined, JOIN_OVERLAP));
         let joined = self.deliverers.others().filter(|member| was_live && !previous.contains(*member));
         self.joined.extend(joined.map(|member| (member, date)));
+        self.missed_failures.retain(|address, _| members.iter().any(|member| member.address == *address));
+        for latecomers in self.missed_failures.values_mut() {
+            latecomers.extend(self.joined.keys());
+        }
         for member in previous.others() {
             if !self.deliverers.contains(member) {
                 self.take_over_from(member);
@@ -304,10 +338,14 @@ impl QueueState {
     fn route(&mut self, event: Arc<HookEvent>) {
         // No member sees its own failure or return, so those events go to the next one.
         let subject = subject_member(&event);
-        match self
-            .deliverers
-            .first_other(|id, address| subject == Some(address) || self.joined.contains_key(&id))
-        {
+        let returned = subject.filter(|_| event.kind == EventKind::MemberUp.as_str());
+        let latecomers = returned.and_then(|address| self.missed_failures.get(address));
+        let may_miss_it = |id, address: &str| {
+            subject == Some(address)
+                || self.joined.contains_key(&id)
+                || latecomers.is_some_and(|members| members.contains(&id))
+        };
+        match self.deliverers.first_other(may_miss_it) {
             Some(member) => self.standby.push(&event, (member, event.clone()), self.settings.max_queued),
             None => self.backlog.push(event, &self.settings),
         }

@@ -508,3 +508,49 @@ fn successor_that_lagged_does_not_repeat_a_failure_after_its_recovery() {
         assert_eq!(trio.queued()[1], "");
     }
 }
+
+#[test]
+fn survivor_reports_what_a_restarted_deliverer_has_not_seen() {
+    for contact in [Contact::InDoubt, Contact::Lost] {
+        let mut trio = Trio::new();
+        trio.announce(0);
+        trio.set_contact(1, contact);
+        trio.nodes[0] = queue("", 9);
+        trio.set_state(2, MemberState::Down);
+        trio.announce(0);
+        trio.pass(7);
+        trio.set_contact(1, Contact::Confirmed);
+        trio.derive("third-is-down", &[1]);
+        assert_eq!(trio.queued()[1], "third-is-down1");
+    }
+}
+
+#[test]
+fn only_an_alert_passes_a_hold() {
+    let mut node = Solo::new("");
+    node.queue.set_members(START, &[], true);
+    node.queue.set_contact(START, Contact::Lost, &[]);
+    node.offer("held");
+    node.queue.alert(event("alert", "alert", START));
+    node.run(5, |_| Outcome::Failed);
+    node.run(60, accept);
+    assert_eq!(node.delivered(), "alert");
+    assert_eq!(ids(&node.queue), ["held"]);
+}
+
+#[test]
+fn return_of_a_member_is_reported_by_one_that_saw_it_fail() {
+    let mut trio = Trio::new();
+    let fields = vec![("member".to_owned(), trio.members[2].address.clone())];
+    let about =
+        |kind: &str, now| HookEvent { kind: kind.into(), fields: fields.clone(), ..event(kind, "", now) };
+    trio.set_state(2, MemberState::Down);
+    trio.nodes[1].offer(about("member.down", trio.now));
+    trio.pass(60);
+    trio.set_state(0, MemberState::Down);
+    trio.set_state(0, MemberState::Up);
+    trio.pass(60);
+    trio.set_state(2, MemberState::Up);
+    trio.nodes[1].offer(about("member.up", trio.now));
+    assert_eq!(trio.queued()[1], "member.up");
+}
