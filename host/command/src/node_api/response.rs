@@ -69,7 +69,8 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
             data.or(message).unwrap_or("request rejected").to_owned()
         }
         (_, Some(message)) if status == StatusCode::FORBIDDEN && json.get("path").is_some() => {
-            json["reason"].as_str().and_then(denial).unwrap_or(message).to_owned()
+            let general = || json["reason"].as_str().and_then(denial).unwrap_or(message).to_owned();
+            missing_permission(&json["permission"]).unwrap_or_else(general)
         }
         // Nacos reports a failed compare-and-set with status 500.
         (Some(data), _) if status.is_client_error() || code == Some(RESOURCE_CONFLICT.number.into()) => {
@@ -88,6 +89,15 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
         _ => format!("{UNEXPECTED} {status}: {}", excerpt(body)),
     };
     NodeError::Rejected { status, code, message: reword(&message) }
+}
+
+/// Describes the `permission` that a 403 response names.
+fn missing_permission(permission: &Value) -> Option<String> {
+    let action = permission["action"].as_str()?;
+    let resource = permission["resource"].as_str()?;
+    Some(format!(
+        "the user lacks the permission to {action} {resource}: check the name, or ask an administrator to grant it"
+    ))
 }
 
 /// Returns the cause and the fix for the `reason` of a 403 response whose message is Nacos's.
