@@ -88,10 +88,13 @@ fn an_export_applies_unchanged_and_an_edit_makes_one_record() {
 
     checkout.write("G/app", "a: 2\r\n");
     checkout.write("G/new.properties", "\u{feff}b=1");
-    let parts =
-        ["done     update G/app: the clients of the beta release tag_canary keep it", "2 changes made"];
+    let parts = [
+        "done     update G/app: the clients of the beta release tag_canary keep it; last published",
+        "2 changes made",
+    ];
     checkout.apply(&node, &["--prune", "--comment", "Raise a"], 0, &parts);
-    checkout.apply(&node, &["--prune", "--dry-run", "--exit-code"], 0, &["no changes"]);
+    let parts = ["no changes", "G/app: warning: the clients of 1 beta release"];
+    checkout.apply(&node, &["--prune", "--dry-run", "--exit-code"], 0, &parts);
     assert_eq!([&history(&node, "G/app")["total"], &history(&node, chinese)["total"]], [3, 1]);
     assert_eq!(history(&node, "G/app")["items"][0]["comment"], "Raise a");
     assert_eq!(state(&node, "G/new.properties")["content"], "b=1");
@@ -172,7 +175,8 @@ fn prune_deletes_secrets_and_whole_groups_only_when_told_to() {
     checkout.apply(&node, &["--prune", "-n", ""], 2, &["empty namespace"]);
     foreign.apply(&node, &["--prune"], 1, &["would empty the group G", "nothing was changed"]);
     let kept = ["G/cipher-key: warning: kept", "G/db: warning: kept", "H: warning: kept", "no changes"];
-    checkout.apply(&node, &["--prune"], 0, &kept);
+    publish(&node.http(), "SECRETS/db", "x", "");
+    assert!(!checkout.apply(&node, &["--prune"], 0, &kept).contains("SECRETS"));
     assert_eq!(stored(), names);
 
     foreign.apply(&node, &["--prune", "--prune-group", "G"], 0, &["2 changes made"]);

@@ -4,9 +4,11 @@ use super::ConfigApplyArgs;
 use super::plan::Change;
 use crate::config::findings::{print_finding, print_findings};
 use crate::config::write::formal;
-use crate::{Failure, output, warn};
+use crate::{Failure, eprint_line, output, warn};
 use muster_api::codes::CHANGE_TOO_LARGE;
-use muster_api::configs::{ChangeRequest, CheckChange, ConfigRelease, EditAction, EditReview, ListReleases};
+use muster_api::configs::{
+    ChangeRequest, CheckChange, ConfigRelease, EditAction, EditReview, ListReleases, SkipReason,
+};
 use muster_config::archive::DirectoryContents;
 use muster_config::http::MAX_CHECKED_EDITS;
 use std::collections::BTreeSet;
@@ -29,6 +31,7 @@ pub(super) fn request(arguments: &ConfigApplyArgs, changes: &[Change]) -> Change
 pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -> Result<bool, Failure> {
     let (total, mut rest) = (changes.len(), changes);
     let (mut refused, mut is_atomic, mut may_write) = (0, true, true);
+    let mut without_rules = 0;
     while !rest.is_empty() {
         let mut bytes = 0;
         let fitting = rest.iter().take(MAX_CHECKED_EDITS).take_while(|change| {
@@ -43,14 +46,23 @@ pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -
         let is_too_large =
             review.refusal.as_ref().is_some_and(|why| why.code == Some(CHANGE_TOO_LARGE.number));
         is_atomic &= count == total && !is_too_large;
-        for (change, edit) in part.iter_mut().zip(&review.edits) {
-            refused += usize::from(report(arguments, change, edit));
+        for (change, mut edit) in part.iter_mut().zip(review.edits) {
+            // Most files have no schema, and a warning for each would hide the real findings.
+            let skipped = edit.skipped.extract_if(.., |validator| validator.reason == SkipReason::NoRules);
+            without_rules += usize::from(skipped.count() > 0);
+            refused += usize::from(report(arguments, change, &edit));
             (change.has_rules, may_write) = (edit.has_rules, may_write && edit.may_write);
         }
         if let Some(why) = review.refusal.filter(|_| arguments.propose.is_some() && refused == 0 && may_write)
         {
             return Err(Failure::failed(why.message));
         }
+    }
+    if without_rules > 0 {
+        let files = output::count(without_rules, "changed file");
+        eprint_line(&format!(
+            "muster: note: a validator has skipped {files} without rules, such as a schema"
+        ));
     }
     if !may_write && arguments.dry_run {
         warn("you may not write all of these");

@@ -1,15 +1,18 @@
 //! Compares the files of a directory with a namespace.
 
 use super::prune::PruneArgs;
-use crate::Failure;
-use crate::config::findings::has_same_lines;
+use crate::config::findings::{has_same_lines, print_finding};
 use crate::config::write::{ABSENT, formal, read_state};
 use crate::config::{ScopeArgs, list};
+use crate::output::{count, date};
+use crate::{Failure, warn};
 use muster_api::common::{ConfigParams, Verbatim};
-use muster_api::configs::{ChangeEdit, ConfigState, EditAction, PublishConfig};
+use muster_api::configs::{
+    ChangeEdit, ConfigFilterParams, ConfigState, ConfigSummary, EditAction, FindConfigs, PublishConfig,
+};
 use muster_config::archive::{ArchiveItem, DirectoryContents};
 use muster_config::md5_of;
-use muster_core::config::{ConfigType, PublishMetadata};
+use muster_core::config::{ConfigType, PublishMetadata, canonical_namespace};
 use similar::TextDiff;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -17,6 +20,8 @@ use std::time::Duration;
 
 /// After this time, a difference is no longer the shortest one.
 const DIFF_TIMEOUT: Duration = Duration::from_secs(2);
+/// The largest limit that [`FindConfigs`] takes.
+const MAX_SUMMARIES: usize = 100_000;
 
 /// A configuration that differs from the directory.
 pub(super) struct Change {
@@ -38,7 +43,11 @@ pub(super) async fn plan(
     let stored = list::current_configs(scope).await?.into_iter();
     let stored: BTreeMap<(String, String), _> =
         stored.map(|item| ((item.group_name.into(), item.data_id.into()), item.md5)).collect();
-    let omitted = prune.candidates(&stored, &files)?;
+    let summaries = summaries(scope).await?;
+    let omitted = prune.candidates(&stored, &summaries, &files)?;
+    let has_file =
+        |one: &&ConfigSummary| files.items.contains_key(&(one.group_name.clone(), one.data_id.clone()));
+    let with_betas: Vec<_> = summaries.iter().filter(|one| one.betas > 0).filter(has_file).collect();
     let changed = files
         .items
         .into_iter()
@@ -70,7 +79,27 @@ pub(super) async fn plan(
         }
         changes.push(Change { config, file, state, has_rules: false });
     }
+    for ConfigSummary { group_name, data_id, betas, .. } in with_betas {
+        let name = format!("{group_name}/{data_id}");
+        // A change names them in its details.
+        if changes.iter().all(|change| change.name() != name) {
+            let betas = count(betas, "beta release");
+            print_finding(name, false, format!("the clients of {betas} do not get this file"));
+        }
+    }
     Ok(changes)
+}
+
+/// Returns the list that tells which configurations are secrets or have beta releases.
+async fn summaries(scope: &ScopeArgs) -> Result<Vec<ConfigSummary>, Failure> {
+    let namespace_id = Some(canonical_namespace(&scope.namespace).to_owned());
+    let filter = ConfigFilterParams { namespace_id, ..ConfigFilterParams::default() };
+    let catalog =
+        scope.server.call(&FindConfigs { filter, contents: false, limit: Some(MAX_SUMMARIES) }).await?.data;
+    if catalog.truncated {
+        warn(format!("only {MAX_SUMMARIES} configurations were checked for beta releases"));
+    }
+    Ok(catalog.items)
 }
 
 impl Change {
@@ -154,6 +183,11 @@ impl Change {
         let betas = betas.map(|beta| format!("the clients of the beta release {} keep it", beta.name));
         let secret = (self.state.secret && self.contents().is_some())
             .then(|| "a secret, so no difference is shown".to_owned());
-        secret.into_iter().chain(invisible).chain(betas).collect()
+        // It may be a rollback or a fix that the directory lacks.
+        let author = formal(&self.state).map(|version| {
+            let by = version.user.as_ref().map(|user| format!(" by {user}")).unwrap_or_default();
+            format!("last published{by}, {}", date(version.modified))
+        });
+        secret.into_iter().chain(invisible).chain(betas).chain(author).collect()
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::config::findings::print_finding;
-use muster_api::configs::ConfigState;
+use muster_api::configs::{ConfigState, ConfigSummary};
 use muster_config::archive::DirectoryContents;
 use muster_core::config::CIPHER_PREFIX;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +32,7 @@ impl PruneArgs {
     pub(super) fn candidates(
         &self,
         stored: &BTreeMap<ConfigName, String>,
+        summaries: &[ConfigSummary],
         files: &DirectoryContents,
     ) -> Result<Vec<ConfigName>, Failure> {
         let is_omitted =
@@ -42,14 +43,13 @@ impl PruneArgs {
         for group in groups.into_iter().filter(|group| !self.prune_group.contains(group)) {
             let names: Vec<_> = files.items.keys().filter(|name| name.0 == group).collect();
             if names.is_empty() {
-                print_finding(
-                    &group,
-                    false,
-                    format!(
-                        "kept, as the group has no files; to delete it, pass --prune-group {group}, and --prune-secrets if \
-                         it has secrets"
-                    ),
-                );
+                // A group of secrets is not meant to be in a directory.
+                let is_plain = |one: &ConfigSummary| !one.secret && !one.data_id.starts_with(CIPHER_PREFIX);
+                if self.prune_secrets || summaries.iter().any(|one| one.group_name == group && is_plain(one))
+                {
+                    let advice = format!("to delete it, pass --prune-group {group}");
+                    print_finding(&group, false, format!("kept, as the group has no files; {advice}"));
+                }
                 omitted.retain(|name| name.0 != group);
             } else if !names.into_iter().any(|name| stored.contains_key(name)) {
                 return Err(Failure::failed(muster_base::escape::line(&format!(
