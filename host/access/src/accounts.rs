@@ -398,6 +398,7 @@ mod tests {
             digest: "ab".into(),
             permissions: [Permission::new("node/*", "r").unwrap()].into(),
             expires_at: Some(Millis(10)),
+            creator: None,
             created: Millis(1),
         };
         let create_key = AccessCommand::CreateKey { name: "ci".into(), key };

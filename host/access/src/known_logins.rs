@@ -105,6 +105,16 @@ impl AccessControl {
         self.0.accounts.is_logged_out(&login.account, Some(&login.id), login.at)
     }
 
+    /// Returns whether the logins of `account` were ended after `since`, and none is known to have begun later.
+    pub fn is_logged_out_since(&self, account: &str, since: Millis) -> bool {
+        let first = KnownLogin { account: account.into(), ..KnownLogin::default() };
+        let known = self.0.accounts.logins.read();
+        let logins = known.range(&first..).take_while(|login| login.account == account);
+        let last_seen = logins.map(|login| login.at).fold(since, Millis::max);
+        drop(known);
+        self.0.accounts.is_logged_out(account, None, last_seen)
+    }
+
     /// Returns the latest record of each account and identifier that has not expired: all, or those of the person `name`.
     pub(crate) fn known_logins(&self, name: Option<&str>) -> Vec<KnownLogin> {
         let date = self.0.clock.date();

@@ -60,7 +60,13 @@ impl AccessControl {
         obsolete: Vec<String>,
     ) -> Result<(), AccessError> {
         let (digest, created) = (hex::encode(rand::random::<[u8; 32]>()), self.0.clock.date());
-        let key = ApiKey { digest, permissions: BTreeSet::new(), expires_at: Some(expires), created };
+        let key = ApiKey {
+            digest,
+            permissions: BTreeSet::new(),
+            expires_at: Some(expires),
+            created,
+            creator: None,
+        };
         self.propose::<CreateOutcome>(AccessCommand::CreateKey { name, key }).await?;
         for name in obsolete {
             if let Err(error) = self.propose::<UpdateOutcome>(AccessCommand::DeleteKey { name }).await {

@@ -21,11 +21,11 @@ use muster_core::access::{
     Provider, RedactedString, User,
 };
 use muster_core::audit::AuditActor;
-use muster_core::persist::Command;
 use muster_core::persist::outcome::{
     AssignRoleOutcome, CommandOutcome, CreateAdminOutcome, CreateOutcome, DeleteUserOutcome,
     UnassignRoleOutcome, UpdateOutcome,
 };
+use muster_core::persist::{Command, MAX_COMMAND_LEVEL};
 use muster_raft::{AuditContext, JoinState, ProposeError, Store};
 use std::collections::BTreeSet;
 use std::io;
@@ -81,6 +81,8 @@ pub struct NewApiKey {
     pub permissions: BTreeSet<Permission>,
     /// Expiry time since the Unix epoch; `None` for no expiry.
     pub expires_at: Option<muster_core::Millis>,
+    /// The account that creates it.
+    pub creator: Option<Box<str>>,
 }
 
 pub(crate) fn validate_name(name: &str, field: &'static str) -> Result<String, AccessError> {
@@ -458,11 +460,13 @@ impl AccessControl {
     /// # Errors
     /// See [`AccessError`].
     pub async fn create_key(&self, new: NewApiKey) -> Result<String, AccessError> {
-        let NewApiKey { name, permissions, expires_at } = new;
+        let NewApiKey { name, permissions, expires_at, creator } = new;
         let name = validate_name(&name, "name")?;
         permissions.iter().try_for_each(Permission::check_grantable)?;
         let (text, digest) = files::generate_api_key();
-        let key = ApiKey { digest, permissions, expires_at, created: self.0.clock.date() };
+        // A member of the previous release would drop it, and all members need the same rows.
+        let creator = creator.filter(|_| self.0.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok());
+        let key = ApiKey { digest, permissions, expires_at, creator, created: self.0.clock.date() };
         match self.propose(AccessCommand::CreateKey { name: name.clone(), key }).await? {
             CreateOutcome::Exists => Err(AccessError::Rejected(format!("API key {name} already exists"))),
             CreateOutcome::Done => Ok(text),

@@ -302,7 +302,7 @@ mod tests {
             service/check register deregister enable disable drain reset set rollback export bootstrap add remove password \
             promote demote assign unassign grant revoke new build wit sign pack unpack push pull record install \
             accept rollout quarantine bind unbind undo label unlabel rebuild recover encrypt set-health \
-            proposal/approve proposal/reject migration/switch migration/overwrite migration/end";
+            proposal/approve proposal/reject proposal/revert migration/switch migration/overwrite migration/end";
         fn visit(command: &clap::Command, parent: &str) {
             let name = command.get_name();
             let is_action = |action| action == name || action == format!("{parent}/{name}");

@@ -38,6 +38,12 @@ impl ProposalIndex {
         self.0.read().values().cloned().collect()
     }
 
+    /// Returns whether a proposal waits in `namespace`.
+    pub(crate) fn has_waiting_in(&self, namespace: &str) -> bool {
+        let all = self.0.read();
+        all.values().any(|one| one.decision.is_none() && one.keys().any(|key| key.namespace() == namespace))
+    }
+
     /// Checks that `author` may add `change` as a proposal.
     pub(crate) fn admit(&self, change: &Change, author: &Author) -> Result<(), PublishError> {
         let mut waiting = self.all();
@@ -85,6 +91,7 @@ mod tests {
             at: Millis(0),
             comment: None,
             edits: Vec::new(),
+            bases: Vec::new(),
             bytes,
             decision: ended.map(|at| ProposalDecision { outcome, user: None, at: Millis(at), reason: None }),
             is_slot: false,

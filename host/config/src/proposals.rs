@@ -7,10 +7,10 @@ use crate::write::check_outcome;
 use crate::{ConfigService, PublishError, ReadError, md5_of, offload_if};
 use muster_core::approval::ApprovalKind;
 use muster_core::config::{
-    ConfigEdit, ConfigOp, EditTerms, ProposalDecision, ProposalOutcome, ProposedChange,
+    ConfigEdit, ConfigKey, ConfigOp, EditTerms, ProposalDecision, ProposalOutcome, ProposedChange,
 };
 use muster_core::persist::outcome::EditOutcome;
-use muster_core::persist::{ChangeCommand, Row, RowKey};
+use muster_core::persist::{ChangeCommand, MAX_COMMAND_LEVEL, Row, RowKey};
 
 impl ConfigService {
     /// Stores a change as a proposal of the authenticated `author`, and returns its id.
@@ -30,8 +30,16 @@ impl ConfigService {
         let replaced: Vec<_> = replaces.iter().filter_map(|id| self.index.proposals().get(id)).collect();
         let replaces = replaced.iter().map(|old| old.id.clone()).collect();
         let author_names = author.principal.other_names();
-        let command =
-            ChangeCommand::Propose { id: id.clone(), author_names, edits: staged, bytes, replaces, forget };
+        let keeps_bases = self.store.ensure_voters_support(MAX_COMMAND_LEVEL).is_ok();
+        let command = ChangeCommand::Propose {
+            id: id.clone(),
+            author_names,
+            edits: staged,
+            bytes,
+            replaces,
+            forget,
+            keeps_bases,
+        };
         check_outcome(self.execute_change(command).await?, false)?;
         for old in replaced.iter().filter_map(|old| self.index.proposals().get(&old.id)) {
             if old.is_slot
@@ -82,7 +90,8 @@ impl ConfigService {
     pub(crate) async fn proposed_change(&self, proposal: &ProposedChange) -> (Change, Option<PublishError>) {
         let (mut edits, mut unreadable) = (Vec::new(), None);
         for (position, stored) in proposal.edits.iter().enumerate() {
-            let mut edit = Edit::new(stored.key.clone(), stored.op.clone());
+            let op = proposal.rebased(stored, self.index.get(&stored.key).as_deref());
+            let mut edit = Edit::new(stored.key.clone(), op);
             if let ConfigOp::Publish { content, metadata, .. } = &mut edit.op {
                 metadata.is_from_secret = metadata.seal.is_some();
                 match self.proposed_text(proposal, position).await {
@@ -96,13 +105,24 @@ impl ConfigService {
         (Change { edits, comment: proposal.comment.clone(), replaces: Vec::new() }, unreadable)
     }
 
-    /// Returns the plain text of the edit at `position`, or `None` if it has none or that is gone.
+    /// Returns the plain text of the base with the gray name `name`, if `proposal` has it.
+    pub(crate) async fn base_text(
+        &self,
+        proposal: &ProposedChange,
+        key: &ConfigKey,
+        name: &str,
+    ) -> Result<Option<String>, ReadError> {
+        let Some((position, _)) = proposal.base(key, name) else { return Ok(None) };
+        self.proposed_text(proposal, position).await
+    }
+
+    /// Returns the plain text at `position`, or `None` if there is none or it is gone.
     pub(crate) async fn proposed_text(
         &self,
         proposal: &ProposedChange,
         position: usize,
     ) -> Result<Option<String>, ReadError> {
-        let Some((_, key, expected, _, metadata)) = proposal.texts().find(|text| text.0 == position) else {
+        let Some((_, key, expected, _, seal)) = proposal.texts().find(|text| text.0 == position) else {
             return Ok(None);
         };
         let Some(Row::Text(text)) = self.store.get(&proposal.text_row(position, key)).await? else {
@@ -110,7 +130,7 @@ impl ConfigService {
         };
         let hashed = offload_if(text.len() > LARGE_CONTENT_BYTES, move || (md5_of(&text), text)).await;
         let (md5, text) = hashed.map_err(|_| ReadError::Busy)?;
-        (md5 == expected).then(|| self.plain_text(key, metadata.seal.as_deref(), text)).transpose()
+        (md5 == expected).then(|| self.plain_text(key, seal, text)).transpose()
     }
 
     async fn decide(

@@ -30,12 +30,19 @@ pub(crate) struct SecretRecord {
 
 /// A text that a proposal has for a secret.
 pub(crate) struct ProposedSecret {
-    pub(crate) proposal: Arc<ProposedChange>,
+    proposal: Arc<ProposedChange>,
     position: usize,
     key: ConfigKey,
     /// The stored MD5 and size.
     digest: (Md5, u64),
     pub(crate) seal: Option<Box<Seal>>,
+}
+
+impl ProposedSecret {
+    /// Returns whether an approval would publish it. Any other text, such as a base, is history.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.proposal.decision.is_none() && self.position < self.proposal.edits.len()
+    }
 }
 
 /// The history and the proposals of all secrets.
@@ -78,8 +85,8 @@ impl ConfigService {
         for proposal in self.index.proposals().all() {
             // An ended slot has no text that needs its key, but may have the MD5 of a plain one.
             let has_text = !proposal.is_slot || proposal.decision.is_none();
-            for (position, key, md5, size, metadata) in proposal.texts() {
-                let seal = metadata.seal.clone();
+            for (position, key, md5, size, seal) in proposal.texts() {
+                let seal = seal.cloned().map(Box::new);
                 if seal
                     .as_ref()
                     .map_or_else(|| sealed.contains(key) || self.is_current_secret(key), |_| has_text)

@@ -77,9 +77,10 @@ impl ConfigService {
         }
         for text in &history.proposed {
             let counts = counts.of(text.seal.as_deref());
-            match text.proposal.decision {
-                None => counts.proposals += 1,
-                Some(_) => counts.history_records += 1,
+            if text.is_waiting() {
+                counts.proposals += 1;
+            } else {
+                counts.history_records += 1;
             }
         }
         let (own, responses) = (self.index.keyring().fingerprints(), self.peer_keys.query().await);

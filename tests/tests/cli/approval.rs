@@ -1,12 +1,14 @@
 //! `muster config proposal`, and imports under an approval rule.
 
 use super::DEADLINE;
-use muster_tests::approval::{author_and_approver, with_rule};
-use muster_tests::login::{UserSession, bootstrap_admin};
+use muster_tests::approval::{CHANGE, RELEASE, author_and_approver, post_json, propose, with_rule};
+use muster_tests::encryption::{is_stored, with_keys};
+use muster_tests::login::{UserSession, bootstrap_admin, start_with_auth};
 use muster_tests::node::binary;
 use muster_tests::process::{Process, wait_for_line};
 use muster_tests::wait::ensure;
 use muster_tests::{Config, Node, eventually};
+use serde_json::{Value, json};
 use std::process::Command;
 
 fn start(user: &UserSession<'_>, line: &str) -> Process {
@@ -109,15 +111,120 @@ fn an_import_and_a_link_name_what_a_rule_refuses() {
 }
 
 #[test]
-fn an_approval_names_the_beta_release_that_stays() {
-    let node = Node::with(with_rule(Config::new()));
-    bootstrap_admin(&node);
+fn each_write_names_the_beta_release_that_stays() {
+    let node = start_with_auth(with_rule(Config::new()));
     let admin = UserSession::admin(&node);
     let (ann, bob) = author_and_approver(&admin);
     let robot = admin.create_user("robot", &[("public:*:*", "rw")]);
     robot
         .send("POST", "/nacos/v3/admin/muster/config?groupName=G&dataId=a&content=beta&betaIps=127.0.0.9")
         .data();
-    let id = muster_tests::approval::propose(&ann, "a", "new");
+    let id = propose(&ann, "a", "new");
     muster(&bob, 0, &format!("config release approve a {id} -g G"), "The beta release beta is in effect");
+    let file = node.directory().join("a");
+    std::fs::write(&file, "newer").expect("written");
+    for line in [&format!("config set a -g G {}", file.display()), "config delete a -g G"] {
+        muster(&bob, 1, line, "lacks the permission to write ");
+        muster(&robot, 0, line, "for all clients except those of the beta release beta.");
+    }
+}
+
+/// Submits `edits` in the group `G`, and returns the id if it is a proposal.
+#[track_caller]
+fn submit(user: &UserSession<'_>, propose: bool, mut edits: Value) -> String {
+    edits.as_array_mut().expect("a list").iter_mut().for_each(|edit| edit["groupName"] = "G".into());
+    let submitted = post_json(user, CHANGE, &json!({"edits": edits, "propose": propose})).data();
+    submitted["proposal"].as_str().unwrap_or_default().to_owned()
+}
+
+/// Returns the versions of the configuration `name`, without their authors and dates.
+fn versions(user: &UserSession<'_>, name: &str) -> Vec<[Value; 7]> {
+    let state = user.data(&format!("/nacos/v3/admin/muster/config?groupName=G&dataId={name}"));
+    let fields = ["md5", "rule", "type", "appName", "description", "tags", "secret"];
+    let versions = state["versions"].as_array().expect("a list").iter();
+    versions.map(|version| fields.map(|field| version[field].clone())).collect()
+}
+
+#[test]
+fn proposing_again_warns_of_a_fix_since_the_rejection() {
+    let node = Node::with(with_rule(Config::new()));
+    bootstrap_admin(&node);
+    let robot = UserSession::admin(&node).create_user("robot", &[("public:*:*", "rw")]);
+    let publish =
+        |content| submit(&robot, false, json!([{"action": "publish", "dataId": "a", "content": content}]));
+    publish("alpha\n");
+    let id = propose(&robot, "a", "alpha\nown\n");
+    muster(&robot, 0, &format!("config proposal reject a {id} -g G"), "Ended");
+    let show = format!("config proposal show a {id} -g G");
+    assert!(!muster(&robot, 0, &format!("{show} --content"), "own").contains("warning"));
+
+    publish("fallback\n");
+    muster(&robot, 0, &format!("{show} --content"), "has changed since this was proposed");
+    assert_eq!(muster(&robot, 0, &format!("{show} --base"), "").trim_end(), "alpha");
+    muster(&robot, 0, &show, " alpha\n+own\n");
+    muster(&robot, 1, &format!("config proposal revert a {id} -g G"), "only an approved proposal");
+}
+
+#[test]
+fn a_revert_undoes_every_kind_of_edit_but_no_later_change() {
+    let node = start_with_auth(with_keys(with_rule(Config::new()), &[1]));
+    let admin = UserSession::admin(&node);
+    let (ann, bob) = author_and_approver(&admin);
+    let robot = admin.create_user("robot", &[("public:*:*", "rw")]);
+    let publish = |name, content| json!({"action": "publish", "dataId": name, "content": content});
+    let rule = json!({"kind": "tag", "expression": "t"});
+    let beta = |name| json!({"action": "publish", "dataId": name, "content": "beta", "rule": rule});
+    let initial = json!([
+        publish("a", "old\n"), publish("promoted", "1"), beta("promoted"),
+        publish("stopped", "1"), beta("stopped"),
+        {"action": "publish", "dataId": "described", "content": "1", "description": "old"},
+        {"action": "publish", "dataId": "deleted", "content": "Plain-Text", "secret": true, "tags": ["x"]},
+    ]);
+    submit(&robot, false, initial);
+    let state =
+        || ["a", "promoted", "stopped", "described", "deleted", "created"].map(|name| versions(&bob, name));
+    let before = state();
+    let edits = json!([
+        {"action": "publish", "dataId": "a", "content": "new\n", "type": "yaml", "appName": "shop"},
+        {"action": "promote", "dataId": "promoted", "version": "tag_t"},
+        {"action": "stop", "dataId": "stopped", "version": "tag_t"},
+        {"action": "details", "dataId": "described", "description": "new"},
+        {"action": "delete", "dataId": "deleted"},
+        publish("created", "1"), beta("a"),
+    ]);
+    let id = submit(&ann, true, edits);
+    muster(&bob, 0, &format!("config proposal approve a {id} -g G"), "Approved");
+    let revert = format!("config proposal revert a {id} -g G");
+    for (line, difference) in [
+        (format!("config proposal show a {id} -g G"), "-old\n+new\n"),
+        (format!("{revert} --dry-run"), "-new\n+old\n"),
+    ] {
+        assert!(!muster(&robot, 0, &line, difference).contains("Plain-Text"));
+    }
+    muster(&ann, 1, &revert, "need approval");
+    let route = format!("{RELEASE}/revert?id={id}");
+    assert_eq!(admin.create_user("eve", &[("public:G:config/a", "r")]).send("GET", &route).status, 404);
+
+    let plan = bob.data(&route);
+    let planned: Vec<_> = plan["edits"].as_array().expect("a list").iter().map(|one| &one["edit"]).collect();
+    for name in ["created", "stopped"] {
+        submit(&robot, false, json!([publish(name, "fix")]));
+        muster(&robot, 1, &revert, &format!("later changes of public/G/{name}:"));
+        assert_eq!(post_json(&robot, CHANGE, &json!({"edits": planned})).status, 409);
+        submit(&robot, false, json!([publish(name, "1")]));
+    }
+    muster(&ann, 0, &format!("{revert} --propose undo"), "Proposed the revert with 8 edits");
+    muster(&robot, 0, &revert, "Reverted");
+    assert_eq!(state(), before);
+    assert!(!is_stored(&node.data(), "Plain-Text"));
+}
+
+#[test]
+fn a_namespace_with_a_waiting_proposal_is_not_deleted() {
+    let node = Node::start();
+    bootstrap_admin(&node);
+    let admin = UserSession::admin(&node);
+    muster(&admin, 0, "namespace create dev", "Created");
+    admin.send("POST", &format!("{RELEASE}?namespaceId=dev&groupName=G&dataId=a&content=1")).data();
+    muster(&admin, 1, "namespace delete dev", "still has waiting proposals");
 }

@@ -213,6 +213,28 @@ fn nobody_approves_their_own_proposal_under_another_name() {
 }
 
 #[test]
+fn a_logout_points_out_the_keys_and_proposals_that_remain() {
+    let site = Site::start();
+    run_cli(&site.node, &["access", "user", "promote", "oidc-group:dev"]);
+    let login = site.log_in(dana());
+    for target in
+        ["access/key?name=ci&permissions=node/*%3Dr", "config/release?dataId=a&groupName=G&content=x"]
+    {
+        site.send(&login, "POST", &format!("/nacos/v3/admin/muster/{target}")).data();
+    }
+    assert!(run_cli(&site.node, &["access", "key", "list"]).contains("oidc:dana"));
+    let is_marked =
+        || run_cli(&site.node, &["config", "proposal", "list"]).contains("oidc:dana (logged out)");
+    assert!(!is_marked());
+    let (_, output) =
+        Process::start(&mut cli(&site.node, &["access", "logout", "oidc:dana"]), None).finish(DEADLINE);
+    assert!(output.contains("oidc:dana has created the API key ci"), "{output}");
+    assert!(is_marked());
+    site.log_in(dana());
+    assert!(!is_marked());
+}
+
+#[test]
 fn user_info_may_verify_an_address() {
     let site = Site::with("name-claim = 'email'\n");
     let mut identity = dana().claim("email", "dana@corp.example");

@@ -143,6 +143,7 @@ fn keys(call: &Call<'_>, _: ListKeys) -> Result<Vec<ApiKey>, ApiError> {
         name: entry.name.to_string(),
         permissions: entry.key.permissions.iter().map(Into::into).collect(),
         created: entry.key.created.0,
+        created_by: entry.key.creator.as_deref().map(Into::into),
         until: entry.key.expires_at.map(|at| at.0),
     });
     Ok(keys.collect())
@@ -160,7 +161,8 @@ async fn create_key(call: &Call<'_>) -> Result<CreatedKey, ApiError> {
         check_may_grant(call, permission)?;
     }
     let expires_at = days.map(|days| call.app.0.clock.date() + Millis(days.saturating_mul(DAY_MS)));
-    let key = call.app.create_key(NewApiKey { name, permissions, expires_at }).await?;
+    let creator = call.principal.name().map(Into::into);
+    let key = call.app.create_key(NewApiKey { name, permissions, expires_at, creator }).await?;
     Ok(CreatedKey { key, until: expires_at.map(|at| at.0) })
 }
 

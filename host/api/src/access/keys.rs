@@ -10,6 +10,9 @@ types! {
         pub name: String,
         pub permissions: Vec<Permission>,
         pub created: u64,
+        /// `null` for a key from before all members ran release 0.6.0.
+        #[serde(default)]
+        pub created_by: Option<String>,
         pub until: Option<u64>,
     }
 

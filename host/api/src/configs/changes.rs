@@ -107,6 +107,10 @@ types! {
         pub before: Option<ReviewedVersion>,
         /// `null` for `delete` and `stop`.
         pub after: Option<ReviewedVersion>,
+        /// Only for a proposal. `null` if it is unknown: the proposal is from before all members ran release 0.6.0,
+        /// or its bases exceed 4 MiB.
+        #[serde(default)]
+        pub base: Option<EditBase>,
         pub may_write: bool,
         /// The role that must approve, if the caller may not make this edit directly. For a proposal, that of any rule.
         pub approvers: Option<String>,
@@ -122,6 +126,14 @@ types! {
         pub has_rules: bool,
         /// The beta versions whose clients do not get this edit of the version for all clients.
         pub remaining_betas: Vec<String>,
+    }
+
+    /// The state on which an edit of a proposal is based.
+    pub struct EditBase {
+        /// What `before` was when the edit was proposed; `null` if there was no such version.
+        pub version: Option<ReviewedVersion>,
+        /// `before` has another content, type or rule now, so proposing `after` again would undo a change.
+        pub changed: bool,
     }
 
     pub struct ReviewedVersion {

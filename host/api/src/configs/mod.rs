@@ -54,6 +54,7 @@ routes! {
     CheckChange: Post "/v3/admin/muster/config/change/check", Read Configs => ChangeReview, input = Input::Json;
     ListReleases: Get "/v3/admin/muster/config/releases", Read Configs => Vec<ConfigRelease>;
     GetRelease: Get "/v3/admin/muster/config/release", Read Configs => ReleaseDetail;
+    GetRevert: Get "/v3/admin/muster/config/release/revert", Read Configs => RevertPlan;
     ProposeConfig: Post "/v3/admin/muster/config/release", Write Configs => ProposedRelease;
     ApproveRelease: Put "/v3/admin/muster/config/release", Read Configs => bool;
     AbortRelease: Delete "/v3/admin/muster/config/release", Read Configs => bool;

@@ -116,9 +116,32 @@ types! {
         pub content: Option<String>,
         /// The content that it would replace, while it waits.
         pub formal_content: Option<String>,
-        /// All edits. `before` is the current state, and an ended proposal has no findings.
+        /// All edits. `before` is the current state. An ended proposal has no findings, and its
+        /// difference is from `base` to `after`.
         #[serde(default)]
         pub review: Option<super::ChangeReview>,
+    }
+
+    /// Get the change that undoes an approved proposal, without making it.
+    ///
+    /// Submit it like any other change. Responds with 409 if one of its versions has changed since the approval.
+    pub struct GetRevert {
+        #[serde(flatten)]
+        pub proposal: ProposalParams,
+    }
+
+    pub struct RevertPlan {
+        pub namespace_id: String,
+        /// A comment for the change, which names the proposal.
+        pub comment: String,
+        pub edits: Vec<RevertEdit>,
+    }
+
+    pub struct RevertEdit {
+        /// With the conditions that protect later changes.
+        pub edit: super::ChangeEdit,
+        /// The content that the affected clients get now.
+        pub before: Option<String>,
     }
 
     /// Approve a proposal, which applies all of its edits atomically.
@@ -158,6 +181,9 @@ types! {
         /// The author's user or API key no longer exists. Unknown, and `false`, for the users of an identity provider.
         #[serde(default)]
         pub author_removed: bool,
+        /// An administrator has since ended the author's logins at an identity provider, and no new one is known.
+        #[serde(default)]
+        pub author_logged_out: bool,
         /// The caller is the author.
         #[serde(default)]
         pub own: bool,

@@ -7,7 +7,7 @@ use muster_api::access::{ApiKey, CreateKey, DeleteKey, ListKeys};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Command {
-    /// List keys with their permissions and expiry dates
+    /// List keys with their permissions, expiry dates and creators
     List {
         #[command(flatten)]
         server: NodeClient,
@@ -72,7 +72,8 @@ async fn list(server: &NodeClient, output: OutputArgs) -> Result<(), Failure> {
             .iter()
             .map(|permission| format!("{}={}", permission.resource, permission.action))
             .collect();
-        vec![key.name, permissions.join(", "), key.until.map_or_else(|| "never".into(), date)]
+        let creator = key.created_by.unwrap_or_else(|| "unknown".into());
+        vec![key.name, permissions.join(", "), key.until.map_or_else(|| "never".into(), date), creator]
     };
-    output.table(&keys.json, &["KEY", "PERMISSIONS", "EXPIRES"], keys.data.into_iter().map(row))
+    output.table(&keys.json, &["KEY", "PERMISSIONS", "EXPIRES", "CREATED BY"], keys.data.into_iter().map(row))
 }

@@ -3,7 +3,7 @@
 use crate::node_api::NodeClient;
 use crate::output::{OutputArgs, date, rows};
 use crate::{Failure, print_line, warn};
-use muster_api::access::{EndLogins, EndedLogins, ListLogins, ProviderLogin};
+use muster_api::access::{EndLogins, EndedLogins, ListKeys, ListLogins, ProviderLogin};
 use muster_base::escape;
 use muster_core::access::Provider;
 
@@ -74,6 +74,26 @@ impl EndArgs {
                  may be logged in under another: see `muster access logins`."
             ));
         }
+        self.warn_of_keys(&logins).await;
         Ok(())
+    }
+
+    /// Names the API keys that the person has created, and so may still have.
+    async fn warn_of_keys(&self, logins: &[ProviderLogin]) {
+        let keys = match self.server.call(&ListKeys {}).await {
+            Ok(keys) => keys.data,
+            Err(reason) => return warn(format!("cannot check for API keys of this person: {reason}")),
+        };
+        let accounts = logins.iter().map(|login| &login.account).chain([&self.account]);
+        let accounts: Vec<_> = accounts.map(|account| account.to_lowercase()).collect();
+        for key in keys {
+            if let Some(creator) = key.created_by.filter(|name| accounts.contains(&name.to_lowercase())) {
+                warn(format!(
+                    "{creator} has created the API key {}, which a logout does not revoke: replace it, and use \
+                     `muster access key remove`",
+                    key.name
+                ));
+            }
+        }
     }
 }

@@ -124,8 +124,7 @@ pub(super) async fn set(set: ConfigSetArgs) -> Result<(), Failure> {
         gray_labels: set.for_labels,
         ..PublishConfig::default()
     };
-    let done = format!("Published {} for {}.", set.config, audience.as_deref().unwrap_or("all clients"));
-    publish(&set.config, request, &set.publish, &done).await?;
+    publish(&set.config, request, &set.publish, &format!("Published {}", set.config), audience).await?;
     if let Some(rule) = beta.filter(|_| set.publish.propose.is_none()) {
         warn_if_unmatched(&set.config, &rule.name()).await;
     }
@@ -155,12 +154,14 @@ async fn warn_if_unmatched(config: &ConfigKeyArgs, name: &str) {
     warn(format!("published, but {warning}"));
 }
 
-/// Publishes and prints `done`, or proposes. Prints the node's warnings on standard error.
+/// Publishes and prints `done` with the clients that get it, or proposes. Prints the node's warnings on
+/// standard error.
 async fn publish(
     config: &ConfigKeyArgs,
     request: PublishConfig,
     how: &PublishArgs,
     done: &str,
+    beta_clients: Option<String>,
 ) -> Result<(), Failure> {
     let (server, terms) = (&config.scope.server, how.terms());
     let (verb, response) = if how.propose.is_some() {
@@ -172,7 +173,11 @@ async fn publish(
         ("proposed", proposed.headers)
     } else {
         let headers = write::publish(server, request, terms).await?;
-        print_line(done);
+        let clients = match beta_clients {
+            Some(clients) => clients,
+            None => write::reached_clients(server, config.params()).await,
+        };
+        print_line(&format!("{done} for {clients}."));
         ("published", headers)
     };
     if let Some(syntax_error) = response.get("muster-syntax").and_then(|value| value.to_str().ok()) {
@@ -189,7 +194,7 @@ pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result
         DeleteConfig { config: config.params(), gray_name: gray.map(str::to_owned), must_exist: true };
     let is_deleted = config.scope.server.find(&request).await?.is_some();
     print_line(&match (is_deleted, gray) {
-        (true, None) => deleted(config),
+        (true, None) => deleted(config).await,
         (true, Some(name)) => format!("Deleted the beta release {name} of {config}."),
         (false, None) => format!("Nothing to delete: there is no {config}."),
         // After a typo here, the version that was meant would still be served.
@@ -203,11 +208,12 @@ pub(super) async fn delete(config: &ConfigKeyArgs, gray: Option<&str>) -> Result
     Ok(())
 }
 
-fn deleted(config: &ConfigKeyArgs) -> String {
+async fn deleted(config: &ConfigKeyArgs) -> String {
+    let clients = write::reached_clients(&config.scope.server, config.params()).await;
     let arguments = config.arguments();
     format!(
-        "Deleted {config}. To restore it, find the ID with `muster config history {arguments}`, and run \
-         `muster config rollback {arguments} ID`."
+        "Deleted {config} for {clients}. To restore it, find the ID with \
+         `muster config history {arguments}`, and run `muster config rollback {arguments} ID`."
     )
 }
 
@@ -271,7 +277,8 @@ pub(super) async fn roll_back(config: &ConfigKeyArgs, number: u64, how: &Publish
         schema: ext_info.schema,
         ..PublishConfig::default()
     };
-    publish(config, request, how, &format!("Restored {config} to its content before change {number}.")).await
+    let done = format!("Restored {config} to its content before change {number}");
+    publish(config, request, how, &done, None).await
 }
 
 /// Deletes the configuration that change `number` created, unless it has changed since.
@@ -290,6 +297,6 @@ async fn undo_creation(config: &ConfigKeyArgs, number: u64, how: &PublishArgs) -
         return propose_deletion(config, note.clone()).await;
     }
     write::remove(&config.scope.server, config.params(), how.terms()).await?;
-    print_line(&deleted(config));
+    print_line(&deleted(config).await);
     Ok(())
 }

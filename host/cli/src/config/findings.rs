@@ -1,7 +1,7 @@
 //! Prints what the node's checks found in an edit.
 
-use crate::eprint_line;
-use muster_api::configs::{ConfigFinding, ConfigSyntaxError, EditReview};
+use crate::{eprint_line, print_line};
+use muster_api::configs::{ConfigFinding, ConfigSyntaxError, EditReview, EditTarget};
 use muster_base::escape;
 use std::fmt::Display;
 
@@ -31,6 +31,16 @@ pub(super) fn print_findings(place: &str, edit: &EditReview) {
     }
     if let Some(reason) = other_refusal(refusal.as_deref(), syntax_error.as_ref(), findings) {
         print_finding(place, true, reason);
+    }
+}
+
+/// Names the beta releases whose clients have not got `edit`.
+pub(super) fn print_remaining_betas(edit: &EditReview) {
+    let EditTarget { group_name, data_id, .. } = &edit.target;
+    for beta in &edit.remaining_betas {
+        print_line(&escape::line(&format!(
+            "The beta release {beta} is in effect for {group_name}/{data_id}; its clients get its content."
+        )));
     }
 }
 

@@ -5,6 +5,7 @@ mod archive;
 mod check;
 mod content;
 mod diff;
+mod edits;
 mod encryption;
 mod findings;
 mod history;
@@ -12,6 +13,7 @@ mod list;
 mod listen;
 mod proposal;
 mod quota;
+mod revert;
 mod write;
 
 use super::node_api::NodeClient;
@@ -101,7 +103,7 @@ pub(super) enum Command {
         #[command(flatten)]
         publish: write::PublishArgs,
     },
-    /// List, show, approve and reject proposed changes
+    /// List, show, approve, reject and revert proposed changes
     #[command(subcommand, alias = "release")]
     Proposal(proposal::ProposalCommand),
     /// Export configurations to a Nacos-compatible zip archive

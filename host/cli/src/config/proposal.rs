@@ -1,17 +1,16 @@
 //! `muster config proposal`: lists, shows, approves and rejects proposals.
 
-use super::findings::{has_same_lines, print_findings};
-use super::write::read_state;
+use super::edits::{print_difference, print_edit};
+use super::findings::print_remaining_betas;
+use super::revert::{self, RevertArgs};
 use super::{ConfigKeyArgs, ScopeArgs};
 use crate::output::{OutputArgs, date, print_raw, rows};
 use crate::{Failure, print_line, warn};
 use muster_api::configs::{
-    AbortRelease, ApproveRelease, ConfigRelease, EditAction, EditReview, EditTarget, GetRelease,
-    ListReleases, ProposalParams, ReleaseOutcome, ReleaseState, ReviewedVersion,
+    AbortRelease, ApproveRelease, ConfigRelease, EditReview, GetRelease, ListReleases, ProposalParams,
+    ReleaseDetail, ReleaseOutcome, ReleaseState,
 };
-use muster_base::escape;
 use serde_json::Value;
-use similar::TextDiff;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum ProposalCommand {
@@ -39,6 +38,9 @@ pub(crate) enum ProposalCommand {
         /// Print only the proposed content of NAME, byte for byte, to edit and propose it again
         #[arg(long)]
         content: bool,
+        /// Print only the content of NAME on which the proposal is based, to merge later changes
+        #[arg(long, conflicts_with = "content")]
+        base: bool,
         /// Print the contents of a secret
         #[arg(long)]
         reveal: bool,
@@ -50,6 +52,8 @@ pub(crate) enum ProposalCommand {
     /// Reject a proposal, or withdraw your own
     #[command(alias = "abort", visible_alias = "withdraw")]
     Reject(DecisionArgs),
+    /// Undo all edits of an approved proposal atomically, unless one of its versions has changed since
+    Revert(RevertArgs),
 }
 
 /// Arguments of a decision on a proposal.
@@ -70,6 +74,7 @@ impl ProposalCommand {
         match self {
             Self::List { scope, .. } => scope,
             Self::Show { config, .. }
+            | Self::Revert(RevertArgs { config, .. })
             | Self::Approve(DecisionArgs { config, .. })
             | Self::Reject(DecisionArgs { config, .. }) => &mut config.scope,
         }
@@ -84,21 +89,24 @@ pub(super) async fn run(command: ProposalCommand) -> Result<(), Failure> {
                 ListReleases { namespace_id, group_name: scope.group.clone(), data_id: None, ended };
             list(&scope, &request, output).await?;
         }
-        ProposalCommand::Show { config, id, content, reveal, output } => {
-            show(&config, &GetRelease { proposal: select(&config, id), reveal }, content, output).await?;
+        ProposalCommand::Show { config, id, content, base, reveal, output } => {
+            let request = GetRelease { proposal: select(&config, id), reveal };
+            if content || base {
+                print_text(&config, &request, base).await?;
+            } else {
+                show(&config, &request, output).await?;
+            }
+        }
+        ProposalCommand::Revert(arguments) => {
+            revert::run(select(&arguments.config, Some(arguments.id.clone())), arguments).await?;
         }
         ProposalCommand::Approve(DecisionArgs { config, id, reason }) => {
             let server = &config.scope.server;
             server.call(&ApproveRelease { proposal: select(&config, Some(id.clone())), reason }).await?;
             print_line(&format!("Approved and applied the proposal {id}."));
-            match read_state(server, config.params()).await {
-                Ok(state) => {
-                    for beta in state.versions.iter().filter(|version| !version.name.is_empty()) {
-                        let name = escape::line(&beta.name);
-                        print_line(&format!(
-                            "The beta release {name} is in effect; its clients get its content."
-                        ));
-                    }
+            match server.call(&GetRelease { proposal: select(&config, Some(id)), reveal: false }).await {
+                Ok(found) => {
+                    found.data.review.iter().flat_map(|all| &all.edits).for_each(print_remaining_betas)
                 }
                 Err(reason) => warn(format!("cannot check for beta releases: {reason}")),
             }
@@ -135,7 +143,12 @@ fn state(release: &ConfigRelease) -> &'static str {
 }
 
 fn author(release: &ConfigRelease) -> String {
-    format!("{}{}", release.author, if release.author_removed { " (removed)" } else { "" })
+    let mark = match (release.author_removed, release.author_logged_out) {
+        (true, _) => " (removed)",
+        (_, true) => " (logged out)",
+        _ => "",
+    };
+    format!("{}{mark}", release.author)
 }
 
 async fn list(scope: &ScopeArgs, request: &ListReleases, output: OutputArgs) -> Result<(), Failure> {
@@ -160,21 +173,41 @@ async fn list(scope: &ScopeArgs, request: &ListReleases, output: OutputArgs) -> 
     Ok(())
 }
 
-async fn show(
-    config: &ConfigKeyArgs,
-    request: &GetRelease,
-    is_raw: bool,
-    output: OutputArgs,
-) -> Result<(), Failure> {
+/// Prints the proposed content of `config` or its base. Warns if proposing the former again may undo a change.
+async fn print_text(config: &ConfigKeyArgs, request: &GetRelease, is_base: bool) -> Result<(), Failure> {
+    let ReleaseDetail { release, content, review, .. } = config.scope.server.call(request).await?.data;
+    if release.secret && !request.reveal {
+        return Err(Failure::failed("the proposal has a secret: pass --reveal"));
+    }
+    let is_named = |edit: &EditReview| {
+        edit.target.group_name == release.group_name && edit.target.data_id == release.data_id
+    };
+    let base = review.and_then(|review| review.edits.into_iter().find(is_named)?.base);
+    if is_base {
+        let text = base.and_then(|base| base.version.map_or(Some(String::new()), |version| version.content));
+        let unknown = || Failure::failed(format!("the proposal has no earlier content of {config}"));
+        return print_raw(&text.ok_or_else(unknown)?);
+    }
+    print_raw(&content.ok_or_else(|| Failure::failed(format!("the proposal has no content for {config}")))?)?;
+    match base {
+        Some(base) if base.changed => warn(format!(
+            "{config} has changed since this was proposed, and proposing this text again may undo that. Merge \
+             it with the current content first: --base prints their common ancestor"
+        )),
+        // A change would have superseded a waiting proposal.
+        None if release.state != ReleaseState::Waiting => warn(format!(
+            "the base of this proposal is unknown, so proposing this text again may undo later changes: \
+             see `muster config history {}`",
+            config.arguments()
+        )),
+        _ => {}
+    }
+    Ok(())
+}
+
+async fn show(config: &ConfigKeyArgs, request: &GetRelease, output: OutputArgs) -> Result<(), Failure> {
     let mut found = config.scope.server.call(request).await?;
     let is_hidden = found.data.release.secret && !request.reveal;
-    if is_raw {
-        return match &found.data.content {
-            Some(_) if is_hidden => Err(Failure::failed("the proposal has a secret: pass --reveal")),
-            Some(content) => print_raw(content),
-            None => Err(Failure::failed(format!("the proposal has no content for {config}"))),
-        };
-    }
     if is_hidden {
         hide_contents(&mut found.json);
     }
@@ -198,10 +231,20 @@ async fn show(
     let Some(review) = &found.data.review else {
         // An older node has one content, and does not check it.
         let (old, new) = (found.data.formal_content.as_deref(), found.data.content.as_deref());
-        return new.map_or(Ok(()), |new| print_difference(old.unwrap_or_default(), new, is_hidden));
+        return new.map_or(Ok(()), |new| print_difference("now", old.unwrap_or_default(), new, is_hidden));
     };
     for edit in &review.edits {
-        print_edit(edit, edit.secret && !request.reveal)?;
+        let has_ended = release.state != ReleaseState::Waiting;
+        print_edit(edit, edit.base.as_ref().filter(|_| has_ended), request.reveal)?;
+        match &edit.base {
+            None if has_ended => {
+                print_line("Its base is unknown, so this compares it with the current version.")
+            }
+            Some(base) if base.changed && release.state != ReleaseState::Approved => {
+                print_line("The configuration has changed since this was proposed.");
+            }
+            _ => {}
+        }
     }
     if let Some(refusal) = &review.refusal {
         warn(format!("it cannot be approved now: {}", refusal.message));
@@ -218,56 +261,4 @@ fn hide_contents(json: &mut Value) {
         Value::Array(items) => items.iter_mut().for_each(hide_contents),
         _ => {}
     }
-}
-
-fn print_edit(edit: &EditReview, is_hidden: bool) -> Result<(), Failure> {
-    let EditTarget { action, group_name, data_id, version } = &edit.target;
-    let name = format!("{group_name}/{data_id}");
-    let title = match action {
-        EditAction::Publish if version.is_empty() => format!("publish {name} for all clients"),
-        EditAction::Publish => format!("publish {name} as the beta release {version}"),
-        EditAction::Promote => format!("publish the beta release {version} of {name} for all clients"),
-        EditAction::Stop => format!("stop the beta release {version} of {name}"),
-        EditAction::Delete => format!("delete {name}"),
-        EditAction::Details => format!("change the details of {name}"),
-    };
-    print_line(&format!("\n{}", escape::line(&title)));
-    let fields = |version: Option<&ReviewedVersion>| match version {
-        None => Default::default(),
-        Some(ReviewedVersion { rule, kind, app_name, description, tags, .. }) => [
-            rule.as_ref().map(|rule| rule.expression.clone()).unwrap_or_default(),
-            kind.0.to_string(),
-            app_name.to_string(),
-            description.as_deref().unwrap_or_default().to_owned(),
-            tags.join(","),
-        ],
-    };
-    let (before, after) = (edit.before.as_ref(), edit.after.as_ref());
-    let changes = ["clients", "type", "application", "description", "tags"].into_iter().zip(fields(before));
-    for ((field, old), new) in
-        changes.zip(fields(after)).filter(|((_, old), new)| after.is_some() && old != new)
-    {
-        print_line(&escape::line(&format!("{field:12} \"{old}\" -> \"{new}\"")));
-    }
-    for beta in &edit.remaining_betas {
-        print_line(&escape::line(&format!("The clients of the beta release {beta} keep its content.")));
-    }
-    print_findings(&name, edit);
-    match [before, after].map(|version| version.map_or(Some(""), |version| version.content.as_deref())) {
-        _ if *action == EditAction::Details => Ok(()),
-        [Some(old), Some(new)] => print_difference(old, new, is_hidden),
-        _ => print_raw("No difference is shown, as a content is too large or cannot be read.\n"),
-    }
-}
-
-fn print_difference(old: &str, new: &str, is_hidden: bool) -> Result<(), Failure> {
-    print_raw(&match () {
-        () if old == new => "The content is unchanged.\n".to_owned(),
-        () if is_hidden => super::diff::HIDDEN.to_owned(),
-        () if has_same_lines(old, new) => "Only line endings or a byte order mark differ.\n".to_owned(),
-        () => escape::lines(
-            &TextDiff::from_lines(old, new).unified_diff().header("now", "proposed").to_string(),
-        )
-        .to_string(),
-    })
 }

@@ -1,7 +1,7 @@
 //! Sends a publish or a deletion with its condition and comment.
 
-use crate::Failure;
 use crate::node_api::{AdminRequest, NodeClient};
+use crate::{Failure, warn};
 use http::HeaderMap;
 use muster_api::codes::ENCRYPTION_KEY_MISSING;
 use muster_api::common::ConfigParams;
@@ -60,6 +60,26 @@ pub(super) async fn read_state(
         result => return Ok(result?.data),
     }
     Ok(server.call(&request).await?.data)
+}
+
+/// Describes the clients that a write of the version for all clients has reached.
+pub(super) async fn reached_clients(server: &NodeClient, config: ConfigParams) -> String {
+    // No version has this name, so the node reads no content.
+    let request = GetConfigState { config, version: Some(ABSENT.into()), consistency: Some("strong".into()) };
+    let versions = match server.call(&request).await {
+        Ok(state) => state.data.versions,
+        Err(reason) => {
+            warn(format!("cannot check for beta releases: {reason}"));
+            return "all clients outside beta releases".into();
+        }
+    };
+    let betas: Vec<_> =
+        versions.into_iter().map(|version| version.name).filter(|name| !name.is_empty()).collect();
+    if betas.is_empty() {
+        return "all clients".into();
+    }
+    let noun = if betas.len() == 1 { "release" } else { "releases" };
+    format!("all clients except those of the beta {noun} {}", muster_base::escape::line(&betas.join(", ")))
 }
 
 /// Returns the version for all clients.

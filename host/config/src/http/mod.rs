@@ -3,6 +3,7 @@
 //! Shared logic is in `common` and `search`. The API versions differ in parameter names, JSON shapes
 //! (`views`) and error formats.
 
+mod bases;
 mod capacity;
 mod catalog;
 mod change;
@@ -18,6 +19,7 @@ mod listen;
 mod lists;
 mod namespaces;
 mod releases;
+mod revert;
 mod review;
 mod search;
 mod search_result;
@@ -38,6 +40,7 @@ use ::http::StatusCode;
 use muster_api::{Method, Route};
 use muster_base::status::NodeStatus;
 use muster_cluster::MemberClient;
+use muster_core::Millis;
 use muster_core::access::ResourceKind;
 use muster_core::config::{QuotaExceeded, QuotaScope};
 use muster_protocols::http::codes::{self, ResultCode};
@@ -49,6 +52,17 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 type Call<'a> = muster_protocols::http::HttpCall<'a, ConfigHttpState>;
+
+/// What has become of the author of a proposal.
+#[derive(Clone, Copy, Debug)]
+pub struct AuthorStatus {
+    /// The account is known to be gone.
+    pub is_removed: bool,
+    /// An administrator has ended its logins at an identity provider.
+    pub is_logged_out: bool,
+}
+
+type AuthorLookup = dyn Fn(&str, Millis) -> AuthorStatus + Send + Sync;
 
 /// State of the configuration routes.
 pub struct ConfigHttpState {
@@ -64,20 +78,20 @@ pub struct ConfigHttpState {
     status: Arc<NodeStatus>,
     /// Returns the namespaces in use outside the configuration centre.
     used_namespaces: Box<dyn Fn() -> BTreeSet<String> + Send + Sync>,
-    /// Returns whether an account is known to be gone.
-    is_removed: Box<dyn Fn(&str) -> bool + Send + Sync>,
+    /// Returns what has become of an account since a date.
+    author_status: Box<AuthorLookup>,
     /// Client for requests to other members.
     peers: MemberClient,
 }
 
 impl ConfigHttpState {
     /// Creates the state. `used_namespaces` returns the namespaces in use outside the configuration centre,
-    /// which are listed too. `is_removed` returns whether an account is known to be gone.
+    /// which are listed too. `author_status` returns what has become of an account since a date.
     pub fn new(
         configs: ConfigService,
         status: Arc<NodeStatus>,
         used_namespaces: impl Fn() -> BTreeSet<String> + Send + Sync + 'static,
-        is_removed: impl Fn(&str) -> bool + Send + Sync + 'static,
+        author_status: impl Fn(&str, Millis) -> AuthorStatus + Send + Sync + 'static,
         peers: MemberClient,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -89,7 +103,7 @@ impl ConfigHttpState {
             listener_scans: RequestSlots::new(5, 2),
             status,
             used_namespaces: Box::new(used_namespaces),
-            is_removed: Box::new(is_removed),
+            author_status: Box::new(author_status),
             peers,
         })
     }
@@ -141,6 +155,7 @@ pub fn routes(table: &mut HttpRouteTable, state: &Arc<ConfigHttpState>) {
     terms::routes(&mut config_routes);
     changes::routes(&mut config_routes);
     releases::routes(&mut config_routes);
+    revert::routes(&mut config_routes);
     encryption::routes(&mut config_routes);
     explain::routes(&mut config_routes);
     let mut namespace_routes = table.scope(state, ResourceKind::Namespaces);

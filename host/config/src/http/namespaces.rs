@@ -209,11 +209,18 @@ async fn undeclare(call: &Call<'_>) -> Result<(), ApiError> {
     protected.iter().try_for_each(admit).map_err(crate::PublishError::from)?;
     let configs = call.app.configs.index().count_in(id);
     let has_services = (call.app.used_namespaces)().contains(id);
-    if (configs > 0 || has_services) && !call.params.get("force").is_some_and(is_true) {
+    let is_forced = call.params.get("force").is_some_and(is_true);
+    if (configs > 0 || has_services) && !is_forced {
         let services = if has_services { " and services" } else { "" };
         let text = format!(
             "namespace '{id}' still has {configs} configurations{services}: remove them first, or send force=true to delete \
              only its name and description"
+        );
+        return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
+    }
+    if !is_forced && call.app.configs.index().proposals().has_waiting_in(id) {
+        let text = format!(
+            "namespace '{id}' still has waiting proposals, whose approval would bring it back: reject them first"
         );
         return Err(ApiError::bad_request(codes::ILLEGAL_STATE, text));
     }

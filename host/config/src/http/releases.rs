@@ -3,7 +3,7 @@
 use super::history::slot_for;
 use super::lists::send_json;
 use super::terms::{comment, on_terms};
-use super::{Call, ConfigHttpState, common, review};
+use super::{Call, ConfigHttpState, bases, common, review};
 use crate::admission::{Purpose, Run, Verdict};
 use crate::change::Edit;
 use crate::{PublishError, ReadError, version_of};
@@ -24,7 +24,7 @@ use muster_protocols::{async_handler, route};
 use std::sync::Arc;
 
 /// Maximum size of the published contents in the description of one proposal.
-const MAX_COMPARED_BYTES: u64 = 16 << 20;
+pub(super) const MAX_COMPARED_BYTES: u64 = 16 << 20;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
     table.route::<ProposeConfig>(V3, async_handler!(propose));
@@ -66,7 +66,10 @@ fn position(proposal: &ProposedChange, key: Option<&ConfigKey>) -> usize {
 }
 
 /// Returns the MD5 and the size of a proposed content as clients would see them, and its metadata.
-fn content_of<'e>(call: &Call<'_>, edit: &'e ProposedEdit) -> Option<(Md5, u64, &'e PublishMetadata)> {
+pub(super) fn content_of<'e>(
+    call: &Call<'_>,
+    edit: &'e ProposedEdit,
+) -> Option<(Md5, u64, &'e PublishMetadata)> {
     let ConfigOp::Publish { md5, metadata, .. } = &edit.op else { return None };
     let open = |seal| call.app.configs.index().keyring().open_digest(&edit.key, seal);
     let (md5, size) = metadata.seal.as_deref().and_then(open).unwrap_or((*md5, edit.size));
@@ -99,6 +102,7 @@ pub(super) fn describe(
         target: review::target(&edit.key, &edit.op),
         md5: content_of(call, edit).map(|(md5, ..)| md5.to_string()),
     });
+    let author = (call.app.author_status)(&proposal.author, proposal.at);
     Some(ConfigRelease {
         namespace_id: edit.key.namespace().to_owned(),
         group_name: edit.key.group().to_owned(),
@@ -108,7 +112,8 @@ pub(super) fn describe(
         outcome,
         edits: edits.collect(),
         author: proposal.author.to_string(),
-        author_removed: (call.app.is_removed)(&proposal.author),
+        author_removed: author.is_removed,
+        author_logged_out: author.is_logged_out,
         own: call.principal.name() == Some(&proposal.author),
         proposed: proposal.at.0,
         comment: proposal.comment.as_deref().map(Into::into),
@@ -125,7 +130,7 @@ pub(super) fn describe(
         may_approve: approval.is_some(),
         needs_reason: approval == Some(ApprovalKind::Emergency),
         may_abort: decision.is_none() && rules.approval.admit_abort(proposal, &call.principal).is_ok(),
-        secret: proposal.texts().any(|(.., metadata)| metadata.seal.is_some())
+        secret: proposal.texts().any(|(.., seal)| seal.is_some())
             || proposal.keys().any(|key| configs.is_current_secret(key)),
     })
 }
@@ -188,15 +193,30 @@ impl<'c> Selection<'c> {
     }
 }
 
+fn missing() -> ApiError {
+    ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such proposal")
+}
+
+/// Estimates the size of the texts of `proposal` and of the versions that it edits.
+pub(super) fn compared_bytes(call: &Call<'_>, proposal: &ProposedChange) -> u64 {
+    proposal.bytes.max(proposal.keys().map(|key| call.app.configs.largest_version(key)).sum())
+}
+
+/// Returns the proposal whose id the request has, if the caller may read it.
+pub(super) async fn find_by_id(call: &Call<'_>) -> Result<Arc<ProposedChange>, ApiError> {
+    let selection = Selection::read(call)?;
+    selection.id.ok_or_else(|| ApiError::missing("id"))?;
+    call.app.configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
+    selection.find(call).ok_or_else(missing)
+}
+
 async fn show(call: &Call<'_>) -> HttpResult {
     let (selection, configs) = (Selection::read(call)?, &call.app.configs);
     let reveal = call.params.flag("reveal", BoolSyntax::Strict)? == Some(true);
     configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
-    let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "there is no such proposal");
     let (proposal, key) = (selection.find(call).ok_or_else(missing)?, selection.key.as_ref());
     let release = describe(call, &proposal, key).ok_or_else(missing)?;
-    let bytes = proposal.edits.iter().map(|edit| edit.size.max(configs.largest_version(&edit.key))).sum();
-    let slot = slot_for(call, bytes).await?;
+    let slot = slot_for(call, compared_bytes(call, &proposal)).await?;
     let review = Box::pin(review_of(call, &proposal, reveal)).await?;
     let named = review.edits.get(position(&proposal, key)).filter(|_| key.is_some());
     let content = named.and_then(|edit| edit.after.as_ref()?.content.clone());
@@ -250,11 +270,14 @@ async fn review_of(
             before.content = published(call, &key, &replaced, &mut budget).await?;
         }
     }
+    for (stored, edit) in proposal.edits.iter().zip(&mut edits) {
+        bases::describe(configs, proposal, stored, edit).await?;
+    }
     Ok(ChangeReview { refusal: refusal.map(|error| review::refusal(&error.into())), edits })
 }
 
 /// Returns the content of the version `name`, unless it cannot be decrypted or exceeds `budget`.
-async fn published(
+pub(super) async fn published(
     call: &Call<'_>,
     key: &ConfigKey,
     name: &str,

@@ -58,7 +58,8 @@ pub(super) fn replaced_version(config: Option<&Config>, op: &ConfigOp) -> String
     }
 }
 
-fn stored(config: Option<&Config>, name: &str) -> Option<ReviewedVersion> {
+/// Describes the version of `config` with the gray name `name`, without its content.
+pub(super) fn stored(config: Option<&Config>, name: &str) -> Option<ReviewedVersion> {
     let version = version_of(config?, name)?;
     Some(ReviewedVersion {
         content: None,
@@ -72,7 +73,7 @@ fn stored(config: Option<&Config>, name: &str) -> Option<ReviewedVersion> {
 }
 
 /// Returns the version that `op` would write.
-fn written(config: Option<&Config>, op: &ConfigOp) -> Option<ReviewedVersion> {
+pub(super) fn written(config: Option<&Config>, op: &ConfigOp) -> Option<ReviewedVersion> {
     let current = stored(config, &op.version());
     match op {
         ConfigOp::Publish { metadata, gray, .. } => {
@@ -117,6 +118,7 @@ pub(super) fn edits(call: &Call<'_>, change: &Change, verdicts: &[Verdict]) -> V
             target: target(key, op),
             before: stored(config, &replaced_version(config, op)),
             after: written(config, op),
+            base: None,
             may_write: verdict.may_write,
             approvers: verdict.approval.as_ref().map(|rule| rule.approvers().to_owned()),
             refusal: verdict.refusal.as_ref().map(ToString::to_string),

@@ -11,7 +11,7 @@ use muster_core::config::{ConfigOp, ExpectedVersion, HistoryOp};
 use muster_protocols::http::{ApiError, HttpResult, HttpRoutes, V3, codes, reply};
 use muster_protocols::{async_handler, route};
 
-const MAX_COMMENT_CHARS: usize = 500;
+pub(super) const MAX_COMMENT_CHARS: usize = 500;
 /// Maximum number of history records that are searched for the start of a beta release.
 const MAX_SCANNED_RECORDS: usize = 1_000;
 

@@ -223,3 +223,21 @@ async fn only_another_plain_text_supersedes_a_proposed_secret_and_it_stays_encry
     assert!(matches!(row, Some(Row::Text(text)) if !text.contains("password")));
     assert_eq!(configs.proposed_text(&proposal, 0).await.unwrap().unwrap(), "password=1");
 }
+
+#[tokio::test]
+async fn the_base_of_a_proposal_is_encrypted_and_rotated_with_its_secret() {
+    let (_dir, configs) = test_service().await;
+    publish(&configs, "password=1").await.unwrap();
+    let id = propose(&configs, "password=2").await.id.clone();
+    for keys in [&[1][..], &[2, 1]] {
+        use_keys(&configs, keys, true);
+        assert_eq!(configs.encrypt_outdated(&Author::default()).await.unwrap().remaining, 0);
+    }
+    use_keys(&configs, &[2], true);
+    let proposal = configs.index().proposals().get(&id).unwrap();
+    let (position, base) = proposal.base(&name(), "").unwrap();
+    assert_ne!(base.version.md5, md5_of("password=1"));
+    let row = configs.store.get(&proposal.text_row(position, &name())).await.unwrap();
+    assert!(matches!(row, Some(Row::Text(text)) if !text.contains("password")));
+    assert_eq!(configs.base_text(&proposal, &name(), "").await.unwrap().unwrap(), "password=1");
+}

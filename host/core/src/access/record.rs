@@ -108,4 +108,7 @@ pub struct ApiKey {
     pub expires_at: Option<Millis>,
     /// Creation time since the Unix epoch.
     pub created: Millis,
+    /// The account that created it. Not recorded before all members ran release 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub creator: Option<Box<str>>,
 }

@@ -11,6 +11,7 @@ mod history_budget;
 mod key;
 mod limits;
 mod proposal;
+mod proposal_base;
 mod quota;
 mod record;
 mod search;
@@ -28,9 +29,10 @@ pub use history_budget::{HistoryTrim, HistoryUsage, TrimPlan};
 pub use key::{ConfigKey, GROUP_KEY_SEPARATOR, canonical_namespace};
 pub use limits::{InvalidConfig, check, check_metadata, check_rule};
 pub use proposal::{
-    MAX_CHANGE_BYTES, MAX_CHANGE_EDITS, MAX_PROPOSAL_BYTES, MAX_PROPOSALS, PROPOSAL_CONTENT, Proposal,
-    ProposalDecision, ProposalOutcome, ProposedChange, ProposedEdit,
+    BaseVersion, MAX_CHANGE_BYTES, MAX_CHANGE_EDITS, MAX_PROPOSAL_BYTES, MAX_PROPOSALS, PROPOSAL_CONTENT,
+    Proposal, ProposalDecision, ProposalOutcome, ProposedChange, ProposedEdit,
 };
+pub use proposal_base::MAX_BASE_BYTES;
 pub use quota::{Quota, QuotaExceeded, QuotaScope, Quotas};
 pub use record::{
     AppendedHistory, Config, ConfigAnnotations, ConfigCounters, ConfigType, ConfigVersion, GrayVersion,

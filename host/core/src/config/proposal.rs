@@ -6,7 +6,7 @@
 //! Release 0.4.0 has one slot per configuration instead, a [`Proposal`], which loses its text when it ends. Slots are
 //! written only while such a member votes. Readers see both forms as a [`ProposedChange`].
 
-use super::{ConfigKey, ConfigOp, Md5, PublishMetadata};
+use super::{ConfigKey, ConfigOp, ConfigVersion, GrayRule, Md5, PublishMetadata, Seal};
 use crate::time::Millis;
 use serde::{Deserialize, Serialize};
 
@@ -39,6 +39,9 @@ pub struct ProposedChange {
     pub comment: Option<Box<str>>,
     /// At least one, all in one namespace.
     pub edits: Vec<ProposedEdit>,
+    /// The versions on which the edits are based. The positions of their texts follow those of the edits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bases: Vec<BaseVersion>,
     /// What it counts towards [`MAX_PROPOSAL_BYTES`].
     pub bytes: u64,
     /// `None` while it waits.
@@ -59,6 +62,20 @@ pub struct ProposedEdit {
     pub size: u64,
     /// The gray names of the versions whose change supersedes the proposal; empty for the formal one.
     pub watched: Vec<String>,
+    /// Whether its base is known. If so, a version of it that [`ProposedChange::bases`] lacks did not exist.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_base: bool,
+}
+
+/// A version as it was when a change was proposed, without its content.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BaseVersion {
+    /// Its configuration.
+    pub key: ConfigKey,
+    /// `None` for the formal version.
+    pub rule: Option<GrayRule>,
+    /// The version as it was stored.
+    pub version: ConfigVersion,
 }
 
 impl ProposedChange {
@@ -67,14 +84,18 @@ impl ProposedChange {
         self.edits.iter().map(|edit| &edit.key)
     }
 
-    /// Returns the position, configuration, stored MD5, stored size and metadata of each proposed content.
-    pub fn texts(&self) -> impl Iterator<Item = (usize, &ConfigKey, Md5, u64, &PublishMetadata)> {
-        self.edits.iter().enumerate().filter_map(|(position, edit)| match &edit.op {
+    /// Returns the position, configuration, stored MD5, stored size and seal of each proposed content and base.
+    pub fn texts(&self) -> impl Iterator<Item = (usize, &ConfigKey, Md5, u64, Option<&Seal>)> {
+        let proposed = self.edits.iter().enumerate().filter_map(|(position, edit)| match &edit.op {
             ConfigOp::Publish { md5, metadata, .. } => {
-                Some((position, &edit.key, *md5, edit.size, &**metadata))
+                Some((position, &edit.key, *md5, edit.size, metadata.seal.as_deref()))
             }
             _ => None,
-        })
+        });
+        let bases = (self.edits.len()..).zip(&self.bases);
+        proposed.chain(bases.map(|(position, BaseVersion { key, version, .. })| {
+            (position, key, version.md5, version.size, version.seal.as_deref())
+        }))
     }
 
     /// Returns whether all that it does is to publish one content for all clients.
@@ -94,7 +115,7 @@ impl ProposedChange {
         let Proposal { id, author, ip, at, comment, md5, size, metadata, decision } = slot;
         let (content, metadata) = (String::new(), Box::new(metadata));
         let op = ConfigOp::Publish { content, md5, metadata, gray: None, expected_md5: None };
-        let edits = vec![ProposedEdit { key, op, size, watched: vec![String::new()] }];
+        let edits = vec![ProposedEdit { key, op, size, watched: vec![String::new()], has_base: false }];
         Self {
             id,
             author,
@@ -103,6 +124,7 @@ impl ProposedChange {
             at,
             comment,
             edits,
+            bases: Vec::new(),
             bytes: size,
             decision,
             is_slot: true,

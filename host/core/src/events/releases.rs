@@ -35,8 +35,7 @@ pub fn release_event(at: Millis, proposal: &ProposedChange, location: ProposalLo
     let (key, id, edits) = (proposal.keys().next()?.clone(), proposal.id.clone(), proposal.edits.len());
     let change = hash(format!("{key} {id} {}", kind.as_str()).as_bytes());
     let release = Some(Box::new(ReleaseNote { id, message, outcome, edits, location }));
-    let text =
-        proposal.texts().next().filter(|(position, .., metadata)| *position == 0 && metadata.seal.is_none());
+    let text = proposal.texts().next().filter(|(position, .., seal)| *position == 0 && seal.is_none());
     let md5 = text.map(|(_, _, md5, ..)| md5);
     Some(Event { at, kind, subject: Subject::Config { key, gray: None, md5, user, change, release } })
 }

@@ -3,9 +3,10 @@
 use super::staged::StagedRows;
 use super::{Row, RowChange, RowKey, Rows, put, remove, upload};
 use crate::config::{
-    Config, ConfigEdit, ConfigKey, ConfigVersion, GrayRule, PROPOSAL_CONTENT, ProposalDecision,
-    ProposalOutcome, ProposedChange,
+    BaseVersion, Config, ConfigEdit, ConfigKey, ConfigVersion, GrayRule, MAX_BASE_BYTES, PROPOSAL_CONTENT,
+    ProposalDecision, ProposalOutcome, ProposedChange, ProposedEdit,
 };
+use std::collections::BTreeSet;
 
 impl ProposedChange {
     /// Returns the key of its row.
@@ -16,7 +17,7 @@ impl ProposedChange {
         }
     }
 
-    /// Returns the key of the row with the text of the edit at `position`, which is for `key`.
+    /// Returns the key of the row with the text at `position`, which is for `key`.
     pub fn text_row(&self, position: usize, key: &ConfigKey) -> RowKey {
         let suffix = if self.is_slot { String::new() } else { format!("-{}-{position}", self.id) };
         RowKey::ConfigContent(key.clone(), format!("{PROPOSAL_CONTENT}{suffix}"))
@@ -49,6 +50,49 @@ pub(super) fn write<R: Rows>(rows: &mut StagedRows<'_, R>, proposal: ProposedCha
     }
     rows.stage([put(proposal.row(), Row::ProposedChange(Box::new(proposal)))]);
     Ok(())
+}
+
+/// Returns a copy of the content in the row `key`, since chunks have one owner.
+pub(super) fn copy_text<R: Rows>(rows: &R, key: &RowKey) -> Result<Option<String>, R::Error> {
+    match rows.get(key)? {
+        Some(Row::Text(text)) => Ok(Some(text)),
+        Some(Row::Chunked(chunks)) => chunks.join(|key| rows.get(key)),
+        _ => Ok(None),
+    }
+}
+
+/// Copies the current versions into the waiting proposal `id`, for each edit whose base fits.
+pub(super) fn keep_bases<R: Rows>(rows: &mut StagedRows<'_, R>, id: &str) -> Result<(), R::Error> {
+    let Some(mut proposal) = waiting(rows, id)? else { return Ok(()) };
+    let mut budget = MAX_BASE_BYTES;
+    let mut edits = proposal.edits.clone();
+    for edit in &mut edits {
+        let bases = missing_bases(rows, &proposal, edit)?;
+        let Some(rest) = budget.checked_sub(bases.iter().map(BaseVersion::bytes).sum()) else { continue };
+        budget = rest;
+        edit.has_base = true;
+        for base in bases {
+            let text = copy_text(rows, &RowKey::ConfigContent(edit.key.clone(), base.name()))?;
+            let row = proposal.text_row(proposal.edits.len() + proposal.bases.len(), &edit.key);
+            rows.stage(text.map(|text| put(row, Row::Text(text))));
+            proposal.bases.push(base);
+        }
+    }
+    proposal.edits = edits;
+    proposal.bytes = proposal.bytes.saturating_add(MAX_BASE_BYTES - budget);
+    write(rows, *proposal)
+}
+
+/// Returns the formal version and the one that `edit` acts on, unless `proposal` has them for another edit.
+fn missing_bases<R: Rows>(
+    rows: &R,
+    proposal: &ProposedChange,
+    ProposedEdit { key, op, .. }: &ProposedEdit,
+) -> Result<Vec<BaseVersion>, R::Error> {
+    let Some(Row::Config(current)) = rows.get(&RowKey::Config(key.clone()))? else { return Ok(Vec::new()) };
+    let names = BTreeSet::from([String::new(), op.version()]);
+    let missing = names.iter().filter(|name| proposal.base(key, name).is_none());
+    Ok(missing.filter_map(|name| BaseVersion::of(key, &current, name)).collect())
 }
 
 /// Records `edit` as the end of `proposal`.

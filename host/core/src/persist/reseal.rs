@@ -2,7 +2,9 @@
 
 use super::{Row, RowChange, RowKey, Rows, put, upload};
 use crate::audit::{AuditEntry, ResourceChange};
-use crate::config::{ConfigCounters, ConfigKey, ConfigOp, ConfigVersion, Md5, ProposedEdit, Seal};
+use crate::config::{
+    BaseVersion, ConfigCounters, ConfigKey, ConfigOp, ConfigVersion, Md5, ProposedChange, ProposedEdit, Seal,
+};
 use serde::{Deserialize, Serialize};
 
 /// A text that the proposing node has encrypted.
@@ -28,7 +30,7 @@ pub enum Reseal {
         row: RowKey,
         /// Its id, since a slot is used again.
         id: Box<str>,
-        /// The position of the edit.
+        /// The position of the text.
         position: usize,
         /// The text.
         sealed: SealedText,
@@ -110,14 +112,10 @@ fn proposed_text<R: Rows>(
             (Row::Proposal(slot), text_key, old_size)
         }
         (_, Some(Row::ProposedChange(mut proposal))) => {
-            let text_key = proposal.edits.get(position).map(|edit| proposal.text_row(position, &edit.key));
-            let Some(ProposedEdit { op: ConfigOp::Publish { md5, metadata, .. }, size: stored_size, .. }) =
-                proposal.edits.get_mut(position)
-            else {
-                return Ok(Vec::new());
-            };
-            (*md5, metadata.seal) = (sealed.md5, seal);
-            let old_size = std::mem::replace(stored_size, size);
+            let text = proposal.texts().find(|text| text.0 == position);
+            let Some((_, config, _, old_size, _)) = text else { return Ok(Vec::new()) };
+            let text_key = Some(proposal.text_row(position, config));
+            set_digest(&mut proposal, position, sealed);
             (Row::ProposedChange(proposal), text_key, old_size)
         }
         _ => return Ok(Vec::new()),
@@ -127,6 +125,19 @@ fn proposed_text<R: Rows>(
         changes.extend(replace_text(rows, text_key, old_size, sealed)?);
     }
     Ok(changes)
+}
+
+/// Describes `sealed` in the edit or the base whose text is at `position`.
+fn set_digest(proposal: &mut ProposedChange, position: usize, sealed: &SealedText) {
+    let digest = (sealed.md5, sealed.text.len() as u64, Some(sealed.seal.clone()));
+    let base = position.checked_sub(proposal.edits.len()).and_then(|index| proposal.bases.get_mut(index));
+    match (proposal.edits.get_mut(position), base) {
+        (Some(ProposedEdit { op: ConfigOp::Publish { md5, metadata, .. }, size, .. }), _) => {
+            (*md5, *size, metadata.seal) = digest;
+        }
+        (_, Some(BaseVersion { version, .. })) => (version.md5, version.size, version.seal) = digest,
+        _ => {}
+    }
 }
 
 fn replace_text<R: Rows>(

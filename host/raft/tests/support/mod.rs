@@ -263,6 +263,7 @@ fn proposed(id: &str, commands: Vec<Command>, replaces: Option<&str>) -> Command
         bytes: 1,
         replaces,
         forget: Vec::new(),
+        keeps_bases: false,
     }))
 }
 
@@ -287,7 +288,7 @@ fn permission() -> Permission {
 
 fn key() -> ApiKey {
     let (created, expires_at) = (Millis(1_800_000_000_000), Some(Millis(1_900_000_000_000)));
-    ApiKey { digest: "00ff".into(), permissions: [permission()].into(), expires_at, created }
+    ApiKey { digest: "00ff".into(), permissions: [permission()].into(), expires_at, created, creator: None }
 }
 
 /// Wraps `command` in an audit entry that uses every field.

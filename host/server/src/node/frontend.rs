@@ -69,7 +69,10 @@ fn route_states(
             configs.clone(),
             status.clone(),
             used_namespaces,
-            move |name| accounts.is_removed(name),
+            move |name, since| muster_config::http::AuthorStatus {
+                is_removed: accounts.is_removed(name),
+                is_logged_out: accounts.is_logged_out_since(name, since),
+            },
             registry.services.peers.clone(),
         ),
         access: Arc::new(AccessControl::clone(access)),

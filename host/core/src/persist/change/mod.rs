@@ -29,6 +29,9 @@ pub enum ChangeCommand {
         replaces: Vec<Box<str>>,
         /// The rows of ended proposals to remove, which keeps them bounded.
         forget: Vec<RowKey>,
+        /// Whether to store the bases of the edits. Release 0.5.0 would not, and all members need the same rows.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_bases: bool,
     },
     /// Ends a waiting proposal. An approval applies its edits in the name of its author.
     Decide {
@@ -46,14 +49,18 @@ pub(super) fn run<R: Rows>(rows: &R, command: &ChangeCommand) -> Result<(Reply, 
     let mut staged = StagedRows::new(rows);
     let reply = match command {
         ChangeCommand::Apply(edits) => apply(&mut staged, edits.clone())?,
-        ChangeCommand::Propose { id, author_names, edits, bytes, replaces, forget } => {
+        ChangeCommand::Propose { id, author_names, edits, bytes, replaces, forget, keeps_bases } => {
             for key in forget {
                 staged.stage(proposal::forget(rows, key)?);
             }
-            match apply(&mut StagedRows::new(rows), edits.clone())? {
+            let reply = match apply(&mut StagedRows::new(rows), edits.clone())? {
                 Reply::Done => propose(&mut staged, id, author_names.clone(), edits, *bytes, replaces)?,
                 rejection => rejection,
+            };
+            if *keeps_bases && reply == Reply::Done {
+                proposal::keep_bases(&mut staged, id)?;
             }
+            reply
         }
         ChangeCommand::Decide { id, decision, retention } => decide(&mut staged, id, decision, *retention)?,
     };
@@ -93,6 +100,7 @@ fn propose<R: Rows>(
         at: first.at,
         comment: first.terms.comment.clone(),
         edits: Vec::new(),
+        bases: Vec::new(),
         bytes,
         decision: None,
         is_slot: false,
@@ -124,7 +132,7 @@ fn propose<R: Rows>(
             }
             op => op.clone(),
         };
-        new.edits.push(ProposedEdit { key: key.clone(), op, size, watched });
+        new.edits.push(ProposedEdit { key: key.clone(), op, size, watched, has_base: false });
     }
     for id in replaces {
         if let Some(old) = proposal::waiting(rows, id)?.filter(|old| old.author == new.author) {
@@ -151,14 +159,11 @@ fn decide<R: Rows>(
     let (comment, approver) = (found.comment.clone(), decision.user.clone());
     let terms = EditTerms { comment, approver, is_emergency, ..EditTerms::default() };
     let mut edits = Vec::new();
-    for (position, ProposedEdit { key, mut op, .. }) in found.edits.iter().cloned().enumerate() {
+    for (position, edit) in found.edits.iter().enumerate() {
+        let key = edit.key.clone();
+        let mut op = found.rebased(edit, config::read_config(rows, &key)?.as_deref());
         if let ConfigOp::Publish { content, .. } = &mut op {
-            // A copy, since the proposal keeps its text and the chunks have one owner.
-            let text = match rows.get(&found.text_row(position, &key))? {
-                Some(Row::Text(text)) => Some(text),
-                Some(Row::Chunked(chunks)) => chunks.join(|key| rows.get(key))?,
-                _ => None,
-            };
+            let text = proposal::copy_text(rows, &found.text_row(position, &key))?;
             let Some(text) = text else { return Ok(Reply::IncompleteUpload) };
             *content = text;
         }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::config::{ConfigKey, ExpectedVersion, GrayRule, Md5};
+use crate::config::{ConfigKey, ExpectedVersion, GrayRule, MAX_BASE_BYTES, Md5};
 use crate::persist::{Command, MAX_INLINE, MemoryRows, UploadOp};
 use crate::time::Millis;
 
@@ -32,6 +32,7 @@ fn propose(rows: &mut MemoryRows, id: &str, edits: Vec<ConfigEdit>, forget: &[&s
         bytes: 0,
         replaces: Vec::new(),
         forget,
+        keeps_bases: true,
     };
     assert_eq!(run(rows, command), Reply::Done);
 }
@@ -118,4 +119,55 @@ fn forgetting_a_proposal_removes_its_chunks_but_not_what_it_published() {
         }
     };
     assert!(!rows.0.keys().any(is_left));
+}
+
+#[test]
+fn a_proposal_has_the_bases_that_fit_until_it_is_forgotten() {
+    let mut rows = MemoryRows::default();
+    rows.run(&publish("a", "old").command());
+    rows.run(&publish("large", &"x".repeat(usize::try_from(MAX_BASE_BYTES).unwrap())).command());
+    propose(&mut rows, "1", ["a", "large", "new"].map(|name| publish(name, "1")).into(), &[]);
+    let stored = proposal::waiting(&rows, "1").unwrap().unwrap();
+    let existed = stored.edits.iter().map(|edit| Some(stored.base_config(edit)?.formal.is_some()));
+    assert_eq!(existed.collect::<Vec<_>>(), [Some(true), None, Some(false)]);
+    assert_eq!(stored.bytes, 3);
+
+    let row = stored.text_row(stored.base(&key("a"), "").unwrap().0, &key("a"));
+    rows.run(&publish("a", "fixed").command());
+    assert_eq!(rows.0.get(&row), Some(&Row::Text("old".into())));
+    propose(&mut rows, "2", vec![publish("b", "x")], &["1"]);
+    assert_eq!(rows.0.get(&row), None);
+}
+
+#[test]
+fn a_proposal_of_the_previous_release_gets_no_base() {
+    let mut rows = MemoryRows::default();
+    rows.run(&publish("a", "old").command());
+    let command = serde_json::json!({
+        "Propose": {"id": "1", "edits": [publish("a", "new")], "bytes": 3, "replaces": [], "forget": []},
+    });
+    run(&mut rows, serde_json::from_value(command).unwrap());
+    let stored = proposal::waiting(&rows, "1").unwrap().unwrap();
+    assert!(!serde_json::to_string(&stored).unwrap().contains("base"));
+}
+
+#[test]
+fn an_approval_keeps_a_newer_description_unless_the_author_has_edited_it() {
+    let describe = |text: &str| edit("a", ConfigOp::Annotate { description: Some(text.into()), tags: None });
+    for (proposed, expected) in [("old", "newer"), ("own", "own")] {
+        let mut with_content = publish("a", "2");
+        if let ConfigOp::Publish { metadata, .. } = &mut with_content.op {
+            metadata.description = Some(proposed.into());
+        }
+        for own in [with_content, describe(proposed)] {
+            let mut rows = MemoryRows::default();
+            rows.run(&publish("a", "1").command());
+            rows.run(&describe("old").command());
+            propose(&mut rows, "1", vec![own], &[]);
+            rows.run(&describe("newer").command());
+            assert_eq!(approve(&mut rows, "1"), Reply::Done);
+            let formal = config::read_config(&rows, &key("a")).unwrap().unwrap().formal.unwrap();
+            assert_eq!(formal.annotations.unwrap().description.as_deref(), Some(expected));
+        }
+    }
 }
