@@ -162,7 +162,7 @@ async fn encrypting_again_keeps_the_metadata_and_a_proposal() {
     let report = configs.encryption_report().await.unwrap();
     let counts = report.keys.iter().map(|key| key.contents).chain([report.plain]);
     let counts: Vec<_> = counts.map(|one| [one.versions, one.proposals, one.history_records]).collect();
-    assert_eq!(counts, [[2, 1, 2], [0, 0, 0], [0, 0, 0]], "no history record is added");
+    assert_eq!(counts, [[2, 1, 3], [0, 0, 0], [0, 0, 0]], "history: only the two creations and the base");
 }
 
 #[tokio::test]
