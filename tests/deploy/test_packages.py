@@ -171,6 +171,10 @@ class Packages(unittest.TestCase):
         licences = (prefix / "share/doc/muster/third-party.txt").read_text()
         for name in ("wasmtime", "postgres-protocol", "preact"):
             self.assertIn(name, licences)
+        manual = prefix / "share/doc/muster/manual"
+        self.assertIn('href="operations/install.html"', (manual / "index.html").read_text())
+        run("diff", "--recursive", DEPLOY / "chart", manual / "examples/deploy/chart")
+        self.assertTrue(os.access(manual / "examples/production/provision", os.X_OK))
         self.assertIn("serve", run("zcat", prefix / "share/man/man1/muster.1.gz"))
         run("bash", "-c", '. "$0" && complete -p muster', prefix / "share/bash-completion/completions/muster")
 

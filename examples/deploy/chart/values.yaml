@@ -83,7 +83,7 @@ metrics:
     tlsConfig: {}
 
 # Only for `helm template --show-only templates/maintenance.yaml`: a pod that runs `muster ARGS` on the volume of a stopped
-# member, such as {member: 0, args: [raft, doctor]}. See host/docs/operations/containers.md.
+# member, such as {member: 0, args: [raft, doctor]}. See host/docs/reference/helm-chart.md.
 maintenance: {}
 
 serviceAccount:
