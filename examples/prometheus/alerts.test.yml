@@ -34,6 +34,7 @@ tests:
           - exp_labels: {severity: critical, job: muster, instance: a}
             exp_annotations:
               summary: Persistent instances cannot be registered through a
+              runbook: operations/troubleshooting.html#durable-writes-fail
               description: The cluster has no leader with a quorum. Start the members that are down.
       - {eval_time: 1m, alertname: MusterDataCorrupt, exp_alerts: []}
       - eval_time: 3m
@@ -42,6 +43,7 @@ tests:
           - exp_labels: {severity: critical, job: muster, instance: b}
             exp_annotations:
               summary: b found corruption in its data file and serves no durable data
+              runbook: operations/backup-and-recovery.html#rebuild-a-corrupt-member
               description: Run `muster status` for the command that repairs it.
       - {eval_time: 5m, alertname: MusterMemberAway, exp_alerts: []}
       - eval_time: 5m
@@ -50,12 +52,14 @@ tests:
           - exp_labels: {severity: critical, job: muster, instance: b}
             exp_annotations:
               summary: b is running without its data file, and will lose the data when it stops
+              runbook: operations/backup-and-recovery.html#replace-a-disk
       - eval_time: 11m
         alertname: MusterPluginFails
         exp_alerts:
           - exp_labels: {severity: warning, instance: a, plugin: HTTP, role: active}
             exp_annotations:
               summary: More than 10% of calls to HTTP on a fail
+              runbook: operations/monitoring.html#plugins-that-keep-failing
 
   - interval: 15s
     input_series:
@@ -74,6 +78,7 @@ tests:
           - exp_labels: {severity: warning, namespace: public, group: G, service: db}
             exp_annotations:
               summary: The health check of db gives no verdicts for 3 of its instances
+              runbook: operations/monitoring.html#checks-without-verdicts
               description: They keep their last health. Run `muster status` for the cause.
       - {eval_time: 3m, alertname: MusterCheckWithoutVerdicts, exp_alerts: []}
       - {eval_time: 45s, alertname: MusterCertificateExpires, exp_alerts: []}
@@ -83,6 +88,7 @@ tests:
           - exp_labels: {severity: warning, instance: a, port: grpc}
             exp_annotations:
               summary: The grpc certificate of a expires within 14 days, or has expired
+              runbook: operations/security.html#tls
               description: Replace it, and send SIGHUP to the node.
       - {eval_time: 3m, alertname: MusterCertificateExpires, exp_alerts: []}
 
@@ -106,6 +112,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: The link to Nacos is stopped or behind
+              runbook: operations/migrating-from-nacos.html#outages
               description: Consumers on Nacos can lose the providers that have moved. Run `muster migration status`.
       - eval_time: 3m
         alertname: MusterSourceSilent
@@ -113,6 +120,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: The instances that are copied from Nacos were last confirmed 2m 0s ago
+              runbook: operations/migrating-from-nacos.html#outages
               description: They are removed after `naming.source-grace`. Start Nacos and the link.
       - {eval_time: 4m, alertname: MusterMigrationLags, exp_alerts: []}
       - {eval_time: 4m, alertname: MusterSourceSilent, exp_alerts: []}
@@ -123,4 +131,5 @@ tests:
           - exp_labels: {severity: warning}
             exp_annotations:
               summary: "Configurations that were changed on the side that is not writable: 2"
+              runbook: operations/migrating-from-nacos.html#resolve-a-conflict
               description: Run `muster migration status`.

@@ -1,4 +1,5 @@
 # Alerts for Muster. See host/docs/operations/monitoring.md. `muster status --server URL` diagnoses a node.
+# Each `runbook` is a page of the manual, which the Debian package installs in /usr/share/doc/muster/manual.
 groups:
   - name: muster
     rules:
@@ -8,6 +9,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is unreachable"
+          runbook: operations/troubleshooting.html#the-node-does-not-start
 
       - alert: MusterNotReady
         expr: muster_ready == 0
@@ -15,6 +17,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is running but not ready for clients"
+          runbook: operations/unfit-members.html
 
       - alert: MusterNoMajority
         expr: muster_writes_possible == 0
@@ -22,6 +25,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Persistent instances cannot be registered through {{ $labels.instance }}"
+          runbook: operations/troubleshooting.html#durable-writes-fail
           description: "The cluster has no leader with a quorum. Start the members that are down."
 
       - alert: MusterDataNotCurrent
@@ -30,6 +34,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has not caught up with the Raft log since it started"
+          runbook: operations/unfit-members.html
 
       - alert: MusterReloadFailed
         expr: muster_last_reload_successful == 0
@@ -37,6 +42,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} rejected its settings or a certificate on SIGHUP"
+          runbook: operations/install.html#reload-the-settings
           description: "It keeps the previous values, but may not start again. Its log has the cause."
 
       - alert: MusterCertificateExpires
@@ -44,6 +50,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.port }} certificate of {{ $labels.instance }} expires within 14 days, or has expired"
+          runbook: operations/security.html#tls
           description: Replace it, and send SIGHUP to the node.
 
       - alert: MusterElections
@@ -51,6 +58,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Unstable leadership: {{ $value | printf "%.0f" }} elections in ten minutes'
+          runbook: operations/troubleshooting.html#durable-writes-fail
           description: "Check the network between members, and whether disk writes take more than a second."
 
       - alert: MusterMemberLags
@@ -59,6 +67,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.address }} is {{ $value }} log entries behind"
+          runbook: operations/troubleshooting.html#members-differ
 
       - alert: MusterMemberAway
         expr: muster_members - 1 > muster_peers_connected
@@ -66,6 +75,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is disconnected from at least one member"
+          runbook: operations/clustering.html#what-happens-in-a-failure
 
       - alert: MusterMembersDiffer
         expr: muster_member_differences{topic!~"settings|plugins|last-known|unknown"} > 0
@@ -73,6 +83,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} sees members that differ in {{ $labels.topic }}"
+          runbook: operations/troubleshooting.html#members-differ
           description: Run `muster status` for the members and the fix.
 
       - alert: MusterLookupFails
@@ -80,6 +91,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is using the last-known member list because the member lookup fails"
+          runbook: operations/member-lookups.html#when-a-lookup-fails
 
       - alert: MusterDiskFillsUp
         expr: muster_disk_free_bytes < 1073741824 or muster_disk_free_bytes < 0.05 * muster_disk_size_bytes
@@ -87,6 +99,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space for its data"
+          runbook: operations/troubleshooting.html#the-disk-is-full
 
       - alert: MusterDataFileGone
         expr: muster_up unless muster_data_file_bytes
@@ -94,12 +107,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} is running without its data file, and will lose the data when it stops"
+          runbook: operations/backup-and-recovery.html#replace-a-disk
 
       - alert: MusterDataCorrupt
         expr: muster_raft_corrupt == 1
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} found corruption in its data file and serves no durable data"
+          runbook: operations/backup-and-recovery.html#rebuild-a-corrupt-member
           description: Run `muster status` for the command that repairs it.
 
       - alert: MusterCommandQuarantined
@@ -107,6 +122,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} could not apply {{ $value }} committed commands"
+          runbook: operations/troubleshooting.html#a-raft-command-is-quarantined
 
       - alert: MusterPluginQuarantined
         expr: muster_plugin_quarantined{role="active"} == 1
@@ -114,6 +130,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Plugin {{ $labels.plugin }} is quarantined on {{ $labels.instance }}"
+          runbook: operations/plugins.html#quarantine
           description: "Instances keep their current health. Run `muster plugin status {{ $labels.plugin }}` for the cause."
 
       - alert: MusterPluginFails
@@ -124,6 +141,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "More than 10% of calls to {{ $labels.plugin }} on {{ $labels.instance }} fail"
+          runbook: operations/monitoring.html#plugins-that-keep-failing
 
       # The node has already waited for 10 to 30 s.
       - alert: MusterCheckWithoutVerdicts
@@ -131,6 +149,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The health check of {{ $labels.service }} gives no verdicts for {{ $value }} of its instances"
+          runbook: operations/monitoring.html#checks-without-verdicts
           description: They keep their last health. Run `muster status` for the cause.
 
       # Without `for`, because Nacos drops Muster's instances 90 s after the link has stopped.
@@ -139,6 +158,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The link to Nacos is stopped or behind
+          runbook: operations/migrating-from-nacos.html#outages
           description: Consumers on Nacos can lose the providers that have moved. Run `muster migration status`.
 
       - alert: MusterSourceSilent
@@ -146,6 +166,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The instances that are copied from Nacos were last confirmed {{ $value | humanizeDuration }} ago"
+          runbook: operations/migrating-from-nacos.html#outages
           description: They are removed after `naming.source-grace`. Start Nacos and the link.
 
       - alert: MusterMigrationConflicts
@@ -154,6 +175,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Configurations that were changed on the side that is not writable: {{ $value }}"
+          runbook: operations/migrating-from-nacos.html#resolve-a-conflict
           description: Run `muster migration status`.
 
       - alert: MusterChecksLate
@@ -162,6 +184,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Health checks on {{ $labels.instance }} start late"
+          runbook: operations/outages.html#late-checks
 
       - alert: MusterRequestsFail
         expr: |
@@ -171,6 +194,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} returns 5xx for more than 5% of HTTP requests"
+          runbook: operations/monitoring.html#follow-a-request
 
       - alert: MusterFilesRunOut
         expr: process_open_fds{job="muster"} > 0.8 * process_max_fds{job="muster"}
@@ -178,3 +202,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses more than 80% of its file descriptors; each client needs one"
+          runbook: operations/sizing.html#open-files
