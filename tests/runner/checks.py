@@ -145,6 +145,10 @@ def alert_rules() -> None:
     run("promtool", "test", "rules", "examples/prometheus/alerts.test.yml")
 
 
+def workflows() -> None:
+    run("actionlint", *sorted(ROOT.glob(".github/workflows/*.yml")))
+
+
 def links() -> None:
     """Checks links between files, with their anchors. Templates link to files of the projects made from them."""
     pages = [name for name in source_files() if name.endswith(".md") and not name.startswith("sdk/templates/")]

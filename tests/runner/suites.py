@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from . import checks, console, platforms, programs, scenarios
+from . import checks, console, manual, platforms, programs, scenarios
 from .programs import Program, Totals
 
 Step = Callable[[], Totals | None]
@@ -128,7 +128,7 @@ DEFAULT = [
 EXTENDED = [
     Suite(
         "checks",
-        "clippy, the SDK's rustdoc, core without I/O, licences, linters for other languages, alert rules, links in the docs",
+        "clippy, the SDK's rustdoc, core without I/O, licences, linters for other languages, alert rules, workflows",
         Lane.BACKGROUND,
         tools=("linters",),
         steps=(
@@ -140,8 +140,15 @@ EXTENDED = [
             checks.shell,
             checks.typescript,
             checks.alert_rules,
-            checks.links,
+            checks.workflows,
         ),
+    ),
+    Suite(
+        "docs",
+        "links in the docs, the book, the pages that alerts and messages name, the code blocks of Chinese pages",
+        Lane.BACKGROUND,
+        tools=("book", "lychee"),
+        steps=(checks.links, manual.book, manual.cited_headings, manual.translations),
     ),
     Suite(
         "realtime",
@@ -359,7 +366,7 @@ ON_REQUEST = [
         "platforms",
         "the tour on the arm64 package under QEMU, and after `cargo install`; a type check for macOS",
         Lane.COMPUTING,
-        tools=("cross",),
+        tools=("book", "cross"),
         build=(platforms.build_for_arm64, platforms.install_with_cargo),
         steps=(platforms.tour_on_arm64, platforms.tour_after_cargo_install, platforms.check_for_macos),
     ),
