@@ -39,7 +39,11 @@ addEventListener('beforeunload', (event) => {
 /** Asks before the view is left while `isEdited` returns true. Returns the function that ends this. */
 export function guardView(isEdited: () => boolean): () => void {
   guards.add(isEdited);
-  return () => void guards.delete(isEdited);
+  return () => {
+    guards.delete(isEdited);
+    // A save that was under way has answered the question.
+    if (isLeaving.value) followAddress();
+  };
 }
 
 export function confirmLeaving(): void {
