@@ -148,10 +148,10 @@ impl AccessControl {
             Some(RedactedString(hash)) if stored == Some(hash) => (hash.clone(), ""),
             Some(RedactedString(hash)) if !is_acceptable(hash) => (locked, "unusable-hash"),
             Some(_) if stored == Some(&locked) => (locked, "default-password"),
-            Some(RedactedString(hash)) if self.0.passwords.matches(DEFAULT_PASSWORD, hash).await => {
-                (locked, "default-password")
+            Some(RedactedString(hash)) => {
+                let is_default = self.0.passwords.matches(DEFAULT_PASSWORD, hash).await;
+                if is_default { (locked, "default-password") } else { (hash.clone(), "") }
             }
-            Some(RedactedString(hash)) => (hash.clone(), ""),
         };
         let result = match &current {
             None => ImportStatus::New.because(code),

@@ -59,10 +59,13 @@ fn find_in_json(content: &str, mut path: KeyPath<'_>) -> Option<usize> {
         let length = match first {
             '{' => path.enter().map(|()| 1)?,
             '}' => path.leave().map(|()| 1)?,
-            ':' if path.visit(key) => {
-                return Some(content[..content.len() - rest.len()].matches('\n').count());
+            ':' => {
+                if path.visit(key) {
+                    return Some(content[..content.len() - rest.len()].matches('\n').count());
+                }
+                1
             }
-            ':' | ',' | '[' | ']' => 1,
+            ',' | '[' | ']' => 1,
             '/' if rest.starts_with("//") => rest.find('\n')?,
             '/' if rest.starts_with("/*") => rest.find("*/")? + 2,
             '"' | '\'' => {
@@ -99,10 +102,20 @@ fn find_in_yaml(content: &str, mut path: KeyPath<'_>) -> Option<usize> {
         let expects_key = open.last_mut().and_then(Option::as_mut).filter(|_| is_node);
         let is_key = expects_key.is_some_and(|expects_key| std::mem::replace(expects_key, !*expects_key));
         match event {
-            Event::Scalar(key, ..) if is_key && path.visit(&key) => return span.start.line().checked_sub(1),
+            Event::Scalar(key, ..) if is_key => {
+                let is_found = path.visit(&key);
+                if is_found {
+                    return span.start.line().checked_sub(1);
+                }
+            }
             Event::MappingStart(..) => open.push(Some(path.enter().map(|()| true)?)),
             Event::SequenceStart(..) => open.push(None),
-            Event::MappingEnd | Event::SequenceEnd if open.pop()?.is_some() => path.leave()?,
+            Event::MappingEnd | Event::SequenceEnd => {
+                let was_mapping = open.pop()?.is_some();
+                if was_mapping {
+                    path.leave()?;
+                }
+            }
             _ => {}
         }
     }

@@ -38,9 +38,9 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
         ))
     })?;
     let guard = (!sources.is_empty()).then_some(LoopGuard { sources, target_id });
-    let ensure_distinct = async || match &guard {
-        Some(guard) if guard.has_target().await => Err(Failure::usage(SAME_CLUSTER)),
-        _ => Ok(()),
+    let ensure_distinct = async || {
+        let Some(guard) = &guard else { return Ok(()) };
+        if guard.has_target().await { Err(Failure::usage(SAME_CLUSTER)) } else { Ok(()) }
     };
     ensure_distinct().await?;
     let source = match guard {
@@ -155,10 +155,11 @@ async fn compare_switches(source: &Server, target: &NodeClient, report: &mut Rep
         return Ok(());
     }
     match source.has_health_checks().await? {
-        Some(false) if target::has_health_checks(target).await? => {
-            report.left_out.push(LeftOut::health_check_switch());
+        Some(false) => {
+            let differs = target::has_health_checks(target).await?;
+            report.left_out.extend(differs.then(LeftOut::health_check_switch));
         }
-        Some(_) => {}
+        Some(true) => {}
         None => report.unknown.push("whether the switch healthCheckEnabled is off in the source".into()),
     }
     Ok(())

@@ -130,8 +130,9 @@ fn scan_escapes(
             Some(escape) if !byte.is_ascii_hexdigit() => return fail(escape.offset, BAD_ESCAPE),
             Some(UnicodeEscape { missing_digits: 1, .. }) => None,
             Some(escape) => Some(UnicodeEscape { missing_digits: escape.missing_digits - 1, ..escape }),
-            None if byte == b'\\' && matches!(bytes.next(), Some((_, b'u'))) => {
-                Some(UnicodeEscape { offset: offset + at, missing_digits: 4 })
+            None if byte == b'\\' => {
+                let is_unicode = matches!(bytes.next(), Some((_, b'u')));
+                is_unicode.then_some(UnicodeEscape { offset: offset + at, missing_digits: 4 })
             }
             None => None,
         };

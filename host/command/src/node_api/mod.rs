@@ -105,7 +105,13 @@ impl NodeClient {
     /// Sends a request. Returns `None` if the node reports that the resource does not exist.
     pub async fn find<R: Route>(&self, request: &R) -> Result<Option<Received<R::Response>>, RequestFailure> {
         match self.call(request).await {
-            Err(failure) if failure.error.is_not_found() && self.has_routes().await => Ok(None),
+            Err(failure) if failure.error.is_not_found() => {
+                if self.has_routes().await {
+                    Ok(None)
+                } else {
+                    Err(failure)
+                }
+            }
             result => result.map(Some),
         }
     }

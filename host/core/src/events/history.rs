@@ -192,11 +192,15 @@ impl HealthHistory {
             }
             member.has_served |= state == HealthState::Healthy;
             let kind = match state {
-                HealthState::Unhealthy if std::mem::take(&mut member.has_served) => {
+                HealthState::Unhealthy if member.has_served => {
+                    member.has_served = false;
                     member.track.has_failed = true;
                     EventKind::MemberDown
                 }
-                HealthState::Healthy if std::mem::take(&mut member.track.has_failed) => EventKind::MemberUp,
+                HealthState::Healthy if member.track.has_failed => {
+                    member.track.has_failed = false;
+                    EventKind::MemberUp
+                }
                 _ => EventKind::MemberChanged,
             };
             events.push(event(kind, address));

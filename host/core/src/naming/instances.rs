@@ -147,10 +147,12 @@ impl InstanceList {
                 (None, Some(_)) => Ordering::Greater,
                 (Some(old), Some(new)) => old.cmp(&new),
             };
+            if order == Ordering::Equal && old.skip_shared(&mut new) {
+                continue;
+            }
             match order {
                 Ordering::Less => differences.extend(old.step().map(|instance| (Some(instance), None))),
                 Ordering::Greater => differences.extend(new.step().map(|instance| (None, Some(instance)))),
-                Ordering::Equal if old.skip_shared(&mut new) => {}
                 Ordering::Equal => match old.rank().cmp(&new.rank()) {
                     Ordering::Greater => _ = old.step(),
                     Ordering::Less => _ = new.step(),

@@ -92,6 +92,12 @@ pub(super) fn copy_of(instance: &Instance, owner: &str) -> Instance {
     copy
 }
 
+/// Returns whether a write must wait, and notes in `since` when the wait began. Nacos's list shows what an
+/// HTTP client has only if that client has been idle for a moment.
+fn wait_for_pause(since: &mut Option<Millis>, pause: Millis, now: Millis) -> bool {
+    pause < LIST_LAG && now.since(*since.get_or_insert(now)) < MAX_PAUSE_WAIT
+}
+
 /// The state of one address of one service.
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
@@ -290,12 +296,14 @@ impl Slot {
                 has_left.then(|| Write::Copy(copy_of(wanted, owner)))
             }
             (Presence::Departed | Presence::Unknown, ..) | (Presence::Gone, None, _) => None,
-            // The list shows what the HTTP client has only if that client has been idle for a moment.
-            _ if pause < LIST_LAG && now.since(*self.waiting_since.get_or_insert(now)) < MAX_PAUSE_WAIT => {
-                None
+            (Presence::Gone, Some(copy), _) => {
+                let must_wait = wait_for_pause(&mut self.waiting_since, pause, now);
+                (!must_wait).then(|| Write::Remove(copy.clone()))
             }
-            (Presence::Gone, Some(copy), _) => Some(Write::Remove(copy.clone())),
             (Presence::Registered(wanted), Some(copy), _) => {
+                if wait_for_pause(&mut self.waiting_since, pause, now) {
+                    return None;
+                }
                 let was_revived =
                     copy.healthy && self.written.as_ref().is_some_and(|written| !written.healthy);
                 if was_revived && !wanted.healthy {

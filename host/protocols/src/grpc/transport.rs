@@ -207,15 +207,17 @@ impl<'a> GrpcTransport<'a> {
                 }
                 return;
             }
-            STREAM_PATH if self.connection.open_stream() => {
-                let is_from_proxy =
-                    self.server.options.proxies.check(self.connection.remote.ip().to_canonical()).is_ok()
-                        && !proxy::is_direct(request.uri().authority(), self.local);
-                self.connection.is_from_proxy.store(is_from_proxy, Ordering::Relaxed);
-                self.writer = framing::send_headers(&mut respond).ok().map(StreamWriter::new);
-                return self.read(reader(request), reservation);
+            STREAM_PATH => {
+                if self.connection.open_stream() {
+                    let is_from_proxy =
+                        self.server.options.proxies.check(self.connection.remote.ip().to_canonical()).is_ok()
+                            && !proxy::is_direct(request.uri().authority(), self.local);
+                    self.connection.is_from_proxy.store(is_from_proxy, Ordering::Relaxed);
+                    self.writer = framing::send_headers(&mut respond).ok().map(StreamWriter::new);
+                    return self.read(reader(request), reservation);
+                }
+                Status::already_exists("this connection already has a stream")
             }
-            STREAM_PATH => Status::already_exists("this connection already has a stream"),
             _ => Status::unimplemented(
                 "unknown method: expected /Request/request or /BiRequestStream/requestBiStream",
             ),

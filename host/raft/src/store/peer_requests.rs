@@ -258,12 +258,9 @@ impl Store {
     pub fn read_barrier(&self) -> BoxFuture<'_, Result<(), ProposeError>> {
         Box::pin(async move {
             self.ensure_intact()?;
-            match self.read_index().await? {
-                Some(index) if !self.wait_for_applied(index, CATCH_UP_TIMEOUT).await => {
-                    Err(ProposeError::Timeout { after: CATCH_UP_TIMEOUT })
-                }
-                _ => Ok(()),
-            }
+            let Some(index) = self.read_index().await? else { return Ok(()) };
+            let is_applied = self.wait_for_applied(index, CATCH_UP_TIMEOUT).await;
+            if is_applied { Ok(()) } else { Err(ProposeError::Timeout { after: CATCH_UP_TIMEOUT }) }
         })
     }
 

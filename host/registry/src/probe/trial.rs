@@ -120,10 +120,12 @@ impl ObservedProbe {
                     let other = self.call(&trial.other).await;
                     (self.call(&self.active).await, other)
                 }
-                _ if trial.state.claim_missing_run(finding == Finding::Agreed) => {
+                Finding::Agreed | Finding::Other => {
+                    if !trial.state.claim_missing_run(finding == Finding::Agreed) {
+                        return;
+                    }
                     join(self.call(&self.active), self.call(&trial.other)).await
                 }
-                Finding::Agreed | Finding::Other => return,
             };
             finding = self.count(trial, &active, Some(&other));
         }

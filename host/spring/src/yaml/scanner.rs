@@ -146,8 +146,12 @@ impl<'a> Scanner<'a> {
             match self.advance() {
                 None => break,
                 Some('\\') if quote == Some('"') => self.escape(offset)?,
-                Some('\'') if quote == Some('\'') && self.eat('\'') => {}
-                c if c == quote => return Ok(&self.text[start..self.mark.offset]),
+                c if c == quote => {
+                    let is_doubled = quote == Some('\'') && self.eat('\'');
+                    if !is_doubled {
+                        return Ok(&self.text[start..self.mark.offset]);
+                    }
+                }
                 Some(_) => {}
             }
         }

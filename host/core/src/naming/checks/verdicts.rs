@@ -6,6 +6,7 @@ use super::{HealthChecks, ProbeReport, ResolvedCheck, Subject, Timer};
 use crate::health::CheckProfile;
 use crate::naming::registry::Registry;
 use crate::naming::{Effect, ProbedTargets, TargetId};
+use crate::plugin::Verdict;
 use crate::time::Millis;
 
 impl HealthChecks {
@@ -144,13 +145,15 @@ impl HealthChecks {
             match transition {
                 // Nothing is proposed, but the facts that readers see here are masked accordingly.
                 _ if self.cut_off_since.is_some() => is_healthy = transition.unwrap_or(is_healthy),
-                Some(false) if !has_new_role && self.request_opinions(now, id, subject, &check, &state) => {}
                 Some(healthy) => {
-                    let address = subject.instance.address();
-                    tracing::info!(%service, address, healthy, code = verdict.code, reason = verdict.message, "instance health changed");
-                    is_healthy = healthy;
-                    let reason = format!("{} {}", verdict.code, verdict.message);
-                    self.set_health(subject, healthy, reason.trim());
+                    // A failure may lie in this member's network, but a new role is the target's own statement.
+                    let is_doubtful = !healthy && !has_new_role;
+                    let awaits_opinions =
+                        is_doubtful && self.request_opinions(now, id, subject, &check, &state);
+                    if !awaits_opinions {
+                        is_healthy = healthy;
+                        self.change_health(subject, healthy, &verdict);
+                    }
                 }
                 None if !is_healthy && verdict.outcome.is_failure() => {
                     self.review_failure(now, id, subject, &check, &state)
@@ -163,6 +166,22 @@ impl HealthChecks {
             self.forget_probes(id);
         }
         self.start_queued(now, registry);
+    }
+
+    /// Logs and applies the change of health that `verdict` has caused.
+    fn change_health(&mut self, subject: Subject<'_>, healthy: bool, verdict: &Verdict) {
+        let service = subject.service.key;
+        let address = subject.instance.address();
+        tracing::info!(
+            %service,
+            address,
+            healthy,
+            code = verdict.code,
+            reason = verdict.message,
+            "instance health changed"
+        );
+        let reason = format!("{} {}", verdict.code, verdict.message);
+        self.set_health(subject, healthy, reason.trim());
     }
 }
 

@@ -211,8 +211,12 @@ impl Naming {
                 return false;
             }
             if suspect.inquiries == MAX_INQUIRIES {
+                let is_cleared = matches!(suspect.reason, Suspicion::Replaced)
+                    && !self.is_still_replaced(now, key, &mut replaced);
+                if is_cleared {
+                    return false;
+                }
                 match suspect.reason {
-                    Suspicion::Replaced if !self.is_still_replaced(now, key, &mut replaced) => {}
                     Suspicion::Replaced | Suspicion::Expired => {
                         self.remove_retained(now, key, "no member holds its connection");
                     }

@@ -134,8 +134,12 @@ impl Parser<'_, '_> {
             "copy" => return self.copy(),
             "update" => self.update(line)?,
             "delete" => self.delete(line)?,
-            "create" if self.lexer.skip_to_block()? => return self.lexer.skip_block(),
-            "create" => self.create(line)?,
+            "create" => {
+                if self.lexer.skip_to_block()? {
+                    return self.lexer.skip_block();
+                }
+                self.create(line)?;
+            }
             "alter" => self.alter()?,
             "truncate" => self.clear(line)?,
             "drop" if self.lexer.is_word("table") => self.clear(line)?,
@@ -369,8 +373,12 @@ impl Parser<'_, '_> {
         let table = self.table()?;
         let layout = match table {
             Some(table) => self.columns(table)?,
-            None if self.lexer.eat(b'(')? => self.lexer.list(Lexer::name).map(|_| None)?,
-            None => None,
+            None => {
+                if self.lexer.eat(b'(')? {
+                    self.lexer.list(Lexer::name)?;
+                }
+                None
+            }
         };
         if !(self.lexer.eat_word("from")? && self.lexer.eat_word("stdin")?)
             || self.lexer.token != Token::Symbol(b';')

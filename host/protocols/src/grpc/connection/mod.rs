@@ -285,15 +285,14 @@ impl Connection {
     pub(super) fn next(&self, now: impl Fn() -> Millis, waker: &Waker) -> Option<Option<OutgoingMessage>> {
         let mut outbox = self.outbox.lock();
         loop {
-            match outbox.next(&now, waker) {
-                // Queued before the login ended, or a retry.
-                Some(Some(OutgoingMessage::Request(id, request)))
-                    if request.needs_login() && self.session.should_withhold() =>
-                {
-                    outbox.acknowledge(id);
-                }
-                next => return next,
+            let next = outbox.next(&now, waker);
+            let Some(Some(OutgoingMessage::Request(id, request))) = &next else { return next };
+            // Queued before the login ended, or a retry.
+            let is_withheld = request.needs_login() && self.session.should_withhold();
+            if !is_withheld {
+                return next;
             }
+            outbox.acknowledge(*id);
         }
     }
 
