@@ -22,7 +22,13 @@ pub enum NodeError {
     Transport(#[from] muster_client::Error),
     /// The node, or a proxy, responded with an error. `code` is that of the envelope.
     #[error("{message}")]
-    Rejected { status: StatusCode, code: Option<u64>, message: String },
+    Rejected {
+        status: StatusCode,
+        code: Option<u64>,
+        message: String,
+        /// Whether the response has no known form, so that it may not be from a node.
+        is_unexpected: bool,
+    },
     #[error(transparent)]
     InvalidRequest(#[from] http::Error),
     #[error(transparent)]

@@ -204,9 +204,13 @@ impl VersionReporter {
             ready: names(&members.ready),
             waiting: names(&members.waiting),
         });
-        let (waiting, waits_for) = candidate
-            .waits_for((view.kind, &view.name), members.as_ref().map_or(&[], |members| &members.waiting), now)
-            .unzip();
+        let awaited = candidate.waits_for(
+            (view.kind, &view.name),
+            members.as_ref().map_or(&[], |members| &members.waiting),
+            now,
+        );
+        let (waiting, waits_for) = awaited.as_ref().map(|awaited| (awaited.code, awaited.text())).unzip();
+        let (reached, goal) = awaited.and_then(|awaited| Some((awaited.reached?, awaited.goal))).unzip();
         let fraction = |permille: u16| f64::from(permille) / 1000.0;
         let differences = candidate.differences.iter().cloned().map(Box::new);
         api::Rollout {
@@ -241,6 +245,8 @@ impl VersionReporter {
             active_p99_micros: stats.active_p99_us,
             quiet: candidate.rollout.is_stalled(now),
             waits_for,
+            goal,
+            reached,
             waiting: waiting.map(str::to_owned),
             members,
         }

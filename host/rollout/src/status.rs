@@ -95,20 +95,21 @@ impl CandidateView {
         }
     }
 
-    /// Returns what the candidate is waiting for, as a code and as text. `members` are those that are not ready.
+    /// Returns what the candidate is waiting for. `members` are those that are not ready.
     pub(crate) fn waits_for(
         &self,
         (kind, name): (PluginKind, &str),
         members: &[String],
         now: Millis,
-    ) -> Option<(&'static str, String)> {
+    ) -> Option<Awaited> {
         let hint =
             |subject: &str| format!("{subject}; `muster plugin rollout {name} --to active` does not wait");
         let stage = self.rollout.stage();
         let (runs, count) = (self.rollout.limits().requirements(stage).0, self.rollout.progress(&self.stats));
         let seconds = self.rollout.min_duration(self.decisions).0.div_ceil(1000);
         let is_prolonged = count >= runs && self.rollout.has_suspicion(&self.stats, self.decisions);
-        Some(match stage {
+        let mut reached = None;
+        let (code, goal) = match stage {
             _ if self.files_missing => ("files", "its files, which no reachable member has".to_owned()),
             RolloutStage::Paused => {
                 ("decision", format!("a decision: `muster plugin accept {name}` continues"))
@@ -126,7 +127,8 @@ impl CandidateView {
                 ("runs", "a comparison on every target".to_owned())
             }
             RolloutStage::Shadow => {
-                let runs = format!("{} of {runs} comparisons, at least {seconds} s", count.min(runs));
+                reached = Some(count.min(runs));
+                let runs = format!("{runs} comparisons, at least {seconds} s");
                 if self.rollout.is_stalled(now) || self.rollout.ready().is_some() {
                     ("probes", hint(&format!("{runs}, but no target is being checked")))
                 } else {
@@ -150,7 +152,27 @@ impl CandidateView {
                 ("probation", format!("the end of probation, which lasts at least {seconds} s"))
             }
             _ => return None,
-        })
+        };
+        Some(Awaited { code, goal, reached })
+    }
+}
+
+/// The condition that a candidate is waiting for.
+pub(crate) struct Awaited {
+    pub(crate) code: &'static str,
+    /// The condition in English, without the progress.
+    pub(crate) goal: String,
+    /// The progress, if the goal is a count.
+    pub(crate) reached: Option<u64>,
+}
+
+impl Awaited {
+    /// Describes the goal and the progress.
+    pub(crate) fn text(&self) -> String {
+        match self.reached {
+            Some(count) => format!("{count} of {}", self.goal),
+            None => self.goal.clone(),
+        }
     }
 }
 

@@ -3,9 +3,6 @@
 use muster_core::plugin::PluginKind;
 use std::time::Duration;
 
-/// The text of [`PluginError::Overloaded`] when the limit in the plugin's own manifest is reached.
-pub(crate) const OWN_LIMIT_REACHED: &str = "the plugin's limit of in-flight calls is reached";
-
 /// Error starting the plugin host.
 #[derive(Debug, thiserror::Error)]
 pub enum HostError {
@@ -178,6 +175,8 @@ pub enum PluginError {
         plugin: String,
         /// The limit that was reached.
         text: String,
+        /// Whether the limit is in the plugin's manifest rather than the node's.
+        is_own_limit: bool,
     },
     /// The plugin is quarantined after repeated faults.
     #[error("{plugin}: quarantined for another {retry_in:?}{}", if *is_global { "" } else { ", for this service only" })]
@@ -251,7 +250,7 @@ impl PluginError {
 
     /// Returns whether the call was refused for a limit of this version rather than of the node.
     pub fn is_over_own_limit(&self) -> bool {
-        matches!(self, Self::Overloaded { text, .. } if text == OWN_LIMIT_REACHED)
+        matches!(self, Self::Overloaded { is_own_limit: true, .. })
     }
 
     /// All values of [`Self::code`], for metrics that enumerate them.

@@ -55,6 +55,12 @@ types! {
         pub quiet: bool,
         /// `waiting` in English.
         pub waits_for: Option<String>,
+        /// If `waitsFor` counts towards a goal, the goal alone, such as `50 comparisons, at least 60 s`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub goal: Option<String>,
+        /// The count towards `goal`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub reached: Option<u64>,
         #[schemars(extend("enum" = [
             "files", "decision", "active-verdict", "runs", "probes", "members", "calls", "probation", null,
         ]))]

@@ -40,10 +40,10 @@ pub(super) fn waiting_for(rollout: &Rollout) -> String {
 }
 
 /// Returns what a rollout is waiting for, and how many of them it has if they are counted.
-fn awaited(rollout: &Rollout) -> Option<(&str, Option<&str>)> {
-    let text = rollout.waits_for.as_deref()?;
-    let counted = text.split_once(" of ").filter(|(count, _)| count.bytes().all(|c| c.is_ascii_digit()));
-    Some(counted.map_or((text, None), |(count, rest)| (rest, Some(count))))
+fn awaited(rollout: &Rollout) -> Option<(&str, Option<u64>)> {
+    // Nodes before 0.6.0 report no goal, and have the count in their text.
+    let text = rollout.goal.as_ref().or(rollout.waits_for.as_ref())?;
+    Some((text.as_str(), rollout.reached))
 }
 
 /// Lists the differences of a paused candidate, and the commands that decide. `arguments` select the plugin.
@@ -190,6 +190,20 @@ mod tests {
         Rollout { stage: stage.into(), waits_for: Some(waits_for.into()), ..Default::default() }
     }
 
+    fn counting(count: u64, goal: &str) -> Rollout {
+        Rollout {
+            goal: Some(goal.into()),
+            reached: Some(count),
+            ..rollout("shadow", &format!("{count} of {goal}"))
+        }
+    }
+
+    #[test]
+    fn progress_of_an_older_node_is_shown_in_its_words() {
+        let lines = rollout_lines(&rollout("shadow", "3 of 50 comparisons"), "PING");
+        assert_eq!(lines, ["shadow: waiting for 3 of 50 comparisons"]);
+    }
+
     #[test]
     fn unreachable_member_is_listed_with_its_error() {
         let members = json!([
@@ -212,8 +226,7 @@ mod tests {
             memory_bytes: Some(2 << 20),
             ..version(state, digest, "1.2.0")
         };
-        let rollout =
-            Rollout { agreed: 3, remaining_millis: Some(84_200), ..rollout("shadow", "3 of 50 comparisons") };
+        let rollout = Rollout { agreed: 3, remaining_millis: Some(84_200), ..counting(3, "50 comparisons") };
         let data = PluginVersions {
             has_previous: true,
             rollout: Some(rollout),
@@ -276,8 +289,7 @@ mod tests {
 
     #[test]
     fn waiting_line_does_not_change_with_progress() {
-        let line_at =
-            |count: u64| waiting_for(&rollout("canary", &format!("{count} of 50 checks, at least 60 s")));
+        let line_at = |count: u64| waiting_for(&counting(count, "50 checks, at least 60 s"));
         assert_eq!([line_at(0), line_at(49)], ["    waiting for 50 checks, at least 60 s"; 2]);
     }
 

@@ -20,7 +20,7 @@ use muster_api::access::{CredentialFiles, GetCredentialFiles};
 use muster_api::headers::STALE_HEADER;
 use muster_client::{Body, Client, Tls};
 use request::{FORM, REQUEST_TIMEOUT};
-use response::{UNEXPECTED, excerpt, read_envelope, read_text, rejection};
+use response::{excerpt, read_envelope, read_text, rejection};
 use std::path::PathBuf;
 use std::sync::{Once, OnceLock};
 use std::time::Duration;
@@ -186,8 +186,11 @@ impl NodeClient {
         // Where the request itself is wrong, the node's address would only distract from the cause.
         let is_invalid = matches!(
             error,
-            NodeError::Rejected { status: StatusCode::OK | StatusCode::BAD_REQUEST | StatusCode::CONFLICT, ref message, .. }
-                if !message.starts_with(UNEXPECTED)
+            NodeError::Rejected {
+                status: StatusCode::OK | StatusCode::BAD_REQUEST | StatusCode::CONFLICT,
+                is_unexpected: false,
+                ..
+            }
         );
         let url = (!is_invalid || self.is_anonymous).then(|| self.url.to_string());
         RequestFailure { url, error: Box::new(error), hint }

@@ -50,12 +50,10 @@ pub(super) fn read_text(response: &Response<Bytes>) -> Result<&[u8], NodeError> 
     } else if status == StatusCode::FORBIDDEN && body.starts_with(b"{") {
         Err(rejection(response))
     } else {
-        Err(NodeError::Rejected { status, code: None, message: excerpt(body) })
+        Err(NodeError::Rejected { status, code: None, message: excerpt(body), is_unexpected: false })
     }
 }
 
-/// Begins the message for a response that may not be from a node.
-pub(super) const UNEXPECTED: &str = "unexpected response";
 /// Codes from this one on are Muster's own, and come with a message for users.
 const FIRST_OWN_CODE: u64 = 60_000;
 
@@ -82,13 +80,23 @@ pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
         _ if status == StatusCode::BAD_REQUEST && body.first().is_some_and(u8::is_ascii_alphabetic) => {
             excerpt(body)
         }
-        _ if status.is_server_error() && body.starts_with(b"<") => format!(
-            "{UNEXPECTED} {status} from a proxy, which may have found no member that serves; ask a member itself \
-             with `muster status --server URL`"
-        ),
-        _ => format!("{UNEXPECTED} {status}: {}", excerpt(body)),
+        _ => {
+            let message = reword(&describe_unexpected(status, body));
+            return NodeError::Rejected { status, code, message, is_unexpected: true };
+        }
     };
-    NodeError::Rejected { status, code, message: reword(&message) }
+    NodeError::Rejected { status, code, message: reword(&message), is_unexpected: false }
+}
+
+/// Describes a response that may not be from a node.
+fn describe_unexpected(status: StatusCode, body: &[u8]) -> String {
+    if status.is_server_error() && body.starts_with(b"<") {
+        return format!(
+            "unexpected response {status} from a proxy, which may have found no member that serves; ask a \
+             member itself with `muster status --server URL`"
+        );
+    }
+    format!("unexpected response {status}: {}", excerpt(body))
 }
 
 /// Describes the `permission` that a 403 response names.

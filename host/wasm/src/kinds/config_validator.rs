@@ -39,7 +39,7 @@ pub(crate) async fn inspect(
     let Ok(Ok(permit)) = tokio::time::timeout(DEADLINE, Arc::clone(&host.validating).acquire_owned()).await
     else {
         let text = "too many configurations are being validated".to_owned();
-        return Err(PluginError::Overloaded { plugin: name.to_string(), text });
+        return Err(PluginError::Overloaded { plugin: name.to_string(), text, is_own_limit: false });
     };
     let task = host.handle.clone().spawn_blocking(move || {
         let _permit = permit;

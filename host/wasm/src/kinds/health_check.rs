@@ -171,7 +171,7 @@ impl HealthCheck {
 async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test: bool) -> CheckRun {
     if !plugin.code.is_compiled() && tokio::time::timeout(call.deadline, plugin.compile()).await.is_err() {
         let (plugin, text) = (plugin.name.to_string(), "the plugin is still being compiled".to_owned());
-        let result = Err(PluginError::Overloaded { plugin, text });
+        let result = Err(PluginError::Overloaded { plugin, text, is_own_limit: false });
         return CheckRun { result, took: Duration::ZERO, trace: Vec::new(), state: call.state };
     }
     // A traced call must execute the guest.

@@ -10,7 +10,7 @@ use crate::{PluginError, sanitize};
 use wasmtime::PoolConcurrencyLimitError;
 
 pub(super) fn overloaded(plugin: &LoadedPlugin, text: &str) -> PluginError {
-    PluginError::Overloaded { plugin: plugin.name.to_string(), text: text.to_owned() }
+    PluginError::Overloaded { plugin: plugin.name.to_string(), text: text.to_owned(), is_own_limit: false }
 }
 
 /// Attributes a fault that follows a denied access to the missing grant. The operator must fix it; it does

@@ -11,7 +11,6 @@ pub(crate) use request::{CallRequest, DescribeCall, GuestError, GuestExport, Gue
 use super::circuit_breaker::CallOutcome;
 use super::plugin::{GuestInstance, LoadedPlugin};
 use crate::PluginError;
-use crate::error::OWN_LIMIT_REACHED;
 use crate::imports::{dial, probe_prefix};
 use crate::net::route::TargetRoute;
 use crate::sandbox::guest_state::{CallState, FinishedCall};
@@ -110,7 +109,11 @@ async fn acquire_permits(
     }
     let expires_at = arrived + timeout;
     let per_plugin = acquire_permit(per_plugin, expires_at).await;
-    let per_plugin = per_plugin.ok_or_else(|| overloaded(plugin, OWN_LIMIT_REACHED))?;
+    let per_plugin = per_plugin.ok_or_else(|| PluginError::Overloaded {
+        plugin: plugin.name.to_string(),
+        text: "the plugin's limit of in-flight calls is reached".to_owned(),
+        is_own_limit: true,
+    })?;
     let global = acquire_permit(global, expires_at).await;
     let global =
         global.ok_or_else(|| overloaded(plugin, "the global limit of in-flight calls is reached"))?;
