@@ -172,11 +172,10 @@ impl AccessControl {
 /// Selects the records to remove when `added` is stored: those that it replaces, expired ones, and the excess.
 fn obsolete(all: &BTreeSet<KnownLogin>, added: &KnownLogin, date: Millis) -> Vec<String> {
     let is_replaced = |old: &&KnownLogin| {
-        old.account == added.account
-            && old.id == added.id
-            && old.at < added.at
-            && old.until <= added.until
-            && old.aliases.is_subset(&added.aliases)
+        let is_same_person = old.account == added.account && old.id == added.id;
+        let is_outlasted = old.at < added.at && old.until <= added.until;
+        // A record with another alias stays, so that a logout by that name still finds the person.
+        is_same_person && is_outlasted && old.aliases.is_subset(&added.aliases)
     };
     let (replaced, mut others): (Vec<_>, Vec<_>) =
         all.iter().filter(|old| *old != added).partition(is_replaced);

@@ -128,14 +128,14 @@ impl ConfigService {
                     true => Ok(()),
                     false => self.check_capacity(key, bytes, is_secret, is_new, planned),
                 };
+                // The prefix promises an encryption that neither the client nor this node provides.
+                let only_looks_encrypted = key.data_id().starts_with(CIPHER_PREFIX)
+                    && version.metadata.encrypted_key.is_empty()
+                    && !is_secret;
                 if let Err(error) = admitted {
                     let code = if matches!(error, PublishError::Secret(_)) { "secret" } else { "quota" };
                     *result = ImportResult::refused(code, error);
-                } else if result.code.is_empty()
-                    && key.data_id().starts_with(CIPHER_PREFIX)
-                    && version.metadata.encrypted_key.is_empty()
-                    && !(is_secret || is_history)
-                {
+                } else if result.code.is_empty() && only_looks_encrypted && !is_history {
                     *result = result.status.because("not-encrypted");
                 }
             }
@@ -219,7 +219,9 @@ impl ConfigService {
         let has_same_metadata =
             (current.kind, &current.app, &current.annotations) == (new.kind, &new.app, &new.annotations);
         let is_older = new.modified + TIME_TOLERANCE < current.modified;
-        Ok(if has_same_content && (has_same_metadata || !current.imported || is_older) {
+        // Metadata alone is not worth a conflict with a version that an import may not replace.
+        let is_protected = !current.imported || is_older;
+        Ok(if has_same_content && (has_same_metadata || is_protected) {
             ImportStatus::Unchanged.into()
         } else if !current.imported {
             ImportStatus::Conflicting.because("written-here")

@@ -137,8 +137,10 @@ async fn fetch_file(links: &MemberLinks, member: NodeId, name: &str) -> Option<B
         let PluginFileChunk { total, bytes } = chunk?;
         let bytes = BASE64_STANDARD.decode(bytes).ok()?;
         let received = content.len() + bytes.len();
-        if total > MAX_COMPONENT_BYTES as u64 || received as u64 > total || (bytes.is_empty() && from < total)
-        {
+        let is_too_large = total > MAX_COMPONENT_BYTES as u64 || received as u64 > total;
+        // The same chunk would be requested forever.
+        let is_stuck = bytes.is_empty() && from < total;
+        if is_too_large || is_stuck {
             return None;
         }
         content.extend(bytes);

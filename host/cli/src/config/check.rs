@@ -102,10 +102,10 @@ fn has_error(check: &ConfigCheck, is_stored: bool) -> bool {
     let counts = |finding: &ConfigFinding| {
         finding.severity == FindingSeverity::Error && (is_stored || !finding.existing)
     };
-    check.error.is_some()
-        || (check.rejected && !is_stored)
-        || check.findings.iter().any(counts)
-        || check.skipped.iter().any(|skipped| skipped.reason == SkipReason::NotPermitted)
+    let is_invalid = check.error.is_some() || check.findings.iter().any(counts);
+    let would_be_refused = check.rejected && !is_stored;
+    let lacks_permission = check.skipped.iter().any(|skipped| skipped.reason == SkipReason::NotPermitted);
+    is_invalid || would_be_refused || lacks_permission
 }
 
 /// Formats the result like a compiler's. In a list of all configurations, missing rules are not worth a line.

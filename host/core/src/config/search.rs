@@ -37,11 +37,13 @@ impl ConfigSearch {
     /// Returns whether the configuration matches. One without a formal version never does.
     pub fn matches(&self, key: &ConfigKey, config: &Config) -> bool {
         let Some(formal) = &config.formal else { return false };
-        key.namespace() == self.namespace
-            && self.matches_name(key)
-            && (self.app.is_empty() || *formal.app == *self.app)
-            && (self.kinds.is_empty() || self.kinds.contains(&formal.kind))
-            && (self.tags.is_empty()
-                || formal.tags().iter().any(|tag| self.tags.iter().any(|expected| **tag == **expected)))
+        if key.namespace() != self.namespace || !self.matches_name(key) {
+            return false;
+        }
+        let matches_app = self.app.is_empty() || *formal.app == *self.app;
+        let matches_kind = self.kinds.is_empty() || self.kinds.contains(&formal.kind);
+        let matches_tags = self.tags.is_empty()
+            || formal.tags().iter().any(|tag| self.tags.iter().any(|expected| **tag == **expected));
+        matches_app && matches_kind && matches_tags
     }
 }

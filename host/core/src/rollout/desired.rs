@@ -359,7 +359,10 @@ impl DesiredPlugin {
 
     fn pause(&mut self, serial: u64, node: u64, differences: &[Difference], approved: &str) {
         let is_promoted = self.candidate.as_ref().is_some_and(|item| item.promotion == Promotion::Active);
-        if serial != self.serial || is_promoted || (self.review.accepted && self.candidate.is_none()) {
+        // A member's report may arrive after another installation or a decision, and must not undo either.
+        let is_outdated = serial != self.serial;
+        let is_accepted_and_active = self.review.accepted && self.candidate.is_none();
+        if is_outdated || is_promoted || is_accepted_and_active {
             return;
         }
         if self.candidate.is_none() {

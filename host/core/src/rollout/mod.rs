@@ -295,18 +295,16 @@ impl Rollout {
         let has_elapsed = now.since(self.entered_at) >= self.min_duration(decisions);
         let has_runs = progress >= self.limits.requirements(self.stage).0;
         let awaits_targets = self.awaits_targets(now, stats);
-        let is_complete = has_elapsed
-            && has_runs
-            && !self.has_suspicion(stats, decisions)
-            && !awaits_targets
-            && !stats.awaits_refusal;
+        let has_evidence = has_runs && !awaits_targets && !stats.awaits_refusal;
+        let is_complete = has_elapsed && has_evidence && !self.has_suspicion(stats, decisions);
         let is_unused = has_elapsed && progress == 0 && stats.probe_cycle == Some(Millis(0));
         self.is_idle = (is_unused || self.is_stalled(now)) && !awaits_targets;
-        let has_passed_elsewhere =
-            has_elapsed && decisions.passed_elsewhere && (stats.runs() == 0 || stats.awaits_refusal);
+        // A member that does not get the necessary calls would wait forever, so it relies on the others.
+        let cannot_judge = stats.runs() == 0 || stats.awaits_refusal;
+        let has_passed_elsewhere = has_elapsed && decisions.passed_elsewhere && cannot_judge;
         let is_accepted = decisions.accepts_differences();
-        let differs = !is_accepted
-            && (decisions.paused || stats.differs == Certainty::Proven || stats.test_differences > 0);
+        let differs_here = stats.differs == Certainty::Proven || stats.test_differences > 0;
+        let differs = !is_accepted && (decisions.paused || differs_here);
         let next = match self.stage {
             // The caller restores the previous version, and makes this one a paused candidate.
             Probation if differs => return Some(RolloutStep::RollBack(RollbackReason::Mismatch)),

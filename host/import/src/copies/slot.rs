@@ -233,26 +233,36 @@ impl Slot {
 
     /// Returns whether the listed `copy` must be registered again.
     fn is_outdated(&self, copy: &Instance, wanted: &Instance, now: Millis) -> bool {
+        let has_changed = self.written.as_ref().unwrap_or(copy) != wanted;
+        let has_wrong_health = copy.healthy != wanted.healthy;
         // A heartbeat would make an unhealthy copy healthy, so a registration renews it.
-        self.written.as_ref().unwrap_or(copy) != wanted
-            || copy.healthy != wanted.healthy
-            || (!wanted.healthy && now >= self.renew_at)
+        let needs_renewal = !wanted.healthy && now >= self.renew_at;
+        has_changed || has_wrong_health || needs_renewal
+    }
+
+    /// Returns whether the last list of Nacos suggests a write, which an inspection must confirm.
+    fn may_need_write(&self, owner: &str, now: Millis) -> bool {
+        match (&self.presence, &self.listed.copy, &self.listed.real) {
+            // The copy duplicates a provider, or has outlived its own.
+            (_, Some(_), Some(_)) | (Presence::Departed | Presence::Gone, Some(_), None) => true,
+            // The copy is missing.
+            (Presence::Registered(_), None, None) => true,
+            // A provider that moves to Muster needs a copy as soon as it has left Nacos.
+            (Presence::Registered(wanted), None, Some(real)) => {
+                let has_just_arrived = now.since(self.arrived) < HANDOVER_TIME;
+                let is_silent_in_nacos = wanted.healthy && !real.healthy;
+                has_just_arrived || is_silent_in_nacos
+            }
+            (Presence::Registered(wanted), Some(copy), None) => {
+                self.is_outdated(copy, &copy_of(wanted, owner), now) || self.needs_repair(now)
+            }
+            // After a start of Muster, the provider of a copy may still reconnect.
+            (Presence::Unknown, Some(_), None) | (_, None, _) => false,
+        }
     }
 
     pub(super) fn need(&self, owner: &str, now: Millis) -> Option<Need> {
-        let needs_inspection = self.mislabelled().is_some()
-            || match (&self.presence, &self.listed.copy, &self.listed.real) {
-                (_, Some(_), Some(_))
-                | (Presence::Departed | Presence::Gone, Some(_), None)
-                | (Presence::Registered(_), None, None) => true,
-                (Presence::Registered(wanted), None, Some(real)) => {
-                    now.since(self.arrived) < HANDOVER_TIME || (wanted.healthy && !real.healthy)
-                }
-                (Presence::Registered(wanted), Some(copy), None) => {
-                    self.is_outdated(copy, &copy_of(wanted, owner), now) || self.needs_repair(now)
-                }
-                (Presence::Unknown, Some(_), None) | (_, None, _) => false,
-            };
+        let needs_inspection = self.mislabelled().is_some() || self.may_need_write(owner, now);
         if needs_inspection {
             return (now >= self.inspect_at.max(self.settles)).then_some(Need::Inspection);
         }
@@ -277,11 +287,15 @@ impl Slot {
         let activity = self.activity.filter(|(known, _)| *known == http_updated);
         let pause = now.since(self.activity.insert(activity.unwrap_or((http_updated, finished))).1);
         let had_connection = std::mem::replace(&mut self.had_connection, has_connection);
+        let has_provider = has_connection || self.listed.real.is_some();
         match (&self.presence, &self.listed.copy, &self.listed.real) {
+            // Copies are registered over HTTP, so the listed instance is the provider, whatever its marks.
             _ if self.has_only_connection => None,
-            (_, Some(copy), real) if has_connection || real.is_some() => Some(Write::Remove(copy.clone())),
+            // A provider that is registered in Nacos itself needs no copy.
+            (_, Some(copy), _) if has_provider => Some(Write::Remove(copy.clone())),
             _ if has_connection => None,
             (Presence::Registered(wanted), None, None) => {
+                // A copy would overwrite an HTTP registration that the list does not show yet.
                 (!has_http).then(|| Write::Copy(copy_of(wanted, owner)))
             }
             (Presence::Registered(wanted), None, Some(real)) => {
@@ -289,7 +303,9 @@ impl Slot {
                 let limit = interval.map_or(BEAT_INTERVAL, |millis| Millis(millis.into())) + BEAT_TOLERANCE;
                 let is_silent = !real.healthy || (http_updated.is_some() && pause >= limit);
                 let has_left = if has_http {
-                    is_silent && wanted.healthy && !real.metadata.contains_key(KEY_COPY)
+                    // The copy of another cluster has few heartbeats, so its silence means nothing.
+                    let is_foreign_copy = real.metadata.contains_key(KEY_COPY);
+                    is_silent && wanted.healthy && !is_foreign_copy
                 } else {
                     had_connection
                 };
@@ -304,6 +320,7 @@ impl Slot {
                 if wait_for_pause(&mut self.waiting_since, pause, now) {
                     return None;
                 }
+                // The link sends no heartbeats for an unhealthy copy, so only its provider can revive it.
                 let was_revived =
                     copy.healthy && self.written.as_ref().is_some_and(|written| !written.healthy);
                 if was_revived && !wanted.healthy {

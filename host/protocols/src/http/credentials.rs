@@ -106,12 +106,17 @@ pub(super) fn is_local(head: &Parts, peer: SocketAddr) -> bool {
     let host = text(HOST).map(str::to_owned).or_else(|| head.uri.host().map(str::to_owned));
     let origin = text(ORIGIN).map(|origin| origin.parse::<Uri>().ok());
     let is_cross_origin = |site: &str| !matches!(site, "none" | "same-origin");
-    peer.ip().to_canonical().is_loopback()
-        && !FORWARDED.iter().any(|name| head.headers.contains_key(*name))
-        && host.is_none_or(|host| is_loopback_host(&host))
-        && origin
-            .is_none_or(|origin| origin.is_some_and(|origin| origin.host().is_some_and(is_loopback_host)))
-        && !head.headers.get("sec-fetch-site").is_some_and(|site| site.to_str().map_or(true, is_cross_origin))
+    if !peer.ip().to_canonical().is_loopback() {
+        return false;
+    }
+    let is_forwarded = FORWARDED.iter().any(|name| head.headers.contains_key(*name));
+    let names_this_machine = host.is_none_or(|host| is_loopback_host(&host));
+    let has_local_origin =
+        origin.is_none_or(|origin| origin.is_some_and(|origin| origin.host().is_some_and(is_loopback_host)));
+    // Browsers omit `Origin` from some requests, such as those for images.
+    let is_from_other_site =
+        head.headers.get("sec-fetch-site").is_some_and(|site| site.to_str().map_or(true, is_cross_origin));
+    !is_forwarded && names_this_machine && has_local_origin && !is_from_other_site
 }
 
 /// Returns whether `host`, with an optional port, always denotes this machine.

@@ -100,7 +100,9 @@ impl CallLog {
             let replaceable = slots.iter().enumerate().filter(|(_, slot)| {
                 let is_spare = own_variants == 0 && variants(&slot.kind) > 1;
                 let is_old = now >= slot.claimed_at + MIN_AGE;
-                is_spare || (is_old && (own_variants < MAX_VARIANTS || slot.kind.has_class_of(&kind)))
+                // A class that is at its limit may only replace its own calls.
+                let keeps_limit = own_variants < MAX_VARIANTS || slot.kind.has_class_of(&kind);
+                is_spare || (is_old && keeps_limit)
             });
             let (at, _) =
                 replaceable.max_by_key(|(_, slot)| (variants(&slot.kind), now - slot.claimed_at))?;

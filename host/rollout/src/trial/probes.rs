@@ -48,10 +48,13 @@ impl VersionTrial {
         job: &ProbeJob,
         has_capacity: impl Fn() -> bool,
     ) -> Option<OwnedSemaphorePermit> {
-        let is_sampled = self.probes.shadow_share > 0
-            && (self.probes.should_sample()
-                || self.missing_runs.load(Ordering::Relaxed) > 0
-                || self.evidence().needs_comparison(fingerprint(&job.id)));
+        if self.probes.shadow_share == 0 {
+            return None;
+        }
+        // Sampling alone would prolong the trial of a small service, and could miss a target.
+        let is_behind = || self.missing_runs.load(Ordering::Relaxed) > 0;
+        let is_awaited = || self.evidence().needs_comparison(fingerprint(&job.id));
+        let is_sampled = self.probes.should_sample() || is_behind() || is_awaited();
         (is_sampled && has_capacity()).then(|| self.probes.shadows.clone().try_acquire_owned().ok())?
     }
 

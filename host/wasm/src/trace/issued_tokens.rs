@@ -136,9 +136,9 @@ fn is_named(text: &[u8], words: &[Range<usize>]) -> bool {
 /// Returns whether `word` changes between digits and letters, or to upper case, more often than a name does.
 fn looks_random(word: &[u8]) -> bool {
     let is_change = |pair: &&[u8]| {
-        pair.iter().all(u8::is_ascii_alphanumeric)
-            && (pair[0].is_ascii_digit() != pair[1].is_ascii_digit()
-                || pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase())
+        let changes_class = pair[0].is_ascii_digit() != pair[1].is_ascii_digit();
+        let changes_to_upper = pair[0].is_ascii_lowercase() && pair[1].is_ascii_uppercase();
+        pair.iter().all(u8::is_ascii_alphanumeric) && (changes_class || changes_to_upper)
     };
     word.len() >= MIN_RANDOM_LEN && word.windows(2).filter(is_change).count() >= 4
 }

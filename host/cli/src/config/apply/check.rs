@@ -103,7 +103,10 @@ fn report(
     } else if needs_approval {
         print_finding(change.name(), !dry_run, "a change needs approval: pass --propose NOTE");
     }
-    lacks_data_key(change) || edit.refusal.is_some() || (!dry_run && (needs_approval || !edit.may_write))
+    let is_invalid = lacks_data_key(change) || edit.refusal.is_some();
+    // A dry run judges only the content, so that it works with read permission.
+    let is_forbidden = !dry_run && (needs_approval || !edit.may_write);
+    is_invalid || is_forbidden
 }
 
 /// Returns the name and the proposed MD5 of each edit.

@@ -21,13 +21,9 @@ impl HealthChecks {
             let mut known = [KEY_ROLE, KEY_REJECTED_ROLE].into_iter().filter_map(|key| published.get(key));
             known.any(|role| role != PRIMARY && role != UNKNOWN_ROLE)
         };
-        if verdict.outcome.is_pass()
-            && roles::reported(verdict) == Some(PRIMARY)
-            && subject.expects_single_primary()
-            && !subject.is_healthy()
-            && !was_promoted()
-            && subject.has_other_primary()
-        {
+        let claims_primary = verdict.outcome.is_pass() && roles::reported(verdict) == Some(PRIMARY);
+        let is_returning_primary = claims_primary && !subject.is_healthy() && !was_promoted();
+        if is_returning_primary && subject.expects_single_primary() && subject.has_other_primary() {
             let message = "the server has returned as a primary, but another instance is the primary";
             *verdict = Verdict::from_host(Outcome::Failed, "host.second-primary", message);
         }

@@ -14,24 +14,30 @@ impl HealthChecks {
     pub(super) fn probe_due(&mut self, now: Millis, registry: &Registry, id: TargetId) {
         let Some(subject) = self.subject(registry, id) else { return };
         let check = self.resolve(subject);
-        let is_disabled = !self.is_enabled(subject.service.key) || check.checker.is_none();
+        let has_no_check = check.checker.is_none();
+        let is_disabled = !self.is_enabled(subject.service.key) || has_no_check;
         let is_probed_here = !is_disabled && self.checks_here(id);
         self.review_mask(now, subject, is_probed_here);
         if !is_probed_here {
             self.probes.clear_warning(id);
             self.forget_facts(id);
             self.forget_probes(id);
-            if check.checker.is_none() && self.checks_here(id) {
+            // Only the removal of the check withdraws its results, and only the responsible member does so.
+            let must_withdraw = has_no_check && self.checks_here(id);
+            if must_withdraw {
                 self.show_warning(subject, None);
                 self.withdraw_facts(subject);
             }
             // A warning that is shown, or that a running probe may return, still has to be cleared.
             let is_running = self.probes.get(id).is_some_and(ProbeTarget::is_running);
-            let has_facts = check.checker.is_none() && !self.published_facts(subject).is_empty();
-            if is_disabled && !is_running && !has_facts && !subject.shows_warning() {
-                return self.park(id, subject.service.key.clone());
+            let has_stale_facts = has_no_check && !self.published_facts(subject).is_empty();
+            let needs_cleanup = is_running || has_stale_facts || subject.shows_warning();
+            // The target of another member keeps its timer, because this member may take it over.
+            let needs_timer = !is_disabled || needs_cleanup;
+            if needs_timer {
+                return self.schedule_next_probe(now, id, &check.profile);
             }
-            return self.schedule_next_probe(now, id, &check.profile);
+            return self.park(id, subject.service.key.clone());
         }
         let is_healthy = subject.is_healthy();
         match self.probes.on_due(id, is_healthy, &check.profile) {
@@ -121,7 +127,9 @@ impl HealthChecks {
     ) {
         let Some(subject) = self.subject(registry, id) else { return };
         let (check, service) = (self.resolve(subject), subject.service.key);
-        if check.checker.is_none() || self.has_changed(id, subject, &check) {
+        // The verdict of a check that was removed or changed meanwhile says nothing about the current one.
+        let is_obsolete = check.checker.is_none() || self.has_changed(id, subject, &check);
+        if is_obsolete {
             self.probes.release(id);
             return self.start_queued(now, registry);
         }
@@ -141,10 +149,14 @@ impl HealthChecks {
         }
         let mut is_healthy = subject.is_healthy();
         let transition = self.probes.finish(now, id, report, is_healthy, has_new_role, &check.profile);
-        if self.checks_here(id) && self.is_enabled(service) {
+        // During the probe, the target may have moved to another member, or checks may have been turned off.
+        let decides_health = self.checks_here(id) && self.is_enabled(service);
+        if decides_health {
+            let is_cut_off = self.cut_off_since.is_some();
+            let keeps_failing = !is_healthy && verdict.outcome.is_failure();
             match transition {
                 // Nothing is proposed, but the facts that readers see here are masked accordingly.
-                _ if self.cut_off_since.is_some() => is_healthy = transition.unwrap_or(is_healthy),
+                _ if is_cut_off => is_healthy = transition.unwrap_or(is_healthy),
                 Some(healthy) => {
                     // A failure may lie in this member's network, but a new role is the target's own statement.
                     let is_doubtful = !healthy && !has_new_role;
@@ -155,9 +167,7 @@ impl HealthChecks {
                         self.change_health(subject, healthy, &verdict);
                     }
                 }
-                None if !is_healthy && verdict.outcome.is_failure() => {
-                    self.review_failure(now, id, subject, &check, &state)
-                }
+                None if keeps_failing => self.review_failure(now, id, subject, &check, &state),
                 None => {}
             }
             self.update_stamps(id, subject, &check);

@@ -147,7 +147,9 @@ impl Naming {
         tried.insert(from);
         let has_alternative =
             distro.view.others.iter().any(|(id, is_serving)| *is_serving && !tried.contains(id));
-        if distro.view.is_serving(from) && (after.is_some() || !has_alternative) && *retries < MAX_RETRIES {
+        let has_begun = after.is_some();
+        let is_best_source = distro.view.is_serving(from) && (has_begun || !has_alternative);
+        if is_best_source && *retries < MAX_RETRIES {
             (*until, *retries) = (now + LOAD_TIMEOUT, *retries + 1);
             // If the first response is only late, two overlapping series of pages would each cause further requests.
             let request = DistroMessage::load(after.clone(), None, 0);

@@ -27,9 +27,8 @@ impl Naming {
         if let Some(known) = distro.ledger.get(&key)
             && known.version >= version
         {
-            if known.version > version
-                && let Some(outbox) = distro.outboxes.get_mut(&from)
-            {
+            let is_sender_behind = known.version > version;
+            if is_sender_behind && let Some(outbox) = distro.outboxes.get_mut(&from) {
                 outbox.add(key);
             }
             return;
@@ -48,6 +47,7 @@ impl Naming {
     }
 
     fn merge_removal(&mut self, now: Millis, key: &PublicationKey, version: Version, reason: RemovalReason) {
+        // An expiry is only an inference from silence, which direct contact with the client refutes.
         let must_object = reason == RemovalReason::Expired && self.is_alive_locally(now, key);
         self.put_version(now, key, version, Some(reason));
         if must_object {
@@ -85,8 +85,9 @@ impl Naming {
             return self.write_removal(now, key);
         }
         let unhealthy = !instances.is_empty() && instances.iter().all(|instance| !instance.healthy);
-        let must_object =
-            unhealthy && self.is_alive_locally(now, key) && matches!(key.client, ClientId::Address { .. });
+        // Only an HTTP client becomes unhealthy by silence, and its heartbeats may arrive here instead.
+        let is_marked_silent = unhealthy && matches!(key.client, ClientId::Address { .. });
+        let must_object = is_marked_silent && self.is_alive_locally(now, key);
         self.put_version(now, key, version, None);
         self.put_synced(now, key, version, instances, !unhealthy);
         if must_object {
@@ -99,11 +100,10 @@ impl Naming {
     /// removal could not be replicated.
     fn is_orphaned_connection(&self, key: &PublicationKey, version: Version) -> bool {
         let Some(distro) = &self.distro else { return false };
-        version.node == distro.id
-            && distro.restart_grace_until.is_none()
-            && distro.load.is_done()
-            && matches!(key.client, ClientId::Connection(_))
-            && !self.is_local(&key.client)
+        let is_own_connection = version.node == distro.id && matches!(key.client, ClientId::Connection(_));
+        // After a restart, the instances of former connections stay listed while their clients reconnect.
+        let has_settled = distro.restart_grace_until.is_none() && distro.load.is_done();
+        is_own_connection && has_settled && !self.is_local(&key.client)
     }
 
     fn put_version(
@@ -138,6 +138,8 @@ impl Naming {
         if beat.is_none() {
             self.record_return(now, service, &instances);
         }
+        // A healthy record counts as a relayed heartbeat, but must not replace direct contact: only that
+        // lets this member object to an expiry.
         let beat = beat.filter(|_| !alive || self.is_alive_locally(now, key));
         let beat = beat.unwrap_or(LastContact::new(now, ContactSource::Relayed));
         let publication = Publication {
