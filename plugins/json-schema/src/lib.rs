@@ -6,6 +6,7 @@
 mod convert;
 mod evaluate;
 mod mistakes;
+mod rules;
 mod schema;
 mod shape;
 

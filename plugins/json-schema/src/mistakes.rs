@@ -1,6 +1,7 @@
 //! Finds mistakes in a schema that compiles: misspelt keywords, and references that lead nowhere but back.
 
-use crate::schema::{Rule, Schema, SchemaId};
+use crate::rules::{Rule, SchemaId};
+use crate::schema::Schema;
 
 /// The keywords whose loss would let wrong content pass. `if` and `not` are too short to tell a typo from another word.
 const ASSERTIONS: &str = "$ref type enum const minimum maximum exclusiveMinimum exclusiveMaximum multipleOf minLength \

@@ -1,6 +1,6 @@
 //! Infers what kind of value a subschema describes. Spring binds the same keys differently to different types.
 
-use crate::schema::{Measure, Rule, SchemaId, Subschema};
+use crate::rules::{Measure, Rule, SchemaId, Subschema};
 use muster_spring::{MAX_DEPTH, Value};
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -5,6 +5,7 @@ mod binary;
 mod calls;
 mod guards;
 mod http;
+mod json;
 mod limits;
 mod rewrite;
 mod secrets;

@@ -3,7 +3,7 @@
 //! Each function reads and stores in one call. So a script cannot return before it has stored what it missed,
 //! and a lost state is restored by the next probe.
 
-use crate::text::{from_value, to_value};
+use crate::json::{from_value, to_value};
 use crate::{PROBE, ScriptResult};
 use muster_sdk::health_check::{HostNet, MAX_STATE_BYTES, Net};
 use rhai::{Dynamic, Engine};

@@ -1,12 +1,12 @@
 //! JSON, regular expressions and encodings.
 
+use crate::json::{from_value, to_value};
 use crate::secrets::{self, conceal, reveal, reveal_text};
 use crate::{ScriptResult, verdicts};
 use base64::Engine as _;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use regex_lite::Regex;
 use rhai::{Array, Blob, Dynamic, Engine, FuncRegistration, ImmutableString, Map};
-use serde_json::Value;
 
 pub(crate) const BYTE_ORDER_MARK: &str = "\u{feff}";
 
@@ -73,37 +73,8 @@ pub(crate) fn parse_json(bytes: &[u8]) -> ScriptResult<Dynamic> {
         .map_err(invalid)
 }
 
-pub(crate) fn from_value(value: Value) -> Dynamic {
-    match value {
-        Value::Null => Dynamic::UNIT,
-        Value::Bool(value) => value.into(),
-        Value::Number(number) => {
-            number.as_i64().map_or_else(|| number.as_f64().unwrap_or(f64::NAN).into(), Dynamic::from)
-        }
-        Value::String(text) => text.into(),
-        Value::Array(items) => items.into_iter().map(from_value).collect::<Array>().into(),
-        Value::Object(fields) => {
-            fields.into_iter().map(|(key, value)| (key.into(), from_value(value))).collect::<Map>().into()
-        }
-    }
-}
-
 /// Serialises a value, with any secret in it properly escaped.
 pub(crate) fn to_json(value: &Dynamic) -> ScriptResult<String> {
     let (plain, revealed) = (to_value(value, str::to_owned), to_value(value, reveal_text));
     if plain == revealed { Ok(plain.to_string()) } else { conceal(revealed.to_string()) }
-}
-
-pub(crate) fn to_value(value: &Dynamic, text: fn(&str) -> String) -> Value {
-    if let Ok(map) = value.as_map_ref() {
-        return map.iter().map(|(key, value)| (key.to_string(), to_value(value, text))).collect();
-    }
-    if let Ok(items) = value.as_array_ref() {
-        return items.iter().map(|item| to_value(item, text)).collect();
-    }
-    (value.as_unit().map(Value::from))
-        .or_else(|_| value.as_bool().map(Value::from))
-        .or_else(|_| value.as_int().map(Value::from))
-        .or_else(|_| value.as_float().map(Value::from))
-        .unwrap_or_else(|_| text(&value.to_string()).into())
 }

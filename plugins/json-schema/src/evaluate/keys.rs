@@ -1,7 +1,7 @@
 //! Applies the keywords for objects. In the style `spring`, keys are relaxed, and a dotted key spans several levels.
 
 use super::Evaluation;
-use crate::schema::{Properties, Rule, SchemaId, relaxed};
+use crate::rules::{Properties, Rule, SchemaId, relaxed};
 use crate::shape::Shape;
 use muster_spring::{Node, Value};
 

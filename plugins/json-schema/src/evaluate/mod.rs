@@ -3,7 +3,8 @@
 mod keys;
 
 use crate::convert::{convert, has_type};
-use crate::schema::{Bound, Measure, Rule, Schema, SchemaId};
+use crate::rules::{Bound, Measure, Rule, SchemaId};
+use crate::schema::Schema;
 use crate::shape::Shape;
 use muster_sdk::config_validator::Finding;
 use muster_spring::{MAX_DEPTH, Node, Value};
