@@ -29,7 +29,7 @@ pub fn parameters(text: &str) -> HashMap<String, String> {
     pairs.map(|(name, value)| (decode(name), decode(value))).collect()
 }
 
-/// How an ID token is signed.
+/// The signing method of an ID token.
 #[derive(Clone, Copy, Debug)]
 pub enum Signature {
     /// With the published key.
@@ -40,7 +40,7 @@ pub enum Signature {
     None,
 }
 
-/// What the provider says about a person.
+/// The provider's claims about a person.
 #[derive(Clone, Debug)]
 pub struct Identity {
     /// Claims of the ID token. They replace the provider's own, and `null` removes one.

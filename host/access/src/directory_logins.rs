@@ -15,9 +15,9 @@ use quick_cache::sync::Cache;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-/// How long a correct password and its groups are used without asking the directory.
+/// The time for which a correct password and its groups are used without asking the directory.
 const ACCEPTED_FOR: Millis = Millis::from_secs(300);
-/// How long a wrong password is refused without asking. It may become valid, or a locked account be unlocked.
+/// The time for which a wrong password is refused without asking. It may become valid, or a locked account be unlocked.
 const REJECTED_FOR: Millis = Millis::from_secs(30);
 const MAX_ACCEPTED: usize = 4_096;
 const MAX_REJECTED: usize = 65_536;

@@ -10,7 +10,7 @@ use tokio::sync::{OnceCell, Semaphore};
 
 /// Base-2 logarithm of the number of rounds. Source: Nacos `PasswordEncoderUtil`, Spring's default.
 const BCRYPT_COST: u32 = 10;
-/// Maximum password length. bcrypt ignores further bytes (A-039, CVE-2025-22228).
+/// Maximum password length. bcrypt ignores further bytes (A039, CVE-2025-22228).
 pub const MAX_PASSWORD_BYTES: usize = 72;
 const MAX_CACHED_PASSWORDS: usize = 65_536;
 /// Cost and salt of the hash of a locked user. It is well-formed, so a login takes as long as any other.

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// `{"alg":"HS256"}`, the only accepted algorithm. Source: Nacos `NacosSignatureAlgorithm`.
+/// `{"alg":"HS256"}`, the only accepted algorithm. Source: Nacos `NacosSignatureAlgorithm` (A008).
 const JWT_HEADER: &str = "eyJhbGciOiJIUzI1NiJ9";
 
 /// JWT claims. Times are in seconds since the Unix epoch.
@@ -68,7 +68,7 @@ pub(crate) fn sign(header: &str, key: &hmac::Key, claims: &impl Serialize) -> St
     format!("{signed}.{signature}")
 }
 
-/// Verifies the format, signature and expiry of a token, and returns its claims.
+/// Verifies the format, signature and expiry of a token, and returns its claims (A009, A010, A011).
 pub(crate) fn verify(key: &hmac::Key, token: &str, now_seconds: u64) -> Result<Claims, AccessDenied> {
     let claims: Claims = signed_claims(JWT_HEADER, key, token)?;
     if claims.exp <= now_seconds { Err(AccessDenied::Expired) } else { Ok(claims) }

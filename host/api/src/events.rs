@@ -99,7 +99,7 @@ types! {
         /// The number of its edits. `groupName` and `dataId` are those of the first.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub edits: Option<usize>,
-        /// How it ended: `approved`, `rejected`, `withdrawn`, `replaced` or `superseded`.
+        /// The outcome: `approved`, `rejected`, `withdrawn`, `replaced` or `superseded`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub outcome: Option<String>,
         /// The publisher of a configuration, or the user who made or ended a proposal.

@@ -156,7 +156,7 @@ types! {
         pub of: usize,
     }
 
-    /// How the unfiltered list of a service shows an instance.
+    /// The state of an instance in the unfiltered list of a service.
     pub struct ListPresence {
         pub shown: bool,
         #[schemars(with = "Option<String>", extend("enum" = ["clusters", "disabled", "unhealthy", null]))]

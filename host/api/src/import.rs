@@ -89,9 +89,9 @@ types! {
         /// The name of the registry, which every reader of these services sees: at most 256 bytes. Default: `Nacos`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub source: Option<String>,
-        /// How long the seeds last without another request: 1 to 600,000. Default: 120,000.
+        /// The time for which the seeds last without another request: 1 to 600,000. Default: 120,000.
         pub ttl_millis: Option<u64>,
-        /// How long an earlier seed that is now omitted stays: at most 60,000. Default: 10,000.
+        /// The time for which an earlier seed that is now omitted stays: at most 60,000. Default: 10,000.
         pub grace_millis: Option<u64>,
         /// Whether providers also move to the other registry. An instance of these services then stays listed for
         /// the grace period after its connection has ended. During a migration, the seeds also outlast a pause of all

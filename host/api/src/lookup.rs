@@ -67,7 +67,7 @@ types! {
         pub lacks_plugin_file: bool,
         /// The member list before the request.
         pub members: Vec<String>,
-        /// How the configured lookup would change it; null if it failed.
+        /// The change that the configured lookup would make; null if it failed.
         pub change: Option<LookupChange>,
         /// Why it failed.
         pub failure: Option<String>,

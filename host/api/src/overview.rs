@@ -130,7 +130,7 @@ types! {
             value: Option<u64>,
             /// The cause as the member reports it, in English.
             detail: Option<String>,
-            /// How to fix it, in English.
+            /// The remedy, in English.
             advice: String,
         },
         Plugin {

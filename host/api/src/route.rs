@@ -42,7 +42,7 @@ impl Method {
     }
 }
 
-/// How a request is encoded.
+/// The encoding of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input {
     /// As parameters in the query or in a form.
@@ -53,7 +53,7 @@ pub enum Input {
     Upload(&'static str),
 }
 
-/// How a successful response is encoded.
+/// The encoding of a successful response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
     /// As the `data` of Nacos's envelope.

@@ -23,7 +23,7 @@ pub struct ProbeRunArgs {
     faults: bool,
 }
 
-/// What the command prints and returns.
+/// The output and exit code of the command.
 struct ProbeOutput {
     json: Value,
     text: String,

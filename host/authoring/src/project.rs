@@ -14,7 +14,7 @@ const SCRIPT: &str = "build";
 /// Output path of the build script.
 const SCRIPT_OUTPUT: &str = "target/component.wasm";
 
-/// How a project is built.
+/// The build method of a project.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Toolchain {
     Cargo,

@@ -16,7 +16,7 @@ pub const DEFAULT_MODE: u32 = 0o666;
 const PREFIX: &str = ".muster-";
 const SUFFIX: &str = ".tmp";
 
-/// What is synced to disk, and so what a power failure can leave behind.
+/// The extent of syncing to disk, which decides what a power failure can leave behind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fsync {
     /// The file may be old, new or empty.

@@ -1,4 +1,4 @@
-//! What all commands of `muster` share: the client of the admin API with its credentials, failures, and output.
+//! The shared parts of all commands: the client of the admin API with its credentials, failures, and output.
 
 #![allow(missing_docs, reason = "only the crates of the commands use it")]
 

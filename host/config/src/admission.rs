@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// Larger content is parsed on a blocking thread.
 const MAX_INLINE_CHECK_BYTES: usize = 8 << 10;
 
-/// What is to be done with a change.
+/// The requested handling of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// Apply it atomically.
@@ -95,7 +95,7 @@ pub(crate) struct Admission {
     pub(crate) change: Change,
     /// One for each edit.
     pub(crate) verdicts: Vec<Verdict>,
-    /// What is wrong with the change as a whole.
+    /// The fault of the change as a whole.
     refusal: Option<PublishError>,
     purpose: Purpose,
 }
@@ -147,7 +147,7 @@ impl Admission {
     }
 }
 
-/// What the earlier edits of a change have done.
+/// The effects of the earlier edits of a change.
 #[derive(Default)]
 struct Progress<'c> {
     versions: HashSet<(&'c ConfigKey, String)>,

@@ -42,7 +42,7 @@ pub struct ListenerInfo {
     pub ip: String,
     /// The MD5 that the client reported; empty if it has no content.
     pub md5: String,
-    /// How the client's version compares with the current one.
+    /// The state of the client's version relative to the current one.
     #[serde(rename = "holding")]
     pub status: ClientVersionStatus,
     /// `None` if the listener's member did not report it.

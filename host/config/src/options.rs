@@ -6,7 +6,7 @@ use std::time::Duration;
 /// Settings of the configuration centre.
 #[derive(Clone, Debug)]
 pub struct ConfigOptions {
-    /// How long history is retained. Source: Nacos `nacos.config.retention.days`.
+    /// The time for which history is retained. Source: Nacos `nacos.config.retention.days`.
     pub history_retention: Duration,
     /// Maximum size of the history in bytes. Above it, the largest namespaces lose their oldest records.
     pub history_bytes: u64,

@@ -146,7 +146,7 @@ impl ConfigService {
         let arrival = self.catch_up.arrival();
         let changed = async {
             loop {
-                // Compare again after registering: a change in between sent no notification (C-070).
+                // Compare again after registering: a change in between sent no notification (C070).
                 if index.outdated(&poll.client, &poll.watched).is_empty() {
                     poll.notify.notified().await;
                     continue;

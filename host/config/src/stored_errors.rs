@@ -55,7 +55,7 @@ fn match_errors(new: &Checked, stored: &Checked) -> Option<Vec<bool>> {
     Some(is_stored)
 }
 
-/// What the profiles have at the place of a finding: digests of the value, and of the list item around it.
+/// The content of the profiles at the place of a finding: digests of the value, and of the list item around it.
 #[derive(Default)]
 struct Place {
     /// The first profile in which the place is on the finding's line.

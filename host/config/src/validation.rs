@@ -73,7 +73,7 @@ impl Validation {
     }
 }
 
-/// What validators need to know of a change besides one content.
+/// The context of a change that validators need besides one content.
 #[derive(Default)]
 pub(crate) struct ValidationContext<'a> {
     /// The edits of the change that replace or delete the rules of a validator.

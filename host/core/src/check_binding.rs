@@ -196,7 +196,7 @@ impl BoundCheck {
 /// The row of a binding.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct StoredBinding {
-    /// What it covers.
+    /// The instances that the binding covers.
     pub scope: BindingScope,
     /// `None` if it was removed.
     pub check: Option<BoundCheck>,

@@ -75,7 +75,7 @@ pub struct Migration {
     pub findings: Option<LinkFindings>,
 }
 
-/// What a link has found in its last comparison of both sides.
+/// The findings of a link's last comparison of both sides.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LinkFindings {
@@ -96,7 +96,7 @@ pub struct ItemRecord {
     pub findings: Option<LinkFindings>,
 }
 
-/// What a link says about itself.
+/// A link's report of its own state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LinkReport {

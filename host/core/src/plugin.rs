@@ -21,7 +21,7 @@ pub struct PluginLimitCaps {
     pub traffic: Option<u64>,
 }
 
-/// What a checker concluded about its target.
+/// A checker's conclusion about its target.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, schemars::JsonSchema,
 )]

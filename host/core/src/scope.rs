@@ -121,7 +121,7 @@ impl Scope {
     }
 }
 
-/// What a kind of rule applies to.
+/// The objects that a kind of rule applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScopeTarget {
     /// Services.
@@ -137,7 +137,7 @@ pub enum ScopeTarget {
 pub struct RuleScope {
     /// Names the rule for an operator, such as `[[config.approval]] number 2`.
     pub rule: String,
-    /// What the rule applies to.
+    /// The scope of the rule.
     pub target: ScopeTarget,
     /// Its scope.
     pub scope: Scope,

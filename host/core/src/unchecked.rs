@@ -21,7 +21,7 @@ pub struct UncheckedService {
     pub message: String,
 }
 
-/// How the instances that one member probes differ from [`UncheckedTracker::known`].
+/// The differences of the instances that one member probes from [`UncheckedTracker::known`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UncheckedReport {
     /// The members among which it divides the instances. Empty on a standalone node.

@@ -12,13 +12,13 @@ use std::sync::Arc;
 pub struct Unmatched {
     /// The rule and the cause.
     pub what: String,
-    /// How to fix it.
+    /// The remedy.
     pub advice: String,
     /// Whether the cause is its namespace.
     pub has_unknown_namespace: bool,
 }
 
-/// What exists, for scopes to be compared with.
+/// The existing objects, for scopes to be compared with.
 #[derive(Debug, Default)]
 pub struct Inventory {
     /// The ids and display names of the declared namespaces. Others exist while they hold something.

@@ -5,12 +5,12 @@
 pub struct WildcardPattern(Vec<String>);
 
 impl WildcardPattern {
-    /// Matches exactly `text`, or anything if it is empty (C-038).
+    /// Matches exactly `text`, or anything if it is empty (C038).
     pub fn exact(text: &str) -> Self {
         Self(if text.is_empty() { Vec::new() } else { vec![text.to_owned()] })
     }
 
-    /// Matches `text` with `*` as a wildcard (C-037), or anything if it is empty.
+    /// Matches `text` with `*` as a wildcard (C037), or anything if it is empty.
     pub fn wildcard(text: &str) -> Self {
         let Some((first, rest)) = text.split_once('*') else { return Self::exact(text) };
         let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));

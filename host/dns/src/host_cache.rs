@@ -15,13 +15,13 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// How long after the start of a lookup queries wait for it. CoreDNS gives up on a server after 2 s.
+/// The time from the start of a lookup for which queries wait for it. CoreDNS gives up on a server after 2 s.
 pub(crate) const MAX_WAIT: Millis = Millis::from_secs(1);
 /// Maximum number of names. Further names are not known until others have expired.
 const MAX_NAMES: usize = 16_384;
 /// Maximum number of concurrent lookups: a quarter of the threads that health checks use too.
 const MAX_LOOKUPS: usize = 64;
-/// How long a result is served while the name server fails (RFC 8767).
+/// The time for which a result is served while the name server fails (RFC 8767).
 const MAX_STALE: Millis = Millis::from_secs(600);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(10);
 

@@ -1,4 +1,4 @@
-//! What the zone reads to answer a query, and how it gets from a host to its addresses.
+//! The data sources of the zone, and the resolution of hosts to addresses.
 
 use crate::records::{self, Host};
 use muster_core::Instance;

@@ -64,7 +64,7 @@ pub(super) struct Lease<'a> {
     report: RefCell<(LinkReport, Instant)>,
     /// Held during a renewal, so that an older report cannot replace a newer one.
     renewing: Mutex<()>,
-    /// What the cluster has stored.
+    /// The state that the cluster has stored.
     pub bases: RefCell<BTreeMap<String, String>>,
     findings: Mutex<Option<LinkFindings>>,
 }

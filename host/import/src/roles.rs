@@ -12,7 +12,7 @@ use muster_core::access::ADMINISTRATOR;
 use muster_core::import::ImportStatus;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a role has in the source, or had when it was copied.
+/// The contents of a role in the source, now or when it was copied.
 #[derive(Default)]
 struct SourceRole {
     users: BTreeSet<String>,

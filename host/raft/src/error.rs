@@ -217,7 +217,7 @@ pub enum MembershipError {
         id: u64,
         /// Number of remaining voters.
         left: usize,
-        /// How many of them are reachable.
+        /// The number of them that are reachable.
         reachable: usize,
     },
     /// This node already has rows or belongs to a group.

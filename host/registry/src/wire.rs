@@ -112,7 +112,7 @@ pub struct ServiceInfoHead<'a> {
     pub service: &'a ServiceKey,
     /// The requested service clusters.
     pub clusters: &'a str,
-    /// How long a client may cache the list, in milliseconds.
+    /// The time for which a client may cache the list, in milliseconds.
     pub cache_millis: u64,
     /// Time of this reply.
     pub last_ref_time: Millis,

@@ -17,7 +17,7 @@ const MAX_SHOWN_EFFECTS: usize = 3;
 const EXCERPT_CHARS: usize = 200;
 const EXCERPT_CONTEXT: usize = 60;
 
-/// What a call is about.
+/// The subject of a call.
 #[derive(Clone, Debug)]
 pub(crate) enum Subject {
     Target(Arc<Target>),

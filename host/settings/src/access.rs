@@ -25,7 +25,7 @@ pub struct AccessSettings {
     pub bootstrap_password: Option<Secret>,
     /// The token secret of the Nacos that clients move from: a literal or `secret:NAME`.
     pub nacos_token_secret: Option<Secret>,
-    /// How long Nacos's tokens are accepted, from the first start with that secret.
+    /// The time for which Nacos's tokens are accepted, from the first start with that secret.
     pub nacos_token_window: Duration,
     /// Logins at an OpenID Connect provider.
     pub oidc: Option<OidcSettings>,

@@ -23,7 +23,7 @@ pub struct ConfigSettings {
     pub cache: ByteSize,
     /// Maximum number of configuration listeners from one address, over all its connections and long polls.
     pub max_listeners_per_client: usize,
-    /// How content with syntax errors is handled: `syntax`, overridden by `[[config.rule]]`.
+    /// The policy for content with syntax errors: `syntax`, overridden by `[[config.rule]]`.
     pub syntax: SyntaxRules,
     /// The configurations whose changes need approval: `[[config.approval]]`.
     pub approval: ApprovalRules,

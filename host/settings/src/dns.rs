@@ -24,7 +24,7 @@ pub struct DnsSettings {
     pub domain: String,
     /// The namespaces to serve; `None` for all.
     pub namespaces: Option<BTreeSet<String>>,
-    /// How long resolvers may cache an answer.
+    /// The time for which resolvers may cache an answer.
     pub ttl: Duration,
     /// Maximum size of a UDP response in bytes, whatever the client offers.
     pub max_udp_size: u16,

@@ -24,7 +24,7 @@ pub struct HookSettings {
     pub plugin: String,
     /// Selects the events.
     pub filter: EventFilter,
-    /// How long events are collected before a batch is delivered.
+    /// The time for which events are collected before a batch is delivered.
     pub batch_delay: Duration,
     /// Minimum time from the end of one attempt to the next.
     pub min_interval: Duration,

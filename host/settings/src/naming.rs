@@ -16,21 +16,21 @@ pub struct NamingSettings {
     /// Delay from a change to its push; changes in between are coalesced. Source: Nacos
     /// `nacos.naming.push.pushTaskDelay`.
     pub push_delay: Duration,
-    /// How long after startup last-known instances are served, and lists that are empty only because no
+    /// The time after startup in which last-known instances are served, and lists that are empty only because no
     /// client has re-registered are not pushed.
     pub restart_hold: Duration,
-    /// How long the instances of a member's gRPC connections stay listed after it shut down or restarted.
+    /// The time for which the instances of a member's gRPC connections stay listed after it shut down or restarted.
     pub reconnect_grace: Duration,
-    /// How long a member without a quorum keeps the instances of the members that it cannot hear.
+    /// The time for which a member without a quorum keeps the instances of the members that it cannot hear.
     pub isolation_grace: Duration,
-    /// How long copied instances stay listed during a migration while their source is silent.
+    /// The time for which copied instances stay listed during a migration while their source is silent.
     pub source_grace: Duration,
     /// Interval between scans for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Duration,
-    /// How long a service without publishers is retained. Source:
+    /// The time for which a service without publishers is retained. Source:
     /// `nacos.naming.clean.empty-service.expired-time`.
     pub empty_service_expiry: Duration,
-    /// How long metadata outlives its service or instance.
+    /// The time for which metadata outlives its service or instance.
     /// Source: Nacos `nacos.naming.clean.expired-metadata.expired-time`.
     pub metadata_expiry: Duration,
     /// Whether instances without heartbeats are removed as well as marked unhealthy. Source: Nacos

@@ -25,7 +25,7 @@ pub struct Node {
     pub(crate) spelling: u64,
 }
 
-/// What a [`Node`] holds. Of the scalars, Spring binds only text and JSON's `null`.
+/// The value of a [`Node`]. Of the scalars, Spring binds only text and JSON's `null`.
 #[derive(Clone, Debug, Default)]
 pub enum Value {
     /// No value.

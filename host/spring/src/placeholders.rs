@@ -9,7 +9,7 @@ use crate::node::{Node, Value};
 const MAX_NESTING: usize = 32;
 /// Maximum length of a value with its placeholders replaced.
 const MAX_VALUE_BYTES: usize = 1 << 20;
-/// What a byte of replaced text takes from the budget of all profiles, so that they have at most 24 MiB.
+/// The cost of a byte of replaced text in the budget of all profiles, so that they have at most 24 MiB.
 const TEXT_WEIGHT: usize = 4;
 
 type Result<T> = std::result::Result<T, ContentSyntaxError>;

@@ -1,4 +1,4 @@
-//! What the parsers build: items as they are written, in which an alias is only a reference.
+//! The output of the parsers: items as they are written, in which an alias is only a reference.
 
 /// Index of an [`Item`].
 pub(crate) type ItemId = usize;

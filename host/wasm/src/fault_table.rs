@@ -24,7 +24,7 @@ const ROWS: [(TargetFault, &str, &str); 5] = [
 /// Real time for one simulated probe. It waits for nothing, but the machine may be busy.
 const DEADLINE: Duration = Duration::from_secs(5);
 
-/// What a node would count for a target with one fault.
+/// The result that a node would count for a target with one fault.
 #[derive(Clone, Debug)]
 pub struct FaultVerdict {
     /// The fault's stable name, such as `closed-port`.

@@ -17,7 +17,7 @@ const SYNCED: &str = "4";
 const GROUP_STATEMENT: &str = "SELECT MAX(IF(MEMBER_ID = @@server_uuid, MEMBER_STATE, NULL)), \
      2 * SUM(MEMBER_STATE <> 'UNREACHABLE') > COUNT(*) FROM performance_schema.replication_group_members";
 
-/// What keeps a server from being a full member of its cluster.
+/// A condition that keeps a server from being a full member of its cluster.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ClusterProblem {
     /// Galera refuses reads and writes outside the primary component.

@@ -22,7 +22,7 @@ const MALFORMED: Error = Error::Protocol("the response is not the PostgreSQL pro
 /// The columns of a row, with `None` for `NULL`.
 type Row = Vec<Option<Vec<u8>>>;
 
-/// How to log in. Does not implement `Debug` because it holds the password.
+/// The login parameters. Does not implement `Debug` because it holds the password.
 pub(crate) struct Login<'a> {
     pub(crate) user: &'a str,
     pub(crate) password: &'a str,

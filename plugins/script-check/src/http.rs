@@ -7,7 +7,7 @@ use muster_sdk::health_check::{FetchError, HostNet, Net, Request, Response};
 use rhai::{Dynamic, Engine, Map};
 use std::rc::Rc;
 
-/// How the host's messages begin when it refuses a malformed request, which is not the target's fault.
+/// The prefixes of the host's messages when it refuses a malformed request, which is not the target's fault.
 const MALFORMED_REQUEST: [&str; 6] = [
     "invalid method",
     "invalid path",

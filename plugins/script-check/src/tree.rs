@@ -4,7 +4,7 @@
 
 use rhai::{AST, ASTFlags, Expr, FlowControl, Module, ScriptFuncDef, ScriptFuncPayload, Stmt};
 
-/// What becomes of a value.
+/// The use that is made of a value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Usage {
     /// It is computed with, or stored.

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 pub(crate) const NAME: &str = "Nacos";
 const JAR: &str = "target/nacos-server.jar";
 const PORT: u16 = 8848;
-/// What its start script gives a member of a cluster. A standalone server would get a quarter.
+/// The memory that its start script gives a member of a cluster. A standalone server would get a quarter.
 const HEAP: [&str; 3] = ["-Xms2g", "-Xmx2g", "-Xmn1g"];
 /// Logs only errors, like the other servers. By default, Nacos logs every registration, read and push.
 const LOGGING: &str = r#"<configuration>

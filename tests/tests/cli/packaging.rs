@@ -1,4 +1,4 @@
-//! What packages rely on: running without a settings file, the image's variables, `init`, `health`, systemd's
+//! Behaviour that packages rely on: running without a settings file, the image's variables, `init`, `health`, systemd's
 //! notifications, completions and man pages.
 
 use muster_tests::node::{START_DEADLINE, binary};

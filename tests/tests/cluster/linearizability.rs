@@ -10,7 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// How many writes, and how many reads, of each key must be answered after each fault or recovery.
+/// The number of writes, and of reads, of each key that must be answered after each fault or recovery.
 const PHASE_OPERATIONS: usize = 30;
 const PHASE_DEADLINE: Duration = Duration::from_secs(120);
 const KEYS: usize = 2;

@@ -20,7 +20,7 @@ pub(crate) const LONG_LIVED: &str =
 /// timeout (15 s), so neither can satisfy a test by accident.
 pub(crate) const SHORT_TIMEOUT: Duration = Duration::from_secs(9);
 
-/// How long a test waits for the effect of a timer. It says nothing about the timer's duration.
+/// The time for which a test waits for the effect of a timer. It says nothing about the timer's duration.
 pub(crate) const TIMER_DEADLINE: Duration = Duration::from_secs(60);
 
 /// Returns the node shared by all tests that change no switch.

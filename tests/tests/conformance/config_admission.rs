@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::io::{Cursor, Write};
 
 const SEED: u64 = 1;
-/// How often each kind of edit takes each of its routes.
+/// The number of times that each kind of edit takes each of its routes.
 const ROUNDS: usize = 12;
 const SETTINGS: &str =
     "[[validator]]\nplugin = 'json-schema'\nrules = 'SCHEMAS/{data-id}.json'\nmode = 'refuse'\n";

@@ -1,4 +1,4 @@
-//! What the `SCRIPT` check adds to Rhai: failures that cannot be lost, refusals, and functions.
+//! The additions of the `SCRIPT` check to Rhai: failures that cannot be lost, refusals, and functions.
 
 use crate::script_checks::{DEADLINE, assert_verdicts, config, probe, register};
 use muster_tests::login::run_cli;

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 const TIMEOUT: Duration = Duration::from_secs(90);
 const DASHBOARD: &str = include_str!("../../../examples/prometheus/dashboard.json");
 
-/// What dashboards and alerts for Nacos typically ask.
+/// Typical queries of dashboards and alerts for Nacos.
 const NACOS_QUERIES: [&str; 9] = [
     r#"count(nacos_monitor{name="configCount"} == 1) == 2"#,
     r#"sum(nacos_monitor{module="naming",name="leaderStatus"} == 1) == 1"#,

@@ -123,7 +123,7 @@ pub(super) async fn token_reply_for(call: &Call<'_>, subject: &Subject) -> HttpR
 }
 
 /// Creates the first administrator, once per cluster. Requires the bootstrap token rather than trusting the
-/// first caller.
+/// first caller (A037).
 async fn bootstrap_admin(call: &Call<'_>) -> HttpResult {
     let already_exists = || {
         let text = "have admin user cannot use it";
@@ -191,7 +191,7 @@ async fn delete_user(call: &Call<'_>) -> HttpResult {
     confirm(call, "delete user ok!")
 }
 
-/// Sets the caller's own password, or any password given write permission on users.
+/// Sets the caller's own password, or any password given write permission on users (A029).
 async fn set_password(call: &Call<'_>) -> HttpResult {
     let name = call.params.required("username")?;
     let is_self = call.principal.account.as_ref().is_some_and(|account| *account.name == *name);
@@ -258,7 +258,7 @@ fn visible_roles(call: &Call<'_>) -> BTreeMap<String, Role> {
 fn users(call: &Call<'_>) -> HttpResult {
     let filter = pattern(call, "username");
     let all = visible_users(call).filter(|name| filter.matches(name));
-    // Hashes are never exposed.
+    // Hashes are never exposed (A034).
     let all = all.map(|name| UserName { username: name.into(), password: String::new() });
     encode::<ListUsers>(call, &paged(call, all)?)
 }
@@ -286,7 +286,7 @@ fn roles(call: &Call<'_>) -> HttpResult {
     encode::<ListRoles>(call, &paged(call, all.filter(|item| user.matches(&item.username)))?)
 }
 
-/// Rejects the administrator role, which has its own API for administrators only.
+/// Rejects the administrator role, which has its own API for administrators only (A030).
 fn reject_admin_role(role: &str, verb: &str) -> Result<(), ApiError> {
     if role == ADMINISTRATOR {
         let text = format!("role '{ADMINISTRATOR}' is not permitted to {verb}!");
@@ -343,7 +343,7 @@ fn permissions(call: &Call<'_>) -> HttpResult {
     encode::<ListPermissions>(call, &paged(call, all)?)
 }
 
-/// Reports whether a role already has a permission.
+/// Reports whether a role already has a permission (A036).
 fn has_permission(call: &Call<'_>) -> HttpResult {
     let (role, permission) = permission(call)?;
     let roles = visible_roles(call);

@@ -43,7 +43,7 @@ pub enum IdTokenError {
     Expired,
 }
 
-/// What an ID token must state.
+/// The required claims of an ID token.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpectedClaims<'a> {
     /// The provider.

@@ -1,4 +1,4 @@
-//! What a call to a provider yields.
+//! The outcome of a call to a provider.
 
 use muster_api::access::ProviderTestStep;
 use muster_base::escape;

@@ -73,7 +73,7 @@ types! {
         pub color: String,
     }
 
-    /// What the caller may do, including what needs no login.
+    /// The caller's permissions, including those that need no login.
     pub struct SessionAccess {
         pub services: KindAccess,
         pub configs: KindAccess,

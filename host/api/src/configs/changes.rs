@@ -91,7 +91,7 @@ types! {
         pub message: String,
     }
 
-    /// What an edit does, and to which version.
+    /// The action of an edit, and the version that it applies to.
     pub struct EditTarget {
         pub action: EditAction,
         pub group_name: String,
@@ -103,7 +103,7 @@ types! {
     pub struct EditReview {
         #[serde(flatten)]
         pub target: EditTarget,
-        /// What the affected clients get now. For a new beta version and a promotion, that is the version for all clients.
+        /// The version that the affected clients get now. For a new beta version and a promotion, that is the version for all clients.
         pub before: Option<ReviewedVersion>,
         /// `null` for `delete` and `stop`.
         pub after: Option<ReviewedVersion>,
@@ -130,7 +130,7 @@ types! {
 
     /// The state on which an edit of a proposal is based.
     pub struct EditBase {
-        /// What `before` was when the edit was proposed; `null` if there was no such version.
+        /// The value of `before` when the edit was proposed; `null` if there was no such version.
         pub version: Option<ReviewedVersion>,
         /// `before` has another content, type or rule now, so proposing `after` again would undo a change.
         pub changed: bool,

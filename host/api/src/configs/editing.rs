@@ -1,4 +1,4 @@
-//! What an editor needs to know about one configuration before it publishes.
+//! The information that an editor needs before it publishes a configuration.
 
 use super::{ConfigApproval, ConfigRelease, ConfigTypeName};
 use crate::common::{ConfigParams, Verbatim};

@@ -27,7 +27,7 @@ types! {
 
     pub struct UnmatchedPattern {
         pub what: String,
-        /// How to fix it.
+        /// The remedy.
         pub advice: String,
         /// Whether the cause is its namespace.
         pub unknown_namespace: bool,
@@ -62,7 +62,7 @@ types! {
         pub key: String,
         /// The number of versions that this request has encrypted.
         pub encrypted: u64,
-        /// How many of them were in plain text.
+        /// The number of them that were in plain text.
         pub were_plain: u64,
         /// The number of history records, proposed texts and audit log entries that this request has rewritten.
         #[serde(default)]

@@ -172,7 +172,7 @@ types! {
         pub data_id: String,
         pub id: String,
         pub state: ReleaseState,
-        /// How it ended, in more detail than `state`.
+        /// The outcome, in more detail than `state`.
         #[serde(default)]
         pub outcome: Option<ReleaseOutcome>,
         #[serde(default)]

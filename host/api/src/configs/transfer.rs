@@ -26,7 +26,7 @@ types! {
     pub struct ImportConfigs {
         /// The target. Default: `public`.
         pub namespace_id: Option<String>,
-        /// What to do if a configuration exists. Default: `ABORT`.
+        /// The action to take if a configuration exists. Default: `ABORT`.
         #[schemars(extend("enum" = ["ABORT", "SKIP", "OVERWRITE"]))]
         pub policy: Option<String>,
         #[serde(default)]
@@ -53,10 +53,10 @@ types! {
         pub proposal: Option<String>,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub skip_count: Option<usize>,
-        /// What a dry run would create.
+        /// The configurations that a dry run would create.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub create_data: Vec<ImportedConfig>,
-        /// What a dry run would overwrite.
+        /// The configurations that a dry run would overwrite.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         pub overwrite_data: Vec<ImportedConfig>,
         /// The conflicts that aborted the import.

@@ -34,7 +34,7 @@ types! {
         Node(Box<StatusReport>),
     }
 
-    /// What `muster status` shows. It follows from the same rules as the problems of the overview.
+    /// The report that `muster status` shows. It follows from the same rules as the problems of the overview.
     pub struct ClusterHealth {
         /// Whether there are no `findings`.
         pub well: bool,
@@ -42,7 +42,7 @@ types! {
         pub agreed: bool,
         /// The problems of the cluster, worst first.
         pub findings: Vec<CodedFinding>,
-        /// What is normal during a rolling change, then at most 100 others, such as the problems of services.
+        /// The findings that are normal during a rolling change, then at most 100 others, such as the problems of services.
         pub warnings: Vec<CodedFinding>,
         /// Including those that are not listed.
         pub warning_count: usize,
@@ -58,7 +58,7 @@ types! {
         /// The code of a `Problem`, `services-unknown`, or one that begins with `rule-` or `migration-`.
         pub code: String,
         pub what: String,
-        /// How to fix it.
+        /// The remedy.
         #[serde(rename = "do")]
         pub advice: String,
     }
@@ -77,7 +77,7 @@ types! {
         pub older: bool,
         /// Why there is no status.
         pub error: Option<String>,
-        /// How to fix the error, if its cause is known.
+        /// The remedy for the error, if its cause is known.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub advice: Option<String>,
         /// Relayed unchanged, with exactly the keys of the member's release.
@@ -189,7 +189,7 @@ types! {
         pub subscriptions: usize,
         /// The number of instances whose health check passes with a warning, by service.
         pub warnings: BTreeMap<String, usize>,
-        /// How much later than their settings allow health checks have recently started, for lack of capacity.
+        /// The recent delay of health checks beyond what their settings allow, for lack of capacity.
         #[serde(skip_serializing_if = "Option::is_none")]
         pub checks_late_ms: Option<u64>,
         /// Present while the source of a migration is silent, and its instances are still listed.

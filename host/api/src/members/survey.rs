@@ -107,7 +107,7 @@ types! {
         pub member: Option<u16>,
     }
 
-    /// What would happen if the member stopped now.
+    /// The consequence of stopping the member now.
     pub struct StopImpact {
         pub writes: WriteImpact,
         pub voters_left: usize,

@@ -71,7 +71,7 @@ types! {
         pub scope: BindingScope,
         /// Null if it was removed.
         pub check: Option<CheckDefinition>,
-        /// What an undo restores. Null if an undo removes the binding.
+        /// The check that an undo restores. Null if an undo removes the binding.
         pub previous: Option<CheckDefinition>,
         /// Whether the caller may change it.
         pub writable: bool,
@@ -86,7 +86,7 @@ types! {
         pub services: Vec<ComparedService>,
     }
 
-    /// What a binding would change in one service, in numbers of instances.
+    /// The effect that a binding would have on one service, in numbers of instances.
     #[derive(Default)]
     pub struct ComparedService {
         pub namespace_id: String,

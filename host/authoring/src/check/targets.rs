@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 
-/// How a target handles a connection.
+/// The reaction of a target to a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TargetBehavior {
     /// Reads and never responds.

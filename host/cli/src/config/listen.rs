@@ -33,7 +33,7 @@ pub(crate) struct ListenArgs {
 
 /// Delay before retrying a failed request.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// How long the node may hold a long poll.
+/// The time for which the node may hold a long poll.
 const LONG_POLL_TIMEOUT_MILLIS: &str = "30000";
 
 /// Returns the current version, whose MD5 is empty if the configuration does not exist.

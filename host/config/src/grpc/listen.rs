@@ -92,7 +92,7 @@ struct BatchListenResponse<'a> {
     changed_configs: Vec<ChangedConfig<'a>>,
 }
 
-/// A configuration name, spelled as the client sent it (C-083).
+/// A configuration name, spelled as the client sent it (C083).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct ChangedConfig<'a> {
@@ -109,7 +109,7 @@ pub(super) async fn listen(
     let BatchListenRequest { listen, config_listen_contexts: contexts } = request;
     let keys = contexts.iter().map(|context| Ok((context, context.key()?)));
     let keys: Vec<(&ListenContext, ConfigKey)> = keys.collect::<Result<_, HandlerError>>()?;
-    // Configurations that the client may not read are never reported as changed.
+    // Configurations that the client may not read are never reported as changed (A042).
     let (allowed, denied): (Vec<_>, Vec<_>) =
         keys.into_iter().partition(|(_, key)| !listen || ctx.authorize(key).is_ok());
     if let (true, Some((_, first))) = (allowed.is_empty(), denied.first()) {

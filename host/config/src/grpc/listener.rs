@@ -53,13 +53,13 @@ impl std::fmt::Debug for ConnectionListener {
 
 /// A registration under one spelling of the tenant.
 pub(super) struct ListenerRegistration {
-    /// `None` if blank. Clients match notifications by their own spelling (C-085, C-086).
+    /// `None` if blank. Clients match notifications by their own spelling (C085, C086).
     pub(super) tenant: Option<ArcStr>,
     /// The tag from the request header.
     pub(super) tag: Option<ArcStr>,
     /// The MD5 sent at registration, which the Nacos API reports.
     pub(super) reported_md5: ArcStr,
-    /// The version registered or sent since. Some clients never register again (C-091).
+    /// The version registered or sent since. Some clients never register again (C091).
     pub(super) version: ClientVersion,
 }
 
@@ -220,7 +220,7 @@ impl ConnectionListener {
 }
 
 impl ConfigListener for ConnectionListener {
-    /// Ignores the registered MD5, because the client may not register again after each change (C-091).
+    /// Ignores the registered MD5, because the client may not register again after each change (C091).
     fn changed(&self, key: &ConfigKey, before: Option<&Config>, after: Option<&Config>) {
         let Some(connection) = self.connection.upgrade() else { return };
         // Tags arrive per request, so notify about changes for any tag.

@@ -224,7 +224,7 @@ fn guards<'r>(
 }
 
 /// Response to a query. Fields are never null, and `tag` is omitted because some SDKs cannot parse it
-/// (C-077).
+/// (C077).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct QueryResponse<'a> {
@@ -236,7 +236,7 @@ struct QueryResponse<'a> {
     beta: bool,
 }
 
-/// Response to a query for a missing configuration (C-076).
+/// Response to a query for a missing configuration (C076).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct NotFoundResponse {

@@ -148,7 +148,7 @@ const SYNTAX_HEADER: HeaderName = HeaderName::from_static("muster-syntax");
 /// Response header that reports the findings of validators.
 const VALIDATION_HEADER: HeaderName = HeaderName::from_static("muster-validation");
 
-/// Returns the given type, or infers it from the data id's extension. An unknown type means text (C-017).
+/// Returns the given type, or infers it from the data id's extension. An unknown type means text (C017).
 pub(crate) fn kind(name: Option<&str>, key: &ConfigKey) -> Option<ConfigType> {
     match name {
         Some(name) => Some(ConfigType::from_name(name).unwrap_or_default()),

@@ -18,10 +18,10 @@ const IS_BETA: HeaderName = HeaderName::from_static("isbeta");
 const TAG: HeaderName = HeaderName::from_static("tag");
 pub(super) const VIPSERVER_TAG: HeaderName = HeaderName::from_static("vipserver-tag");
 
-/// Response text for a missing configuration (C-026).
+/// Response text for a missing configuration (C026).
 pub(super) const MISSING: &str = "config data not exist";
 
-/// Returns the `Content-Type` for a configuration type (C-028). Source: Nacos `FileTypeEnum`.
+/// Returns the `Content-Type` for a configuration type (C028). Source: Nacos `FileTypeEnum`.
 fn media_type(kind: ConfigType) -> HeaderValue {
     match kind {
         ConfigType::Json => const { HeaderValue::from_static("application/json;charset=UTF-8") },
@@ -70,7 +70,7 @@ pub(super) fn disable_caching(headers: &mut HeaderMap) {
     headers.insert(EXPIRES, const { HeaderValue::from_static("Thu, 01 Jan 1970 00:00:00 GMT") });
 }
 
-/// Adds the type, MD5 and other metadata of the version as headers (C-027, C-030).
+/// Adds the type, MD5 and other metadata of the version as headers (C027, C030).
 pub(super) fn add_version_headers(headers: &mut HeaderMap, found: &LoadedVersion) {
     let Some(version) = found.version() else { return };
     let (md5, modified) = found.headers(version);

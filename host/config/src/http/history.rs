@@ -214,7 +214,7 @@ async fn find_record(call: &Call<'_>) -> Result<Option<LoadedRecord>, ApiError> 
     }
     match call.app.configs.history_owner(number).await? {
         None => Ok(None),
-        // Permission to read one configuration must not expose the history of others (C-048).
+        // Permission to read one configuration must not expose the history of others (C048).
         Some(_) => {
             let text = "Please check dataId, group or namespaceId.";
             Err(ApiError::coded(StatusCode::FORBIDDEN, codes::ACCESS_DENIED, text))
@@ -226,7 +226,7 @@ async fn find_record(call: &Call<'_>) -> Result<Option<LoadedRecord>, ApiError> 
 /// between.
 const MAX_SCANNED_RECORDS: usize = 100;
 
-/// Returns the newest record with earlier content of the configuration `id` (C-049).
+/// Returns the newest record with earlier content of the configuration `id` (C049).
 async fn previous(call: &Call<'_>) -> Result<Option<LoadedRecord>, ApiError> {
     let (key, id): (_, u64) = (common::key(call)?, call.params.required_number("id")?);
     let mut newest = call.app.configs.history(&key, 0, MAX_SCANNED_RECORDS).await?.records.into_iter();

@@ -40,7 +40,7 @@ const MAX_POLL_TIMEOUT: Duration = Duration::from_secs(120);
 /// A configuration name as sent by the client.
 struct PollLine {
     key: ConfigKey,
-    /// `None` if absent or blank; the response then omits it too (C-057 to C-060).
+    /// `None` if absent or blank; the response then omits it too (C057 to C060).
     tenant: Option<Box<str>>,
 }
 
@@ -77,7 +77,7 @@ pub(super) fn poll(call: &Call<'_>) -> Result<LongPollFuture, ApiError> {
     // Some clients encode it twice.
     let decoded = percent_encoding::percent_decode_str(text).decode_utf8_lossy();
     let text = if text.contains(FIELD_SEPARATOR) { text } else { &*decoded };
-    // Configurations that the client may not read are never reported as changed.
+    // Configurations that the client may not read are never reported as changed (A043).
     let (allowed, denied): (Vec<_>, Vec<_>) =
         parse(text)?.into_iter().partition(|(_, watched)| call.authorize(&watched.key).is_ok());
     if let (true, Some((_, first))) = (allowed.is_empty(), denied.first()) {
@@ -139,7 +139,7 @@ fn hold_time(timeout: Duration) -> Duration {
     timeout.saturating_sub(RESPONSE_MARGIN).clamp(MIN_POLL_TIMEOUT, MAX_POLL_TIMEOUT)
 }
 
-/// Returns the outdated lines, form-encoded (C-061).
+/// Returns the outdated lines, form-encoded (C061).
 fn changed(lines: &[PollLine], outdated: &[usize]) -> String {
     let mut text = String::new();
     for PollLine { key, tenant } in outdated.iter().filter_map(|index| lines.get(*index)) {
@@ -234,7 +234,7 @@ async fn listeners_by_client<T: serde::Serialize>(
     reply_for_client(call, ip, move |reported| view(reported.map(status))).await
 }
 
-/// Renders the v1 format, including its misspelt key (C-071).
+/// Renders the v1 format, including its misspelt key (C071).
 fn v1_status(status: ListenerStatus) -> Aggregated<Value> {
     status.map(|status| json!({"collectStatus": 200, "lisentersGroupkeyStatus": status}))
 }
@@ -247,7 +247,7 @@ pub(super) async fn v1_by_client(call: &Call<'_>) -> HttpResult {
     listeners_by_client(call, v1_status).await
 }
 
-/// Renders the v3 format (C-106).
+/// Renders the v3 format (C106).
 fn v3_status(query_type: &str, Aggregated { value, missing }: ListenerStatus) -> ConfigListenerInfo {
     ConfigListenerInfo {
         query_type: query_type.to_owned(),

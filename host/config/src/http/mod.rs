@@ -53,7 +53,7 @@ use std::sync::Arc;
 
 type Call<'a> = muster_protocols::http::HttpCall<'a, ConfigHttpState>;
 
-/// What has become of the author of a proposal.
+/// The current status of the author of a proposal.
 #[derive(Clone, Copy, Debug)]
 pub struct AuthorStatus {
     /// The account is known to be gone.

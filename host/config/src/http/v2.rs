@@ -56,7 +56,7 @@ pub(super) async fn delete(call: &Call<'_>) -> HttpResult {
     reply::data(&true)
 }
 
-/// Responds without an envelope, as Nacos does (C-101).
+/// Responds without an envelope, as Nacos does (C101).
 async fn search(call: &Call<'_>) -> HttpResult {
     let listed = search::list(call, "blur", search::page(call)?, true).await?;
     listed.reply(ListFormat::Page)

@@ -72,7 +72,7 @@ fn client_get_cached(call: &Call<'_>) -> Option<HttpResult> {
 
 fn query_response(found: Option<LoadedVersion>) -> HttpResult {
     let code = codes::RESOURCE_NOT_FOUND;
-    // HTTP 200: the client reads the code (C-102).
+    // HTTP 200: the client reads the code (C102).
     let missing = || reply::result(StatusCode::OK, code, code.message, &Value::Null);
     let Some(found) = found else { return missing() };
     let Some(version) = found.version() else { return missing() };

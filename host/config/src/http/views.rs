@@ -22,7 +22,7 @@ pub(super) fn page<T>(total: usize, page: PageRequest, items: Vec<T>) -> Page<T>
     }
 }
 
-/// A list item in v1 and v2. Ids are strings, because JavaScript would lose precision (C-021).
+/// A list item in v1 and v2. Ids are strings, because JavaScript would lose precision (C021).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ConfigListItem<'a> {
@@ -163,7 +163,7 @@ impl<'a> AdvanceInfo<'a> {
     }
 }
 
-/// All fields of a configuration in v1 (C-036).
+/// All fields of a configuration in v1 (C036).
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct ConfigAllInfo<'a> {

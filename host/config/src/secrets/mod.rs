@@ -16,7 +16,7 @@ pub const KEY_QUERY: RequestKind = RequestKind { name: "config-keys" };
 
 /// A publish waits for at most two queries, and SDKs wait 3 s for it.
 const KEY_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a query's result shows that another member has a key, or that none has.
+/// The time for which a query's result shows that another member has a key, or that none has.
 const KEY_HOLDERS_TTL: Duration = Duration::from_secs(2);
 /// Replaces an expected MD5 that no version has.
 const NO_MD5: Md5 = Md5([0; 16]);

@@ -18,7 +18,7 @@ const IMPORT_BATCH_SIZE: usize = 64;
 /// Maximum number of problems that an error message lists.
 const MAX_SHOWN_PROBLEMS: usize = 20;
 
-/// What to do when an imported configuration already exists.
+/// The action to take when an imported configuration already exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConflictPolicy {
     /// Keep it, and skip all remaining items (E016).
@@ -53,10 +53,10 @@ impl FromStr for ConflictPolicy {
     }
 }
 
-/// How to import.
+/// The options of an import.
 #[derive(Clone, Debug, Default)]
 pub struct ImportOptions {
-    /// What to do with the configurations that exist.
+    /// The policy for configurations that exist.
     pub policy: ConflictPolicy,
     /// Whether to stop after the checks.
     pub dry_run: bool,

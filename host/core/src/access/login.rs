@@ -24,7 +24,7 @@ pub enum Credential {
 /// A successful authentication.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
-    /// What the client presented.
+    /// The credentials that the client presented.
     pub credential: Credential,
     /// When the token or key expires, since the Unix epoch.
     pub expires: Option<Millis>,

@@ -69,7 +69,7 @@ impl ResourcePattern {
             // `*orders*`: the first `*` stands for the kind and for the start of the name.
             None => kind.find('*').map(|at| (&kind[..=at], &kind[at..]))?,
         };
-        // Consoles of Nacos 2.x write the default namespace as blank.
+        // Consoles of Nacos 2.x write the default namespace as blank (A027).
         Self::new(matching_kinds(kind), if namespace.is_empty() { PUBLIC } else { namespace }, group, name)
     }
 

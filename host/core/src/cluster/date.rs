@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// Clocks that differ by no more than this agree. A larger change of the date is a jump.
 pub const TOLERANCE: Millis = Millis::from_secs(2);
-/// How long the reading of a silent member counts.
+/// The time for which the reading of a silent member counts.
 const READING_TTL: Millis = Millis::from_secs(60);
 /// Time without a jump after which data may be deleted by its age.
 const DELETION_DELAY: Millis = Millis::from_secs(3_600);

@@ -63,7 +63,7 @@ pub struct VersionLedger {
     digests: BTreeMap<NodeId, WriterDigests>,
     /// Removals in order of arrival.
     tombstones: VecDeque<(Millis, PublicationKey, Version)>,
-    /// How long an isolated member may keep a publication whose removal it has missed.
+    /// The time for which an isolated member may keep a publication whose removal it has missed.
     longest_isolation: Millis,
 }
 

@@ -113,7 +113,7 @@ pub struct LastKnownPage {
     pub lists: Vec<(ServiceKey, Vec<Arc<Instance>>)>,
     /// The key to continue after, or `None` at the end.
     pub next: Option<LastKnownKey>,
-    /// How long ago they were saved.
+    /// The time since they were saved.
     pub age: Millis,
     /// For how long the sender still lists them.
     pub remaining: Millis,
@@ -130,7 +130,7 @@ pub struct LoadPage {
     pub next: Option<PublicationKey>,
     /// Whether the sender itself has all data.
     pub complete: bool,
-    /// How long ago the sender had all data, if it may have missed writes since.
+    /// The time since the sender had all data, if it may have missed writes since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub behind: Option<Millis>,
     /// The seeds, which follow the last record.

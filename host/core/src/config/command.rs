@@ -45,7 +45,7 @@ pub enum ConfigOp {
         /// Gray rule, or `None` for the formal version.
         #[serde(skip_serializing_if = "Option::is_none")]
         gray: Option<GrayRule>,
-        /// Compare-and-set: MD5 that the current version must have. Ignored if there is none (C-033, C-034).
+        /// Compare-and-set: MD5 that the current version must have. Ignored if there is none (C033, C034).
         #[serde(skip_serializing_if = "Option::is_none")]
         #[serde(rename = "only_if")]
         expected_md5: Option<String>,

@@ -122,7 +122,7 @@ impl ConfigKey {
     }
 }
 
-/// Normalizes the spellings of the default namespace that client releases use (C-003, C-004, C-005).
+/// Normalizes the spellings of the default namespace that client releases use (C003, C004, C005).
 pub fn canonical_namespace(text: &str) -> &str {
     let text = trimmed(text);
     let equals = |word: &str| text.eq_ignore_ascii_case(word);

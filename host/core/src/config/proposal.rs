@@ -42,7 +42,7 @@ pub struct ProposedChange {
     /// The versions on which the edits are based. The positions of their texts follow those of the edits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bases: Vec<BaseVersion>,
-    /// What it counts towards [`MAX_PROPOSAL_BYTES`].
+    /// The size that counts towards [`MAX_PROPOSAL_BYTES`].
     pub bytes: u64,
     /// `None` while it waits.
     pub decision: Option<ProposalDecision>,

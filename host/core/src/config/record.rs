@@ -13,7 +13,7 @@ use std::str::FromStr;
 pub struct Md5(pub [u8; 16]);
 
 impl fmt::Display for Md5 {
-    /// Lower-case hex (C-002).
+    /// Lower-case hex (C002).
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = [0; 32];
         hex::encode_to_slice(self.0, &mut text).map_err(|_| fmt::Error)?;
@@ -88,7 +88,7 @@ impl ConfigType {
         Self::Unset,
     ];
 
-    /// Parses an exact type name (C-017).
+    /// Parses an exact type name (C017).
     pub fn from_name(name: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.as_str() == name)
     }
@@ -203,13 +203,13 @@ pub struct PublishMetadata {
     /// `None` keeps the current type; a new configuration defaults to text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<ConfigType>,
-    /// `None` keeps the current application (C-018).
+    /// `None` keeps the current application (C018).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub app: Option<Box<str>>,
-    /// `None` keeps the current tags (C-019).
+    /// `None` keeps the current tags (C019).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tags: Option<Vec<Box<str>>>,
-    /// Always replaced; `None` clears it (C-020).
+    /// Always replaced; `None` clears it (C020).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub description: Option<Box<str>>,
     /// Always replaced.
@@ -276,7 +276,7 @@ pub struct Config {
 /// The operation in a history record. Source: Nacos `HistoryConfigInfoPersistService`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum HistoryOp {
-    /// Created; the record has the new content (C-047).
+    /// Created; the record has the new content (C047).
     Insert,
     /// Updated; the record has the previous content.
     Update,

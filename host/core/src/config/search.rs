@@ -13,7 +13,7 @@ pub struct ConfigSearch {
     pub group: WildcardPattern,
     /// Application name; empty matches all.
     pub app: String,
-    /// Matches any of these tags; empty matches all (C-040).
+    /// Matches any of these tags; empty matches all (C040).
     pub tags: Vec<String>,
     /// Matches any of these types; empty matches all.
     pub kinds: Vec<ConfigType>,

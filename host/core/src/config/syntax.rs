@@ -3,7 +3,7 @@
 use super::ConfigKey;
 use crate::scope::Scope;
 
-/// How to handle content with a syntax error.
+/// The policy for content with a syntax error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SyntaxCheck {
     /// Do not check.

@@ -92,7 +92,7 @@ pub struct ReleaseNote {
     pub id: Box<str>,
     /// The author's note, or the reason for the decision.
     pub message: Option<Box<str>>,
-    /// How it ended, as a past participle.
+    /// The outcome, as a past participle.
     pub outcome: Option<&'static str>,
     /// The number of its edits.
     pub edits: usize,
@@ -100,7 +100,7 @@ pub struct ReleaseNote {
     pub location: ProposalLocation,
 }
 
-/// What the summary of an event adds for people. It may differ between members, so it is in no field.
+/// The detail that the summary of an event adds for people. It may differ between members, so it is in no field.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProposalLocation {
     /// The display name of the namespace, if it has one.

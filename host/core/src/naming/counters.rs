@@ -27,7 +27,7 @@ pub struct NamingCounters {
     pub checks_running: usize,
     /// Probes queued behind a concurrency limit.
     pub checks_waiting: usize,
-    /// How much later than their settings allow queued checks have recently started; `None` if they are on time.
+    /// The recent delay of queued checks beyond what their settings allow; `None` if they are on time.
     pub checks_late_by: Option<Millis>,
     /// Targets held unhealthy by flap damping.
     pub damped: usize,

@@ -70,7 +70,7 @@ pub struct ProbeJob {
     pub facts: Arc<[String]>,
     /// Delay between the time the check was due and its start.
     pub lateness: Millis,
-    /// What the plugin saved in an earlier probe of the instance; empty if nothing.
+    /// The state that the plugin saved in an earlier probe of the instance; empty if nothing.
     pub state: Vec<u8>,
 }
 

@@ -16,9 +16,9 @@ pub struct NamingOptions {
     pub push_delay: Millis,
     /// Interval of the scan for empty services. Source: Nacos `nacos.naming.clean.empty-service.interval`.
     pub empty_service_interval: Millis,
-    /// How long an empty service is kept. Source: Nacos `…clean.empty-service.expired-time`.
+    /// The time for which an empty service is kept. Source: Nacos `…clean.empty-service.expired-time`.
     pub empty_service_expiry: Millis,
-    /// How long metadata outlives its service or instance. Source: Nacos
+    /// The time for which metadata outlives its service or instance. Source: Nacos
     /// `…clean.expired-metadata.expired-time`.
     pub metadata_expiry: Millis,
     /// Whether instances without heartbeats are removed. Source: Nacos `nacos.naming.expireInstance`.
@@ -33,13 +33,13 @@ pub struct NamingOptions {
     pub targets: TargetAllowList,
     /// Start time of this node.
     pub started: Millis,
-    /// How long after the start last-known instances are served and empty lists are held back.
+    /// The time after the start in which last-known instances are served and empty lists are held back.
     pub restart_hold: Millis,
-    /// How long the instances of a connection stay listed when it was not the client that ended it.
+    /// The time for which the instances of a connection stay listed when it was not the client that ended it.
     pub reconnect_grace: Millis,
-    /// How long a member without a quorum keeps the instances of the members that it cannot hear.
+    /// The time for which a member without a quorum keeps the instances of the members that it cannot hear.
     pub isolation_grace: Millis,
-    /// How long copied instances stay listed during a migration while their source is silent.
+    /// The time for which copied instances stay listed during a migration while their source is silent.
     pub source_grace: Millis,
     /// Seed for first delays and jitter.
     pub seed: u64,

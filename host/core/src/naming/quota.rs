@@ -102,7 +102,7 @@ impl Quotas {
     }
 }
 
-/// What is counted per connection and address.
+/// A resource that is counted per connection and address.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum QuotaResource {
     Instances,

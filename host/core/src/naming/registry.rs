@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
-/// How this node learned of a client's last activity.
+/// The source of this node's knowledge of a client's last activity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ContactSource {
     /// The client contacted this node.
@@ -312,7 +312,7 @@ pub(super) struct Registry {
     pub empty: ServiceMap<Millis>,
     /// Instances from before the restart, or from another registry, that are listed without being registered.
     pub last_known: LastKnownInstances,
-    /// What counts against the quotas.
+    /// The usage that counts against the quotas.
     pub usage: UsageTable,
     pub totals: Totals,
     /// The first instance of the service that was last empty. Frameworks give all their services the same metadata.

@@ -23,7 +23,7 @@ const MAX_BYTES: usize = 256 << 20;
 const ENTRY_BYTES: usize = 256;
 /// If the source still lists a provider this long after it was last registered here, it has moved back.
 const MOVED_FOR: Millis = Millis::from_secs(300);
-/// How long a running Nacos shows a provider as healthy after it has left: the heartbeat timeout of 15 s, the check
+/// The time for which a running Nacos shows a provider as healthy after it has left: the heartbeat timeout of 15 s, the check
 /// interval of 5 s, and a margin.
 const LEFTOVER_FOR: Millis = Millis::from_secs(25);
 /// A value that changed this shortly before its provider left the source is taken for a part of its shutdown.

@@ -23,7 +23,7 @@ pub struct ServiceSnapshot {
     pub metadata: Option<Arc<ServiceMetadata>>,
     /// The instances with overlays applied and their actual health.
     pub instances: InstanceList,
-    /// What its checks do beyond setting the health.
+    /// The effects of its checks other than on health.
     pub checks: CheckNotes,
 }
 
@@ -35,7 +35,7 @@ pub(super) struct BoundFailures {
     pub spared: InstanceList,
 }
 
-/// What the checks of a service do beyond setting the health.
+/// The effects of a service's checks other than on health.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CheckNotes {
     pub(super) failures: Option<Box<BoundFailures>>,

@@ -112,7 +112,7 @@ pub enum RowKey {
     ProposedChange(String),
     /// The ids of the waiting proposals that edit a configuration.
     WaitingChanges(ConfigKey),
-    /// What the link of a migration remembers of an item other than a configuration.
+    /// The state that the link of a migration remembers of an item other than a configuration.
     ItemBase(String),
     /// Marks the [`RowKey::Instance`] that an import has written, until a client registers it.
     ImportMark(ServiceKey, String),

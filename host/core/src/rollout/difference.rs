@@ -103,7 +103,7 @@ pub struct Comparison {
     pub real_cases: u64,
     /// The first differences.
     pub differences: Vec<Difference>,
-    /// What the versions were not compared on.
+    /// The cases that the versions were not compared on.
     pub unseen: Vec<String>,
 }
 

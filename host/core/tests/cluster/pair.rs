@@ -15,7 +15,7 @@ const IDS: [NodeId; 2] = [NodeId(1), NodeId(2)];
 
 struct Pair {
     now: Millis,
-    /// How long each node was stalled.
+    /// The time for which each node was stalled.
     stalled: [Millis; 2],
     nodes: [Naming; 2],
     lists: [BTreeMap<ServiceKey, Arc<ServiceSnapshot>>; 2],

@@ -13,7 +13,7 @@ type List = Vec<(u16, u8)>;
 
 struct Trio {
     now: Millis,
-    /// How far the clock of the first node is ahead.
+    /// The lead of the first node's clock.
     skew: Millis,
     nodes: [Naming; 3],
     /// Every list that each node has published.

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// What a link takes Nacos to have.
+/// The contents of Nacos, as a link assumes them.
 #[derive(Default)]
 pub(super) struct Refill {
     /// The last listing, with what is unseen.
     last: SourceServices,
-    /// What Nacos had before its last outage, and has not listed since.
+    /// The items that Nacos had before its last outage, and has not listed since.
     unseen: SourceServices,
     /// When that counts as gone. `None` during the outage.
     until: Option<Instant>,

@@ -1,4 +1,4 @@
-//! What the rounds of `--follow` have found, as the command prints it and as a link reports it to the cluster.
+//! The findings of the rounds of `--follow`, for the command's output and a link's report to the cluster.
 
 use crate::lease::{Lease, shorten};
 use crate::left_out::{Cause, LeftOut};

@@ -1,4 +1,4 @@
-//! What a source reports besides its data: notes, its own limits, and the items that are left out.
+//! The reports of a source besides its data: notes, its own limits, and the items that are left out.
 
 use muster_core::config::ConfigKey;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ pub enum Effect {
     Loss {
         /// The kind of item.
         item: &'static str,
-        /// How to get it into Muster.
+        /// The way to get the item into Muster.
         remedy: &'static str,
     },
 }

@@ -19,7 +19,7 @@ impl From<GrpcFailure> for HandlerError {
 }
 
 impl From<AccessDenied> for HandlerError {
-    /// SDKs log in again after [`codes::ACCESS_DENIED`].
+    /// SDKs log in again after [`codes::ACCESS_DENIED`] (A017).
     fn from(denied: AccessDenied) -> Self {
         let code = match denied {
             AccessDenied::LoginThrottled(_) | AccessDenied::RateLimited(_) => codes::OVER_THRESHOLD,

@@ -181,7 +181,7 @@ fn not_loaded(server: &GrpcServer, connection: &Connection) -> Option<HandlerErr
     Some(HandlerError::Generic(GrpcFailure::with_error_code(code, reason)))
 }
 
-/// Authenticates and authorizes a request. Each request carries its own credentials. Source: Nacos
+/// Authenticates and authorizes a request. Each request carries its own credentials (A018). Source: Nacos
 /// `GrpcIdentityContextBuilder`.
 async fn authorize(
     authenticator: &Arc<dyn Authenticator>,

@@ -30,7 +30,7 @@ pub(super) struct AuthorizationHeader<'a> {
 }
 
 impl<'a> AuthorizationHeader<'a> {
-    /// Ignores unknown schemes.
+    /// Ignores unknown schemes (A014).
     fn parse(headers: &'a HeaderMap) -> Self {
         let value = header_text(headers, AUTHORIZATION).unwrap_or_default();
         let after = |scheme: &str| value.strip_prefix(scheme).map(str::trim).filter(|rest| !rest.is_empty());
@@ -66,7 +66,7 @@ impl<'a> AuthorizationHeader<'a> {
         Self { has_login_params, ..self }
     }
 
-    /// Returns the credentials, with Nacos's order of precedence.
+    /// Returns the credentials, with Nacos's order of precedence (A013).
     pub(super) fn credentials(
         &'a self,
         (head, params, body): (&'a Parts, &'a Params<'_>, &'a [u8]),

@@ -83,7 +83,7 @@ impl<'a> Params<'a> {
         Some(&**value)
     }
 
-    /// Returns the first non-blank value of `name`, untrimmed, ignoring the case of the name.
+    /// Returns the first non-blank value of `name`, untrimmed, ignoring the case of the name (A015).
     pub fn credential(&self, name: &str) -> Option<&str> {
         let mut found = self.0.iter().filter(|(key, _)| key.eq_ignore_ascii_case(name));
         found.find(|(_, value)| !value.trim().is_empty()).map(|(_, value)| &**value)

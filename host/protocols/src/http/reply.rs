@@ -243,7 +243,7 @@ pub fn json_with<T: Serialize + ?Sized>(status: StatusCode, value: &T) -> Result
     Ok(reply(status, JSON, ResponseBody::new(bytes)))
 }
 
-/// Rejects a request in the container's format, which precedes any handler. Source: Spring Boot's
+/// Rejects a request in the container's format, which precedes any handler (A016). Source: Spring Boot's
 /// `DefaultErrorAttributes`.
 pub(super) fn spring_error(denial: &ApiError, message: &str, path: &str, is_v3: bool) -> HttpResponse {
     let status = denial.status();

@@ -169,14 +169,14 @@ pub enum CompatSwitch {
 pub struct RouteFamily {
     /// The API version.
     pub version: ApiVersion,
-    /// How errors are rendered.
+    /// The format of errors.
     pub error_format: ErrorFormat,
     /// The setting that disables the routes.
     pub switch: CompatSwitch,
     /// The path to suggest when they are disabled.
     pub replacement: &'static str,
     /// Whether the body's declared charset is checked. The Node SDK always declares GBK for configurations
-    /// but sends UTF-8 (C-024).
+    /// but sends UTF-8 (C024).
     pub checks_charset: bool,
     /// Whether a form may contain a file. Otherwise a file is rejected with a hint to send it as a field.
     pub accepts_file: bool,

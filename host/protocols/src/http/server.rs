@@ -149,7 +149,7 @@ impl Drop for InflightGuard {
     }
 }
 
-/// How long a connection may go without a request.
+/// The time for which a connection may go without a request.
 #[derive(Clone, Copy)]
 struct IdleTimeouts {
     /// From the first byte to the end of the first request head.

@@ -27,7 +27,7 @@ pub struct BodyAborted;
 pub struct BodyStream {
     chunks: mpsc::Receiver<Bytes>,
     finished: oneshot::Receiver<()>,
-    /// How the body ended, once all chunks are read.
+    /// The outcome of the body, once all chunks are read.
     end: Option<Result<(), BodyAborted>>,
     /// Dropped when the body has been sent or is abandoned.
     guard: Option<Box<dyn Send>>,

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use std::io::{self, Write};
 use std::time::Duration;
 
-/// How long a backup waits for a leader: longer than an election takes.
+/// The time for which a backup waits for a leader: longer than an election takes.
 const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 

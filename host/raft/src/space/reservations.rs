@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long the disk counts as full after a write was rejected, unless that write would fit again.
+/// The time for which the disk counts as full after a write was rejected, unless that write would fit again.
 const REJECTION_TTL: Duration = Duration::from_secs(600);
 
 /// Tracks the disk space reserved by writes.

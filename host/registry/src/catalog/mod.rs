@@ -21,7 +21,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) const MAX_INLINE_ITEMS: usize = 2_000;
 /// Timeout for a search. A short regular expression can still be slow to match.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a request waits for a slot.
+/// The time for which a request waits for a slot.
 const MAX_SLOT_WAIT: Duration = Duration::from_secs(30);
 
 /// No slot became free in time.

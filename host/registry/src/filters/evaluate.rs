@@ -22,11 +22,11 @@ pub const FILTER_BATCH_SIZE: usize = 16;
 pub struct FilterResult {
     /// The selected instances.
     pub indices: InstanceIndices,
-    /// How the result was obtained.
+    /// The origin of the result.
     pub outcome: FilterOutcome,
 }
 
-/// How a filter result was obtained.
+/// The origin of a filter result.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FilterOutcome {
     /// The filter returned a selection, now or for an equivalent subscriber.

@@ -41,7 +41,7 @@ const NAMING: &str = "naming";
 /// Settings of the naming module.
 #[derive(Clone, Copy, Debug)]
 pub struct GrpcNamingOptions {
-    /// How long after startup deletions of services are held back.
+    /// The time after startup in which deletions of services are held back.
     pub restart_hold: Millis,
     /// Parameter limits.
     pub limits: ParamLimits,

@@ -26,11 +26,11 @@ const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 const DUTY_CYCLE_DIVISOR: u32 = 10;
 /// Older lists are not served, because their addresses may have been reassigned.
 const MAX_AGE: Millis = Millis::from_secs(3_600);
-/// How often the file is touched when nothing changes.
+/// The interval at which the file is touched when nothing changes.
 const TOUCH_INTERVAL: Millis = Millis::from_secs(60);
 /// Number of services that are restored in one step of the naming state.
 const RESTORE_BATCH: usize = 256;
-/// How often a starting member checks whether it has the last-known instances of the others.
+/// The interval at which a starting member checks whether it has the last-known instances of the others.
 const BORROW_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Lists the stored instances, unless another member has sent data that supersede them, waits for the newer ones of

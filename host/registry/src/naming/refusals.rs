@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// When the list is full, its oldest entry is dropped.
 const MAX_ENTRIES: usize = 100;
-/// How long a client stays listed after its last attempt.
+/// The time for which a client stays listed after its last attempt.
 const RETENTION: Duration = Duration::from_secs(15 * 60);
 
 /// Bounded list of such requests, with one entry per service and client address.

@@ -25,7 +25,7 @@ pub(super) struct Evictions {
     pub(super) dropped: u64,
 }
 
-/// What to do with a packet whose timeout has passed.
+/// The action for a packet whose timeout has passed.
 #[derive(Debug)]
 pub(super) enum TimeoutAction {
     Resend(SocketAddr, Arc<Packet>, Arc<Subscription>),

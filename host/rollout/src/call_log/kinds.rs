@@ -1,4 +1,4 @@
-//! What makes the result of a call a new one, for each kind of plugin.
+//! The properties that make the result of a call a new one, for each kind of plugin.
 
 use super::{CallClaim, CallLog, without_digits};
 use crate::call_input::CallInput;

@@ -183,7 +183,7 @@ fn reload_client(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     done_response(call, "success")
 }
 
-/// Balances the connections (O-029). Fails if a member did not respond, although the others have been
+/// Balances the connections. Fails if a member did not respond, although the others have been
 /// rebalanced.
 async fn smart_reload(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let factor: Option<f64> = call.params.get("loaderFactor").unwrap_or("0.1").trim().parse().ok();
@@ -204,7 +204,7 @@ async fn smart_reload(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     reply::result(StatusCode::OK, codes::SERVER_ERROR, text, &IncompleteRebalance { missing_members })
 }
 
-/// Returns the loads of the responding members and their totals (O-027).
+/// Returns the loads of the responding members and their totals.
 async fn cluster(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
     let Aggregated { value: loads, missing } = call.app.loads().await;
     let counts = || loads.iter().map(|load| u64::from(load.value.sdk_connections));

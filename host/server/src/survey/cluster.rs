@@ -46,7 +46,7 @@ pub(crate) struct SurveyedMember {
     pub(crate) status: Option<StatusReport>,
     /// Why there is no status.
     pub(crate) error: Option<String>,
-    /// How to fix that, if its cause is known.
+    /// The remedy, if the cause is known.
     pub(crate) advice: Option<String>,
     /// Why it is not connected, if that is known.
     pub(crate) failure: Option<ConnectFailure>,

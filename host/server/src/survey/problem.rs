@@ -59,9 +59,9 @@ pub(crate) struct Problem {
 /// A problem in words.
 #[derive(Debug)]
 pub(crate) struct Finding {
-    /// What is wrong.
+    /// The description of the problem.
     pub(crate) what: String,
-    /// How to fix it.
+    /// The remedy.
     pub(crate) advice: String,
 }
 

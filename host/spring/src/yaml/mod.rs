@@ -66,7 +66,7 @@ impl NodeProperties<'_> {
     }
 }
 
-/// What precedes a node in a block.
+/// The syntax that precedes a node in a block.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum BlockContext {
     /// `---`

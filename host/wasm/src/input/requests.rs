@@ -31,7 +31,7 @@ pub struct CheckCall {
     pub address: SocketAddr,
     /// The other allowed addresses of the target's name.
     pub other_addresses: Vec<IpAddr>,
-    /// What the previous probe saved. Empty if there is nothing.
+    /// The state that the previous probe saved. Empty if there is nothing.
     pub state: Vec<u8>,
     /// Settings with secrets resolved. Defaults may be omitted.
     pub settings: Arc<Settings>,

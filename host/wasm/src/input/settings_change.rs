@@ -1,4 +1,4 @@
-//! What a request changes in the settings of a check. Rules for new values never apply to stored ones.
+//! A request's changes to the settings of a check. Rules for new values never apply to stored ones.
 
 use muster_core::plugin::Settings;
 use std::collections::BTreeSet;

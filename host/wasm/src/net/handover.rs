@@ -18,7 +18,7 @@ const PATIENCE: Duration = Duration::from_millis(20);
 
 type Connected = io::Result<(TcpStream, SocketAddr)>;
 
-/// How a call gets its first connection to the target.
+/// The source of a call's first connection to the target.
 pub(crate) enum Handover {
     /// A slow attempt is sent here.
     Offered(oneshot::Sender<ConnectAttempt>),

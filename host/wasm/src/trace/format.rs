@@ -106,7 +106,7 @@ pub struct CheckTraceInput {
     /// Instance metadata.
     #[serde(default)]
     pub metadata: Vec<(String, String)>,
-    /// What the previous probe saved.
+    /// The state that the previous probe saved.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<Value>,
     /// Settings, without defaults.

@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// What is left of a response that is cut off, if no real one is known.
+/// The remainder of a response that is cut off, if no real one is known.
 const DEFAULT_FRAGMENT: &[u8] = b"H";
 
 /// Answers the network calls of one probe.
 pub(crate) struct SimulatedTarget {
     fault: TargetFault,
-    /// What it sends on each connection, and in each datagram.
+    /// The bytes that the target sends on each connection, and in each datagram.
     response: Vec<u8>,
     /// The number of bytes read from each connection.
     read: Vec<usize>,

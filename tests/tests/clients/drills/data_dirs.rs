@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// Writes made while a node is down; enough that catching up takes a moment.
 const BACKLOG_WRITES: usize = 500;
-/// How long a rejected node must stay unready.
+/// The time for which a rejected node must stay unready.
 const OBSERVATION_TIME: Duration = Duration::from_secs(2);
 /// Free bytes on a simulated full disk; less than the reserve that nodes keep.
 const FULL_DISK_HEADROOM: u64 = 32 << 20;

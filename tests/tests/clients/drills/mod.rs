@@ -74,7 +74,7 @@ fn writes_resume_after_the_leader_is_stopped() {
     run_leader_loss_drill("stop the leader", Cluster::stop);
 }
 
-/// How long a member refuses votes after hearing from a leader.
+/// The time for which a member refuses votes after hearing from a leader.
 const LEADER_LEASE: Duration = Duration::from_millis(600);
 
 #[track_caller]

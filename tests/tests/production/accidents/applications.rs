@@ -1,4 +1,4 @@
-//! What runs beside the cluster: applications with real SDKs, providers that send heartbeats, and checked servers.
+//! The programs beside the cluster: applications with real SDKs, providers that send heartbeats, and checked servers.
 
 use super::site::{Site, call, others};
 use muster_tests::client::{Client, GO_GRPC, JAVA_2, Sdk};

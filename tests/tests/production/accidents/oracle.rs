@@ -15,7 +15,7 @@
 //! Clients of an isolated member keep their lists, and agree after it heals. Besides, no fit member stays stale,
 //! and `muster status` reports a member that is not.
 //!
-//! What must never happen is watched all the time. What must happen is tested in rounds: each changes something of every
+//! Safety is watched all the time. Liveness is tested in rounds: each changes something of every
 //! kind, and ends as soon as all have followed.
 
 use super::applications::{ARRIVALS, Application, Applications, LISTENED, STEADY, SWITCHING, version_of};
@@ -36,7 +36,7 @@ pub(super) const UNFIT_BOUND: Duration = Duration::from_secs(38);
 pub(super) const BOUND: Duration = UNFIT_BOUND.saturating_add(Duration::from_secs(30));
 const SHOWN_VIOLATIONS: usize = 12;
 
-/// What a member is to its clients.
+/// The state of a member as its clients see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
     Fit,

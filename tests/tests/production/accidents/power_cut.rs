@@ -9,7 +9,7 @@ use muster_tests::production::MEMBERS;
 use muster_tests::wait::{ensure, pause};
 use std::time::Duration;
 
-/// How long the first member runs alone. The SDKs find it in this time.
+/// The time for which the first member runs alone. The SDKs find it in this time.
 const HEAD_START: Duration = Duration::from_secs(10);
 
 /// The last write before the power fails.

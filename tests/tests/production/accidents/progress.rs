@@ -4,7 +4,7 @@ use muster_tests::Stopwatch;
 use muster_tests::wait::ensure;
 use std::time::Duration;
 
-/// How long a member must have served a state for it to survive a crash: the manual's second, and a slow sync.
+/// The time for which a member must have served a state for it to survive a crash: the manual's second, and a slow sync.
 pub(super) const SETTLING_TIME: Duration = Duration::from_secs(3);
 
 /// The states of one object at one member. Newer states have higher numbers.

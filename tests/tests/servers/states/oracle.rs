@@ -11,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(60);
-/// How long a working client may take. One that should fail gets some multiple of its usual time.
+/// The time that a working client may take. One that should fail gets some multiple of its usual time.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) fn run(server: &str, states: &[State]) {

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 const PAGE: &str = "reference/server-states.md";
 const HEADING: &str = "| state | check | client | instance | verdict |";
 
-/// What the node makes of a server.
+/// The node's assessment of a server.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Health {
     Healthy,

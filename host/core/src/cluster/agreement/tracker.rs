@@ -26,7 +26,7 @@ pub struct Comparison {
     pub differences: Vec<Difference>,
     /// The members that any responding member is in contact with.
     pub reached: BTreeSet<NodeId>,
-    /// How far each member's clock is ahead of this node's, in milliseconds.
+    /// The lead of each member's clock over this node's, in milliseconds.
     pub clock_offsets: Vec<(String, i64)>,
 }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 /// Age of the oldest missing entry below which a stale member has caught up. Under load it is never zero.
 const CAUGHT_UP_WITHIN: Millis = Millis::from_secs(5);
-/// How long the report of a better member counts. It outlasts an election, during which no member is fit.
+/// The time for which the report of a better member counts. It outlasts an election, during which no member is fit.
 const BETTER_PEER_TTL: Millis = Millis::from_secs(5);
 /// Time that a member has to catch up after it first hears of a better one, as when a partition ends.
 const CATCH_UP_GRACE: Millis = Millis::from_secs(3);
@@ -121,7 +121,7 @@ impl Fitness {
     }
 }
 
-/// How sure a member is of its secret and its Raft group. Two members that differ in either reject each other; this
+/// A member's confidence in its secret and its Raft group. Two members that differ in either reject each other; this
 /// tells which of them must withdraw.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -152,7 +152,7 @@ pub enum DataState {
     CaughtUp,
 }
 
-/// What a member knows about itself and the others.
+/// A member's knowledge of itself and the others.
 #[derive(Clone, Debug)]
 pub struct Observation {
     /// The state of its durable data.

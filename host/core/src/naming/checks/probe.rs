@@ -113,7 +113,7 @@ pub(super) struct OpinionRequest {
     pub was_healthy: bool,
 }
 
-/// What to do when a target's timer fires.
+/// The action to take when a target's timer fires.
 pub(super) enum DueAction {
     Start,
     Skip,

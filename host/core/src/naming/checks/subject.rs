@@ -1,4 +1,4 @@
-//! What a check knows of the instance that it is about.
+//! The instance that a check is about, with its service.
 
 use super::HealthChecks;
 use crate::facts;

@@ -1,4 +1,4 @@
-//! How long, and why, one target has had no verdict.
+//! The duration and cause of one target's lack of verdicts.
 
 use crate::plugin::Verdict;
 use crate::time::Millis;

@@ -1,4 +1,4 @@
-//! What this member knows about the *holder* of a connection: the member that its client is, or was, connected to.
+//! This member's knowledge of the *holder* of a connection: the member that its client is, or was, connected to.
 //!
 //! The instances of a connection whose holder is gone are [retained](crate::naming::retention).
 

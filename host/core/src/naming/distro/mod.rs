@@ -33,7 +33,7 @@ pub use load::LOAD_TIMEOUT;
 pub use ownership::CLIENT_EXPIRY;
 pub use verify::VERIFY_INTERVAL;
 
-/// How long heartbeats are batched before they are forwarded to their owner.
+/// The time for which heartbeats are batched before they are forwarded to their owner.
 const RENEWAL_BATCH_DELAY: Millis = Millis::from_secs(1);
 
 /// Replication state of a cluster member.

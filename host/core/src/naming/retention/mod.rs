@@ -26,7 +26,7 @@ use crate::time::Millis;
 /// registers again only every 30 s.
 pub const RECONNECT_GRACE: Millis = Millis::from_secs(45);
 
-/// What the rules of retention depend on, apart from the instances.
+/// The inputs of the rules of retention, apart from the instances.
 #[derive(Debug, Default)]
 pub(super) struct Retention {
     pub(super) replacements: replacement::Replacements,

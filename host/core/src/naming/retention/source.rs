@@ -18,13 +18,13 @@ const REFILL_TIME: Millis = Millis::from_secs(60);
 /// Kept copies are renewed for this long at a time, so that they go soon after the end of a migration.
 const RENEWAL: Millis = Millis::from_secs(10);
 
-/// How long the source of a migration has not been listed.
+/// The time for which the source of a migration has not been listed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SourceSilence {
     /// Time since its last listing.
     pub elapsed_millis: u64,
-    /// What is left of `naming.source-grace`.
+    /// The remainder of `naming.source-grace`.
     pub remaining_millis: u64,
 }
 

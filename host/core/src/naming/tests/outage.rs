@@ -1,4 +1,4 @@
-//! How probes and second opinions are scheduled when many targets stop responding at once.
+//! The scheduling of probes and second opinions when many targets stop responding at once.
 
 use super::*;
 use crate::scope::{Names, Scope};

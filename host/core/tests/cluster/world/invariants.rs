@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 const CHECKED_WITHIN: u64 = 15_000;
 /// Time for the inquiries about a retained instance (3 s) and for its removal to propagate.
 const RETAINED_REMOVED_WITHIN: u64 = 4_000 + PROPAGATION_DELAY;
-/// How long before a timeout the last inquiry is sent. A later registration may cross the timeout of the
+/// The time before a timeout at which the last inquiry is sent. A later registration may cross the timeout of the
 /// previous one.
 const LAST_INQUIRY: u64 = 1_500 + PROPAGATION_DELAY;
 

@@ -21,7 +21,7 @@ use targets::{RaftModel, SimTarget};
 
 const PROVIDER_IP: &str = "10.0.2.1";
 const EPOCH: u64 = 1_700_000_000_000;
-/// How long faults are injected.
+/// The time for which faults are injected.
 const FAULT_PERIOD: u64 = 120_000;
 /// End of the time for reports, retries and anti-entropy after the faults.
 const HEALED_AT: u64 = FAULT_PERIOD + 45_000;

@@ -82,7 +82,7 @@ pub(crate) async fn last_seen(call: &Call<'_>) -> Result<(ClientId, Millis), Api
     Ok((id, call.app.clock.date_of(last_seen)))
 }
 
-/// What an SDK reported when it connected.
+/// The details that an SDK reported when it connected.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct ConnectionDetails {
     pub(crate) version: ArcStr,

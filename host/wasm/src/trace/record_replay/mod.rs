@@ -36,7 +36,7 @@ struct TapeState {
     connections: BTreeMap<u32, u32>,
     opened: u32,
     secrets: SecretRedactor,
-    /// What was withheld from the recording, to recognise tokens by.
+    /// The data that was withheld from the recording, to recognise tokens by.
     sent: SentData,
     seed: u128,
     diverged: Option<ReplayDivergence>,

@@ -16,7 +16,7 @@ use tokio::time::{Duration, Instant, sleep};
 /// Pause after a list that is not right yet. Constant polling would take the CPU from the checks.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// What went wrong while lists were polled.
+/// The faults seen while lists were polled.
 #[derive(Debug, Default)]
 pub(super) struct Anomalies {
     /// Instances that always answered, but were missing from a list.

@@ -31,7 +31,7 @@ pub struct Finding {
     pub kind: &'static str,
     /// `NAMESPACE/GROUP/NAME`, or what was listed.
     pub name: String,
-    /// What differs or failed. It has no contents and no metadata values.
+    /// The difference or failure. It has no contents and no metadata values.
     pub reason: String,
 }
 
@@ -42,11 +42,11 @@ pub struct Verification {
     pub configs: usize,
     /// Services whose instance lists were read from both sides.
     pub services: usize,
-    /// What differed in two readings.
+    /// The items that differed in two readings.
     pub differences: Vec<Finding>,
-    /// What could not be compared.
+    /// The items that could not be compared.
     pub unreadable: Vec<Finding>,
-    /// What the source does not have or cannot list.
+    /// The items that the source does not have or cannot list.
     pub notes: Vec<&'static str>,
 }
 
