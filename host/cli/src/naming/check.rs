@@ -1,5 +1,6 @@
 //! `muster check`: manages the health checks that are bound to scopes.
 
+use super::dry_run::DryRunArgs;
 use super::service::settings_text;
 use crate::arguments::{deadline, non_blank, pair, script_setting};
 use crate::node_api::NodeClient;
@@ -73,6 +74,10 @@ pub(crate) struct BindingArgs {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(mut_args = DryRunArgs::help(
+    "Print what would change, and save nothing",
+    "With --dry-run, exit with 1 if the binding would need --force, or a probe gives no verdict",
+))]
 pub(crate) struct BindArgs {
     /// Name of a plugin, such as HTTP, or NONE to exempt the scope from a wider binding
     #[arg(value_name = "TYPE")]
@@ -109,12 +114,8 @@ pub(crate) struct BindArgs {
     /// Bind even if a healthy instance would fail, or could not be probed in time
     #[arg(long)]
     force: bool,
-    /// Print what would change, and save nothing
-    #[arg(long)]
-    dry_run: bool,
-    /// With --dry-run, exit with 1 if the binding would need --force, or a probe gives no verdict
-    #[arg(long, requires = "dry_run")]
-    exit_code: bool,
+    #[command(flatten)]
+    preview: DryRunArgs,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -242,10 +243,10 @@ async fn bind(arguments: &BindArgs) -> Result<u8, Failure> {
     }
     let lacks_verdicts = warn_of_gaps(&scope, &comparison);
     let report = |saved: bool| json!({"scope": scope, "saved": saved, "services": comparison.services});
-    if arguments.dry_run {
+    if arguments.preview.dry_run {
         output.show(&report(false), "Nothing was saved.")?;
         let is_doubtful = lacks_verdicts || comparison.objection().is_some();
-        return Ok(if arguments.exit_code && is_doubtful { exit::FAILED } else { exit::OK });
+        return Ok(if arguments.preview.exit_code && is_doubtful { exit::FAILED } else { exit::OK });
     }
     if comparison.stored {
         output.show(&report(true), &format!("The binding of {scope} is unchanged."))?;

@@ -11,6 +11,26 @@ use muster_core::service::ClusterSettings;
 use serde_json::json;
 use std::time::Duration;
 
+/// The flags that try a check without saving it.
+#[derive(Debug, clap::Args)]
+pub(super) struct DryRunArgs {
+    #[arg(long)]
+    pub(super) dry_run: bool,
+    #[arg(long, requires = "dry_run")]
+    pub(super) exit_code: bool,
+}
+
+impl DryRunArgs {
+    /// Returns a function for `mut_args` that gives the flags the help texts of one command.
+    pub(super) fn help(dry_run: &'static str, exit_code: &'static str) -> impl Fn(clap::Arg) -> clap::Arg {
+        move |flag| match flag.get_id().as_str() {
+            "dry_run" => flag.help(dry_run),
+            "exit_code" => flag.help(exit_code),
+            _ => flag,
+        }
+    }
+}
+
 /// Maximum number of instances that are probed, and how many at once. The console has the same limits.
 const MAX_INSTANCES: usize = 100;
 const CONCURRENCY: usize = 4;

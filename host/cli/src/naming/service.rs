@@ -1,5 +1,6 @@
 //! `muster service`: manages services and their health checks.
 
+use super::dry_run::DryRunArgs;
 use super::{dry_run, watch};
 use crate::columns::table;
 use crate::explain::{check_source, display_value};
@@ -109,6 +110,11 @@ pub(crate) struct ServiceChanges {
 }
 
 #[derive(Debug, clap::Args)]
+#[command(mut_args = DryRunArgs::help(
+    "Probe up to 100 instances with this check and the current one, list the verdicts that differ, \
+     and save nothing",
+    "With --dry-run, probe all instances, and exit with 1 unless the healthy ones pass",
+))]
 pub(crate) struct CheckArgs {
     #[command(flatten)]
     service: ServiceArgs,
@@ -137,12 +143,8 @@ pub(crate) struct CheckArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(conflicts_with_all = ["reset", "undo"])]
     batches: Option<bool>,
-    /// Probe up to 100 instances with this check and the current one, list the verdicts that differ, and save nothing
-    #[arg(long)]
-    dry_run: bool,
-    /// With --dry-run, probe all instances, and exit with 1 unless the healthy ones pass
-    #[arg(long, requires = "dry_run")]
-    exit_code: bool,
+    #[command(flatten)]
+    preview: DryRunArgs,
     #[command(flatten)]
     output: OutputArgs,
 }
@@ -362,7 +364,7 @@ impl CheckArgs {
 }
 
 async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
-    let CheckArgs { service, cluster, exit_code, output, .. } = arguments;
+    let CheckArgs { service, cluster, preview, output, .. } = arguments;
     let client = service.client().await?;
     let state = client.existing(client.current_state().await?)?;
     let mut all_pass = true;
@@ -373,8 +375,10 @@ async fn check(arguments: &CheckArgs) -> Result<(), Failure> {
     } else {
         let check = arguments.requested(&state)?;
         warn_of_missing_checks(client.server, &[&check.checker.kind]).await;
-        if arguments.dry_run {
-            if !dry_run::run(&client, &state, (cluster, &check), *exit_code, *output).await? && *exit_code {
+        if preview.dry_run {
+            if !dry_run::run(&client, &state, (cluster, &check), preview.exit_code, *output).await?
+                && preview.exit_code
+            {
                 return Err(Failure::failed("a healthy instance would not pass"));
             }
             return Ok(());
