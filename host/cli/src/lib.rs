@@ -37,15 +37,35 @@ use rustix::fs::Mode;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-const EXIT_CODES: &str = "Exit codes:\n  0    success; plugin run, probe run: passed or warning\n  1    runtime error; status, health, raft doctor: problems found; explain: a member did not respond\n  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use\n  3    plugin run, probe run: failed or failed-now\n  4    plugin run, probe run: inconclusive\n  130  forced exit after a second stop signal\n\
- \n\
- Environment:\n  MUSTER_CONFIG           settings file (default: /etc/muster/muster.toml, if it exists)\n  MUSTER_NAMESPACE        namespace ID or name, for commands whose default is public\n  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)\n  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`\n  MUSTER_CA               CA certificate file, for https\n  MUSTER_CERT             client certificate and key file, for mutual TLS\n  MUSTER_LOG              log level or directives; overrides log.level\n  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848\n\
- \n\
- --server, --ca, --cert, --output (-o) and --namespace (-n) may also precede a command that has them.";
+const AFTER_HELP: &str = "\
+Exit codes:
+  0    success; plugin run, probe run: passed or warning
+  1    runtime error; status, health, raft doctor: problems found; explain: a member did not respond
+  2    invalid arguments or settings; raft, restore: the data directory is unusable or in use
+  3    plugin run, probe run: failed or failed-now
+  4    plugin run, probe run: inconclusive
+  130  forced exit after a second stop signal
+
+Environment:
+  MUSTER_CONFIG           settings file (default: /etc/muster/muster.toml, if it exists)
+  MUSTER_NAMESPACE        namespace ID or name, for commands whose default is public
+  MUSTER_SERVER           node to connect to (default: http://127.0.0.1:8848/nacos)
+  MUSTER_TOKEN            API key from `muster access key add`; overrides `muster login`
+  MUSTER_CA               CA certificate file, for https
+  MUSTER_CERT             client certificate and key file, for mutual TLS
+  MUSTER_LOG              log level or directives; overrides log.level
+  MUSTER_SECTION__KEY     overrides any setting: MUSTER_HTTP__BIND=0.0.0.0:8848
+
+--server, --ca, --cert, --output (-o) and --namespace (-n) may also precede a command that has them.
+
+Manual:
+  /usr/share/doc/muster/manual/index.html  Debian package
+  share/doc/muster/manual/index.html       tarball
+  host/docs/README.md                      source";
 
 /// A Nacos-compatible service registry with WebAssembly health checks.
 #[derive(Debug, Parser)]
-#[command(name = "muster", version, after_help = EXIT_CODES, max_term_width = 100)]
+#[command(name = "muster", version, after_help = AFTER_HELP, max_term_width = 100)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

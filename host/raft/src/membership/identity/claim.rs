@@ -53,7 +53,7 @@ pub enum IdentityRejection {
          back), so that it would forget acknowledged writes. Restart the node with its newest data directory. If that is \
          lost, and `muster status` shows a leader among the other members, move this one aside and start the node with \
          an empty one. Without such a leader keep it, since it may hold the last copy of the data, and see \
-         \"Recover from the loss of a quorum\" in the manual"
+         \"Recover from the loss of a quorum\" in \"Backup and recovery\" in the manual"
     )]
     Outdated,
     /// The member was removed.

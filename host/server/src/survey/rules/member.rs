@@ -136,7 +136,7 @@ pub(super) fn write_failure(survey: &ClusterSurvey, members: &str, reason: &str)
         "other members accept writes; check the network between this one and the leader"
     } else if survey.members.iter().any(|member| member.advice.is_some()) {
         "repair the members that are not connected, as described below; if their newest data is lost, see \"Recover \
-         from the loss of a quorum\" in the manual"
+         from the loss of a quorum\" in \"Backup and recovery\" in the manual"
     } else {
         "start the members that are down, or repair the network to them; only if the quorum is permanently lost, run \
          `muster raft recover` on one remaining member"
@@ -205,7 +205,7 @@ fn reload(name: &str, status: &StatusReport) -> Option<Problem> {
 fn late_checks(name: &str, status: &StatusReport) -> Option<Problem> {
     let seconds = status.registry.as_ref()?.checks_late_ms? / 1_000;
     let what = format!("health checks on {name} start {seconds} s late, because they wait for other checks");
-    let advice = "lengthen their intervals or shorten their timeouts, or see \"Late checks\" in the manual";
+    let advice = "lengthen their intervals or shorten their timeouts, or see \"Late checks\" in \"Health checks in a large outage\" in the manual";
     Some(Problem::of_member(Code::ChecksLate, name, what, advice))
 }
 
