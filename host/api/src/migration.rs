@@ -12,6 +12,7 @@ routes! {
     ListMigrationDigests: Get "/v3/admin/muster/migration/digests", Read Backups => MigrationDigests;
     ListItemBases: Get "/v3/admin/muster/migration/items", Read Migration => ItemBases;
     RecordItems: Put "/v3/admin/muster/migration/items", Write Migration => MigrationResult, input = Input::Json;
+    GetLinkState: Get "/v3/admin/muster/migration/link", Read Services => LinkState;
 }
 
 types! {
@@ -37,6 +38,17 @@ types! {
         pub conflicts: usize,
         /// The number of other items that are not copied, or differ.
         pub left_out: usize,
+    }
+
+    /// Get whether the link to Nacos copies the changes in a namespace.
+    pub struct GetLinkState {
+        /// Default: `public`.
+        pub namespace_id: Option<String>,
+    }
+
+    pub struct LinkState {
+        /// False if the link is stopped, failing or behind. Null if no migration covers the namespace.
+        pub copying: Option<bool>,
     }
 
     /// Begin, switch or end a migration, or act as its link.

@@ -189,14 +189,23 @@ pub enum ReadOnly {
 }
 
 impl Migration {
+    /// Returns whether the migration covers the namespace with this id.
+    pub fn links(&self, namespace: &str) -> bool {
+        self.namespaces.is_empty() || self.namespaces.iter().any(|id| id == namespace)
+    }
+
+    /// Returns whether the link is running, has completed its last round, and is not behind.
+    pub fn is_copying(&self, date: Millis) -> bool {
+        self.is_running(date) && self.report.error.is_none() && self.lag(date) <= MAX_LAG
+    }
+
     /// Checks that a client may write `key` on this cluster.
     ///
     /// # Errors
     /// See [`ReadOnly`].
     pub fn admit(&self, key: &ConfigKey) -> Result<(), ReadOnly> {
-        let is_linked = self.namespaces.is_empty() || self.namespaces.iter().any(|id| id == key.namespace());
         match (self.writable, self.switching) {
-            _ if !is_linked || is_dubbo_metadata(key) => Ok(()),
+            _ if !self.links(key.namespace()) || is_dubbo_metadata(key) => Ok(()),
             (MigrationSide::Nacos, _) => Err(ReadOnly::Following),
             (MigrationSide::Muster, true) => Err(ReadOnly::Switching),
             (MigrationSide::Muster, false) => Ok(()),

@@ -1,13 +1,14 @@
 //! `muster migration`: controls the period in which `muster import --two-way` links Muster and Nacos.
 
 use muster_api::migration::{
-    ChangeMigration, GetMigration, MigrationResult, MigrationState, MigrationSummary,
+    ChangeMigration, GetLinkState, GetMigration, MigrationResult, MigrationState, MigrationSummary,
 };
 use muster_base::escape;
 use muster_command::node_api::NodeClient;
 use muster_command::output::OutputArgs;
 use muster_command::{Failure, exit, print_line, runtime};
 use muster_core::migration::{KeyedMd5, MAX_LAG, Migration, MigrationChange, MigrationSide};
+use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -255,22 +256,43 @@ fn link_fault(migration: &Migration, summary: &MigrationSummary) -> Option<Strin
     }
 }
 
+/// Returns why the link does not copy one of `namespaces`, in as much detail as the caller may read.
+async fn fault_in(server: &NodeClient, namespaces: &[&str]) -> Result<Option<String>, Failure> {
+    let state = match read(server).await {
+        Err(Failure::Request(request)) if request.error.is_denied() => {
+            let fault = "the link is stopped, failing or behind. Ask an administrator";
+            return Ok(is_interrupted(server, namespaces).await?.then(|| fault.to_owned()));
+        }
+        state => state?,
+    };
+    let Some((migration, summary)) = state else { return Ok(None) };
+    let is_linked = namespaces.iter().any(|id| migration.links(id));
+    let fault = link_fault(&migration, &summary).filter(|_| is_linked);
+    Ok(fault.map(|fault| format!("{fault}. See `muster migration status`")))
+}
+
+/// Returns whether one of `namespaces` is linked but not copied. Needs only read permission on services.
+async fn is_interrupted(server: &NodeClient, namespaces: &[&str]) -> Result<bool, Failure> {
+    for id in BTreeSet::from_iter(namespaces) {
+        let request = GetLinkState { namespace_id: Some((*id).to_owned()) };
+        if server.call(&request).await?.data.copying == Some(false) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Checks that a change to instances in `namespaces` reaches the consumers on Nacos, if a migration links them.
 ///
 /// # Errors
-/// Fails if the link is stopped, failing or behind. A caller who may not read the migration is not told.
+/// Fails if the link is stopped, failing or behind.
 pub async fn ensure_link_copies(server: &NodeClient, namespaces: &[&str]) -> Result<(), Failure> {
-    let fault = match read(server).await {
-        Ok(Some((migration, summary))) => {
-            let is_linked = |id: &&str| {
-                migration.namespaces.is_empty() || migration.namespaces.iter().any(|linked| linked == id)
-            };
-            link_fault(&migration, &summary).filter(|_| namespaces.iter().any(is_linked))
-        }
-        Ok(None) => None,
-        Err(Failure::Request(request)) if request.error.is_denied() || request.error.is_unknown_route() => {
-            None
-        }
+    let fault = match fault_in(server, namespaces).await {
+        Ok(fault) => fault,
+        // An older node cannot tell.
+        Err(Failure::Request(request)) if request.error.is_unknown_route() => None,
+        // Write permission alone suffices for the change, also where no migration is in progress.
+        Err(Failure::Request(request)) if request.error.is_denied() => None,
         Err(failure) => {
             return Err(Failure::Failed(format!(
                 "the change is made, but it is not known whether a migration must copy it: {failure}"
@@ -279,8 +301,7 @@ pub async fn ensure_link_copies(server: &NodeClient, namespaces: &[&str]) -> Res
     };
     let Some(fault) = fault else { return Ok(()) };
     Err(Failure::Failed(format!(
-        "the change is made on Muster, but consumers on Nacos may not see it: {fault}. See \
-         `muster migration status`"
+        "the change is made on Muster, but consumers on Nacos may not see it: {fault}"
     )))
 }
 

@@ -3,13 +3,13 @@
 use super::DEADLINE;
 use super::import::{count, import, import_json, start};
 use muster_tests::grpc::SETUP;
-use muster_tests::login::run_cli;
+use muster_tests::login::{UserSession, cli, run_cli, start_with_auth};
 use muster_tests::nacos::{MockNacos, NACOS_2, PASSWORD, PASSWORD_HASH};
 use muster_tests::node::binary;
 use muster_tests::ports::free_port;
 use muster_tests::process::{Process, wait_for_line};
 use muster_tests::wait::ensure;
-use muster_tests::{Grpc, Node, eventually};
+use muster_tests::{Config, Grpc, Node, eventually};
 use serde_json::{Value, json};
 use std::process::Command;
 
@@ -165,6 +165,33 @@ fn a_write_on_the_wrong_side_survives_restarts_until_it_is_resolved() {
     muster(&node, 0, "migration overwrite public/G/both", "will copy public/G/both from Muster");
     wait_for_line(&second.log, "caught up", DEADLINE);
     assert_eq!(contents(&nacos), json!(["muster", "nacos", "muster"]));
+}
+
+#[test]
+fn a_caller_who_may_only_use_services_learns_of_a_stopped_link() {
+    let nacos = Node::start();
+    let node = start_with_auth(Config::new());
+    let deployer = UserSession::admin(&node).create_user("deployer", &[("public:*:naming/*", "rw")]);
+    let state = |id: &str| deployer.data(&format!("/nacos/v3/admin/muster/migration/link?namespaceId={id}"));
+    let expect = |code: i32, line: &str, text: &str| {
+        let mut command = cli(&node, &line.split(' ').collect::<Vec<_>>());
+        command.env("MUSTER_TOKEN", &deployer.token);
+        let (status, output) = Process::start(&mut command, None).finish(DEADLINE);
+        assert!(status.code() == Some(code) && output.contains(text), "{line}: {status} {output}");
+    };
+    expect(0, "instance register web 127.0.0.5:80", "Registered");
+    expect(0, "instance disable web 127.0.0.5:80", "Disabled");
+
+    let mut link = link(&node, &format!("{} --namespace public", line(&nacos)));
+    eventually(DEADLINE, || ensure(state("public")["copying"] == true, || link.log.text()));
+    link.terminate();
+    assert!(link.wait(DEADLINE).success(), "{}", link.log.text());
+    assert_eq!(state("public"), json!({"copying": false}));
+    assert_eq!(state("other"), json!({"copying": null}));
+    for action in ["enable web 127.0.0.5:80", "drain 127.0.0.5 --force -n public", "disable web 127.0.0.5:80"]
+    {
+        expect(1, &format!("instance {action}"), "Nacos may not see it: the link is stopped");
+    }
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! `/v3/admin/muster/migration`: the state that a link to Nacos keeps in the cluster.
 
 use muster_api::migration::{
-    ChangeMigration, GetMigration, ItemBases, ListItemBases, ListMigrationDigests, MigrationDigest,
-    MigrationDigests, MigrationResult, MigrationState, MigrationSummary, RecordItems,
+    ChangeMigration, GetLinkState, GetMigration, ItemBases, LinkState, ListItemBases, ListMigrationDigests,
+    MigrationDigest, MigrationDigests, MigrationResult, MigrationState, MigrationSummary, RecordItems,
 };
 use muster_base::clock::Clock;
 use muster_config::{ConfigService, PublishError};
 use muster_core::access::{Action, ResourceKind, ResourceRef};
+use muster_core::config::canonical_namespace;
 use muster_core::migration::{ItemRecord, MAX_CHANGE_ITEMS, MAX_LISTED_CONFLICTS, MigrationChange};
 use muster_core::persist::Command;
 use muster_core::persist::outcome::MigrationOutcome;
@@ -31,6 +32,7 @@ type Call<'a> = HttpCall<'a, MigrationApi>;
 
 pub(super) fn routes(table: &mut HttpRoutes<'_, MigrationApi>) {
     route!(table, V3, GetMigration => async state);
+    route!(table, V3, GetLinkState => async link_state);
     route!(table, V3, ListMigrationDigests => async digests);
     table.route::<ChangeMigration>(V3, async_handler!(change));
     route!(table, V3, ListItemBases => async items);
@@ -42,6 +44,15 @@ async fn state(call: &Call<'_>, _: GetMigration) -> Result<MigrationState, ApiEr
     let migration = call.app.configs.index().migration().current();
     let summary = migration.as_ref().map(|migration| MigrationSummary::new(migration, call.app.clock.date()));
     Ok(MigrationState { summary, migration })
+}
+
+/// Omits the cause of a fault, which may name addresses and configurations that the caller may not read.
+async fn link_state(call: &Call<'_>, request: GetLinkState) -> Result<LinkState, ApiError> {
+    call.app.catch_up().await?;
+    let namespace = canonical_namespace(request.namespace_id.as_deref().unwrap_or_default());
+    let migration = call.app.configs.index().migration().current();
+    let migration = migration.filter(|migration| migration.links(namespace));
+    Ok(LinkState { copying: migration.map(|migration| migration.is_copying(call.app.clock.date())) })
 }
 
 async fn digests(call: &Call<'_>, request: ListMigrationDigests) -> Result<MigrationDigests, ApiError> {
