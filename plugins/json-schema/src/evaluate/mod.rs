@@ -153,8 +153,11 @@ impl Evaluation<'_> {
                     self.reject(node, "match only one of the schema's alternatives");
                 }
             }
-            (Rule::Not(id), value) if self.is_valid(*id, node) == Some(true) => {
-                self.fail(node, format!("must not be {}", quote(value)));
+            (Rule::Not(id), value) => {
+                let is_excluded = self.is_valid(*id, node) == Some(true);
+                if is_excluded {
+                    self.fail(node, format!("must not be {}", quote(value)));
+                }
             }
             (&Rule::If { condition, then, otherwise }, _) => {
                 let branch =

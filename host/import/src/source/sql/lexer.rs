@@ -169,14 +169,16 @@ impl<'a> Lexer<'a> {
             self.text.clear();
             let Some(byte) = self.peek(0)? else { break Token::End };
             self.line = self.next_line;
+            let second = if matches!(byte, 0xef | b'-' | b'/') { self.peek(1)? } else { None };
+            let is_byte_order_mark = byte == 0xef && (second, self.peek(2)?) == (Some(0xbb), Some(0xbf));
             match byte {
                 b' ' | b'\t' | b'\r' | b'\x0c' | b'\x1a' => self.start += 1,
                 b'\n' => (self.start, self.next_line) = (self.start + 1, self.next_line + 1),
                 // Concatenated files have byte order marks in the middle.
-                0xef if (self.peek(1)?, self.peek(2)?) == (Some(0xbb), Some(0xbf)) => self.start += 3,
-                b'-' if self.peek(1)? == Some(b'-') => self.line_comment()?,
+                _ if is_byte_order_mark => self.start += 3,
+                b'-' if second == Some(b'-') => self.line_comment()?,
                 b'#' if self.hints.mysql || !self.hints.standard => self.line_comment()?,
-                b'/' if self.peek(1)? == Some(b'*') => {
+                b'/' if second == Some(b'*') => {
                     self.start += 2;
                     self.take_through(b"*/", "comment")?;
                     self.hints.mysql |= self.text.starts_with(b"!");

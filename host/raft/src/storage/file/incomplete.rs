@@ -31,11 +31,14 @@ pub(crate) fn truncate_unfinished(path: &Path) -> io::Result<()> {
         Err(TryLockError::WouldBlock) => Ok(()),
         Err(TryLockError::Error(error)) => Err(error),
         // Check again under the lock: its creator may have finished.
-        Ok(()) if has_no_magic(&file, len)? && is_blank(&file, len)? => {
+        Ok(()) => {
+            let is_unfinished = has_no_magic(&file, len)? && is_blank(&file, len)?;
+            if !is_unfinished {
+                return Ok(());
+            }
             tracing::info!("{} was never finished; recreating it", path.display());
             file.set_len(0)
         }
-        Ok(()) => Ok(()),
     }
 }
 
