@@ -196,7 +196,8 @@ impl AccountIndex {
             None => drop(self.revocations.remove(name)),
         }
         if let Some((account, date)) = parse_logout(name) {
-            let (mut logouts, logout) = (self.logouts.write(), (account.to_owned(), date));
+            let mut logouts = self.logouts.write();
+            let logout = (account.to_owned(), date);
             if expires.is_some() {
                 logouts.insert(logout)
             } else {

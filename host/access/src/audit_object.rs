@@ -37,7 +37,8 @@ fn recognize(text: &str) -> Option<AuditObject> {
         "namespace" => AuditObject { namespace_id: Some(rest.into()), ..named("namespace", rest) },
         "quota" => {
             let quoted = |prefix| rest.strip_prefix(prefix)?.strip_suffix('\'').map(Into::into);
-            let (namespace_id, group_name) = (quoted("of namespace '"), quoted("of group '"));
+            let namespace_id = quoted("of namespace '");
+            let group_name = quoted("of group '");
             AuditObject { kind: "quota".into(), namespace_id, group_name, ..AuditObject::default() }
         }
         "user" | "role" | "key" => named(word, rest),

@@ -80,7 +80,8 @@ impl AccessControl {
         if claims.sid.as_deref().is_some_and(is_revoked) {
             return Err(AccessDenied::Expired);
         }
-        let (expires, issued) = (Millis(claims.exp.saturating_mul(1_000)), Some(claims.issuance()));
+        let expires = Millis(claims.exp.saturating_mul(1_000));
+        let issued = Some(claims.issuance());
         let subject = match claims.identity {
             Some(identity) => self.account_of(&identity).map(|account| Subject::External(identity, account)),
             None => inner
@@ -194,7 +195,8 @@ impl Authenticator for AccessControl {
     }
 
     fn resume(&self, login: &Login, address: IpAddr) -> Result<Principal, LoginEnded> {
-        let (inner, date) = (&*self.0, self.0.clock.date());
+        let inner = &*self.0;
+        let date = self.0.clock.date();
         if inner.store.is_out_of_date() {
             // It may have been revoked meanwhile. The client presents it again, at another member.
             return Err(LoginEnded::Expired);

@@ -85,7 +85,8 @@ impl AccessControl {
         if accepted.digest != attempt.digest || accepted.until <= self.0.clock.now() {
             return None;
         }
-        let (mut admitted, changes) = (accepted.admitted.lock(), self.0.accounts.change_count());
+        let mut admitted = accepted.admitted.lock();
+        let changes = self.0.accounts.change_count();
         if admitted.0 != changes {
             // A login that had no role was not recorded, and a further short name was not checked.
             let is_checked =
@@ -117,7 +118,8 @@ impl AccessControl {
         password: &str,
         from: IpAddr,
     ) -> Result<Subject, LoginError> {
-        let (inner, attempt) = (&*self.0, self.directory_attempt(name, password, from));
+        let inner = &*self.0;
+        let attempt = self.directory_attempt(name, password, from);
         let directory = inner.options.providers.ldap.as_ref().ok_or(AccessDenied::Unauthenticated)?;
         let check = || match inner.throttle.retry_after(&attempt, inner.clock.now()) {
             _ if self.is_rejected(&attempt) => Err(AccessDenied::Unauthenticated),
@@ -132,9 +134,11 @@ impl AccessControl {
             inner.throttle.record_result(attempt, true);
             return Ok(subject);
         }
-        let (logins, verified) = (&inner.directory_logins, inner.clock.date());
+        let logins = &inner.directory_logins;
+        let verified = inner.clock.date();
         let mut charge = PendingCharge { access: self, attempt: Some(attempt) };
-        let (changes, short_names) = (inner.accounts.change_count(), self.short_group_names());
+        let changes = inner.accounts.change_count();
+        let short_names = self.short_group_names();
         let result =
             turn.run(directory.look_up(name, Some(password), &short_names, &mut Steps::default())).await;
         // An outage is no guess, and a wrong password counts once, however often it is repeated.

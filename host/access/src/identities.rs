@@ -113,7 +113,8 @@ impl AccessControl {
     /// Returns the current account of an earlier login, or `None` if that has ended or has no role any more.
     pub(crate) fn account_of(&self, identity: &Arc<Identity>) -> Option<Arc<Account>> {
         // Read before the lookup, so that a concurrent change invalidates the cached result.
-        let (cache, changes) = (&self.0.identities.0, self.0.accounts.change_count());
+        let cache = &self.0.identities.0;
+        let changes = self.0.accounts.change_count();
         if let Some((_, account)) = cache.get(identity).filter(|(cached_at, _)| *cached_at == changes) {
             return account;
         }

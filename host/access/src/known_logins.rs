@@ -59,7 +59,8 @@ impl AccessControl {
 
     /// Returns the person's other names: those in the directory, and those of the logins that a logout would end.
     pub(crate) fn aliases(&self, person: &Person) -> Vec<String> {
-        let (account, id) = (person.account.clone(), person.id.clone());
+        let account = person.account.clone();
+        let id = person.id.clone();
         let present = KnownLogin {
             account,
             id,
@@ -142,7 +143,8 @@ impl AccessControl {
             return Err(AccessError::Rejected(text.into()));
         }
         // Includes those that have ended: an earlier logout may not have reached the other members.
-        let (known, all) = (self.known_logins(Some(account)), self.known_logins(None));
+        let known = self.known_logins(Some(account));
+        let all = self.known_logins(None);
         let live: Vec<_> = known.iter().filter(|login| !self.has_ended(login)).cloned().collect();
         // By name too, which is all that tokens and members of release 0.4.0 know, unless someone else has it now.
         let is_reused =

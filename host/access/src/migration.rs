@@ -167,7 +167,9 @@ impl AccessControl {
         if dry_run || !result.status.is_written(overwrite) {
             return Ok(result);
         }
-        let (name, epoch, password) = (name.to_owned(), imported_epoch(&hash), RedactedString(hash));
+        let name = name.to_owned();
+        let epoch = imported_epoch(&hash);
+        let password = RedactedString(hash);
         let is_done = if current.is_some() {
             let command = AccessCommand::SetPassword { name, password, epoch };
             self.propose::<UpdateOutcome>(command).await? == UpdateOutcome::Done

@@ -75,7 +75,8 @@ impl LoginMonitor {
     }
 
     pub(crate) fn login_failed(&self, now: Millis, name: &str, address: IpAddr) {
-        let (name, address) = (truncate_name(name), address.to_canonical());
+        let name = truncate_name(name);
+        let address = address.to_canonical();
         self.failures.lock().add(name, address);
         self.lockouts.lock().insert(now, address, "", &Lockout::FailedLogin(name.into()));
     }
@@ -138,7 +139,8 @@ impl AccessControl {
 
     /// Returns the `access` part of the node's status: the clients that are refused, or would be if logins were required.
     pub fn status(&self) -> AccessStatus {
-        let (monitor, now) = (&self.0.monitor, self.0.clock.now());
+        let monitor = &self.0.monitor;
+        let now = self.0.clock.now();
         let (mut entries, is_incomplete) = {
             let table = monitor.lockouts.lock();
             (table.entries(), table.is_incomplete())

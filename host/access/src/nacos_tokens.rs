@@ -133,7 +133,8 @@ impl NacosTokens {
     /// # Errors
     /// See [`NacosTokenError`].
     pub fn load(secret: &Secret, window: Duration, directory: &Path) -> Result<Self, NacosTokenError> {
-        let (tokens, path) = (Self::new(secret, window)?, directory.join(START_FILE));
+        let tokens = Self::new(secret, window)?;
+        let path = directory.join(START_FILE);
         let text = match std::fs::read_to_string(&path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(tokens),
@@ -153,7 +154,8 @@ impl NacosTokens {
     /// Fails if the start cannot be stored, because every restart would then extend the window.
     pub fn begin(mut self, directory: &Path, date: Millis) -> Result<Self, NacosTokenError> {
         if self.since.is_none() {
-            let (path, record) = (directory.join(START_FILE), format!("{} {}\n", date.0, self.fingerprint));
+            let path = directory.join(START_FILE);
+            let record = format!("{} {}\n", date.0, self.fingerprint);
             atomic_file::write(&path, record.as_bytes(), PRIVATE, Fsync::FileAndDirectory)
                 .map_err(|source| NacosTokenError::File { path, source })?;
             self.since = Some(date);

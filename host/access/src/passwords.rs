@@ -149,7 +149,8 @@ async fn compare(password: &str, hash: &str) -> bool {
     if password.len() > MAX_PASSWORD_BYTES {
         return false;
     }
-    let (password, hash) = (password.to_owned(), hash.to_owned());
+    let password = password.to_owned();
+    let hash = hash.to_owned();
     tokio::task::spawn_blocking(move || bcrypt::verify(password, &hash).unwrap_or(false))
         .await
         .unwrap_or(false)

@@ -36,7 +36,8 @@ impl AccessControl {
     /// # Errors
     /// Fails if the revocation cannot be replicated. This member then still refuses the token until it restarts.
     pub(crate) async fn end_session(&self, token: &str) -> Result<(), AccessError> {
-        let (accounts, date) = (&self.0.accounts, self.0.clock.date());
+        let accounts = &self.0.accounts;
+        let date = self.0.clock.date();
         let claims = accounts.token_key().and_then(|key| tokens::verify(&key, token, date.0 / 1_000).ok());
         let Some(Claims { sub, exp, sid: Some(session), .. }) = claims else { return Ok(()) };
         self.revoke(revocation_name(&sub, &session), Millis(exp.saturating_mul(1_000))).await
@@ -59,7 +60,8 @@ impl AccessControl {
         expires: Millis,
         obsolete: Vec<String>,
     ) -> Result<(), AccessError> {
-        let (digest, created) = (hex::encode(rand::random::<[u8; 32]>()), self.0.clock.date());
+        let digest = hex::encode(rand::random::<[u8; 32]>());
+        let created = self.0.clock.date();
         let key = ApiKey {
             digest,
             permissions: BTreeSet::new(),

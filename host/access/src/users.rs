@@ -109,8 +109,9 @@ impl AccessControl {
         options: AccessOptions,
     ) -> io::Result<Self> {
         let cli_key = files::create_cli_key(&options.directory)?;
-        let (passwords, throttle, tokens) =
-            (PasswordVerifier::new(), LoginThrottle::new(), tokens::TokenCache::new());
+        let passwords = PasswordVerifier::new();
+        let throttle = LoginThrottle::new();
+        let tokens = tokens::TokenCache::new();
         let grpc_requests = OnceLock::new();
         Ok(Self(Arc::new(AccessControlInner {
             monitor: LoginMonitor::new(clock.now()),
@@ -143,7 +144,8 @@ impl AccessControl {
         tasks.spawn("password-checks", |stop| access.verify_in_background(stop));
         let access = self.clone();
         tasks.spawn("known-logins", |stop| access.write_logins(stop));
-        let (access, providers) = (self.clone(), self.0.options.providers.clone());
+        let access = self.clone();
+        let providers = self.0.options.providers.clone();
         tasks.spawn("identity-providers", |stop| providers.watch(move || access.short_group_names(), stop));
     }
 
@@ -167,7 +169,8 @@ impl AccessControl {
     }
 
     async fn maintain(self, is_new: bool, stop: CancellationToken) -> TaskResult {
-        let (mut is_announced, mut is_upgrade) = (false, false);
+        let mut is_announced = false;
+        let mut is_upgrade = false;
         loop {
             let inner = &*self.0;
             let is_caught_up = matches!(*inner.store.join_state().borrow(), JoinState::CaughtUp);
@@ -287,7 +290,8 @@ impl AccessControl {
         let inner = &*self.0;
         let token_key = self.signing_key().await?;
         let iat = inner.clock.date().0 / 1_000;
-        let (sub, exp) = (user.account().name.to_string(), iat + inner.options.token_ttl.as_secs());
+        let sub = user.account().name.to_string();
+        let exp = iat + inner.options.token_ttl.as_secs();
         let (epoch, identity) = match user {
             Subject::Local(entry) => (entry.user.epoch, None),
             Subject::External(identity, _) => (identity_epoch(identity), Some(identity.clone())),

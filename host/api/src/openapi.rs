@@ -64,11 +64,13 @@ impl Generators {
 
 /// Returns the document for a node whose routes are below `context_path`.
 pub fn document(context_path: &str) -> Value {
-    let (mut generators, mut paths) = (Generators::new(), json!({}));
+    let mut generators = Generators::new();
+    let mut paths = json!({});
     for (tag, routes) in FAMILIES.iter().chain(&[("Overview", ROUTES)]) {
         for describe in *routes {
             let operation = describe(&mut generators);
-            let (path, method) = (operation.path, operation.method.as_str().to_lowercase());
+            let path = operation.path;
+            let method = operation.method.as_str().to_lowercase();
             paths[path][method] = operation.to_json(tag);
         }
     }

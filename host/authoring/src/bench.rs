@@ -127,7 +127,8 @@ fn build_call(
     settings: &Arc<Settings>,
     target: std::net::SocketAddr,
 ) -> Result<LiveCall, Failure> {
-    let (settings, deadline) = (Arc::clone(settings), Duration::from_secs(3));
+    let settings = Arc::clone(settings);
+    let deadline = Duration::from_secs(3);
     Ok(match loaded.kind {
         PluginKind::ConfigValidator => return Err(validator_unsupported()),
         PluginKind::HealthCheck => {

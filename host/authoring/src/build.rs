@@ -40,7 +40,8 @@ pub(super) fn run(build: &BuildArgs) -> Result<u8, Failure> {
             .map_err(|error| Failure::failed(format!("{}: {error}", manifest_path.display())))?;
         print_line(&format!("Wrote {}. Review its grants:\n\n{text}", manifest_path.display()));
     }
-    let (manifest, component) = (manifest(root)?, component_path(root)?);
+    let manifest = manifest(root)?;
+    let component = component_path(root)?;
     let wasm = fs::read(&built).map_err(|error| Failure::failed(format!("{}: {error}", built.display())))?;
     let inspection = write_dist(root, &wasm, &component)?;
     // Load it as a node would, to catch a wrong name or a missing grant.
@@ -116,8 +117,8 @@ fn write_dist(root: &Path, wasm: &[u8], component: &Path) -> Result<ComponentInf
         .map_err(|error| Failure::failed(format!("the result of the build: {error}")))?;
     let manifest = fs::read_to_string(root.join(MANIFEST)).map_err(unwritable)?;
     component.parent().map_or(Ok(()), fs::create_dir_all).map_err(unwritable)?;
-    let (manifest_path, manifest) =
-        (component.with_extension("toml"), with_digest(&manifest, &inspection.sha256));
+    let manifest_path = component.with_extension("toml");
+    let manifest = with_digest(&manifest, &inspection.sha256);
     let holds = |path: &Path, bytes: &[u8]| fs::read(path).is_ok_and(|old| old == bytes);
     let signature = component.with_extension("sig");
     if signature.exists() && !(holds(component, wasm) && holds(&manifest_path, manifest.as_bytes())) {

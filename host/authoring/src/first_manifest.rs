@@ -52,6 +52,7 @@ fn render(name: &str, inspection: &ComponentInfo, descriptor: Option<&Descriptor
     ];
     let grants: String =
         grants.into_iter().filter(|(is_needed, _)| *is_needed).map(|(_, line)| line + "\n").collect();
-    let (name, kind) = (serde_json::Value::from(name), inspection.kind.world());
+    let name = serde_json::Value::from(name);
+    let kind = inspection.kind.world();
     format!("[plugin]\nname = {name}\nkind = \"{kind}\"\napi = \"0.1\"\n\n[grants]\n{grants}")
 }

@@ -131,7 +131,8 @@ async fn run_cases(
     passed: impl Fn(&TraceEnd) -> bool,
 ) -> Result<(OutcomeCounts, Vec<Violation>), Failure> {
     let loaded = LoadedPlugin::new(&fuzz.plugin).await?;
-    let (mut outcomes, mut violations) = (OutcomeCounts::new(), Vec::new());
+    let mut outcomes = OutcomeCounts::new();
+    let mut violations = Vec::new();
     let baseline =
         loaded.host.replay_lenient(loaded.name(), &original).await.map_err(Failure::failed)?.trace.end;
     if !passed(&baseline) {
@@ -162,7 +163,8 @@ async fn run_cases(
 /// wrong.
 fn advice(fuzz: &FuzzArgs, violations: &[Violation]) -> Option<String> {
     violations.first().filter(|violation| violation.case == UNMODIFIED_TRACE)?;
-    let (plugin, trace) = (&fuzz.plugin, fuzz.trace.display());
+    let plugin = &fuzz.plugin;
+    let trace = fuzz.trace.display();
     Some(format!(
         "no mutations were run\n\
          if the plugin is wrong:  `muster plugin replay {plugin} {trace}` shows the first step that diverges\n\

@@ -44,7 +44,8 @@ pub(crate) fn host() -> Result<PluginHost, Failure> {
 }
 
 fn host_with(settings: &Settings, cache_dir: Option<PathBuf>) -> Result<PluginHost, Failure> {
-    let (hosts, bounds) = (settings.plugins.granted_hosts(), settings.plugins.bounds());
+    let hosts = settings.plugins.granted_hosts();
+    let bounds = settings.plugins.bounds();
     let name_server = settings.lookup.name_server;
     let defaults =
         PluginHostOptions { pool: 64, max_in_flight: 32, name_server, ..PluginHostOptions::default() };

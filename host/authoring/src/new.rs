@@ -113,7 +113,8 @@ pub(super) fn run(new: &NewProjectArgs) -> Result<u8, Failure> {
 
 /// Returns the instructions printed after a project is created.
 fn next_steps(new: &NewProjectArgs) -> String {
-    let (name, kind) = (&new.name, new.kind.kind().with_article());
+    let name = &new.name;
+    let kind = new.kind.kind().with_article();
     match new.lang.template() {
         None => format!(
             "{name}/ is {kind} plugin. Next:\n\n  cd {name}\n  cargo test\n  muster plugin build\n  muster plugin check dist/{name}.wasm"
@@ -167,7 +168,8 @@ fn write(new: &NewProjectArgs, root: &Path, sdk: Option<&Path>) -> Result<(), Fa
 /// Replaces the links of an SDK page that lead out of the SDK, and so out of a project, with the path in the
 /// Muster repository.
 fn without_external_links(page: &str) -> String {
-    let (mut rewritten, mut rest) = (String::new(), page);
+    let mut rewritten = String::new();
+    let mut rest = page;
     while let Some((before, after)) = rest.split_once("](../../")
         && let (Some((text, label)), Some((target, tail))) = (before.rsplit_once('['), after.split_once(')'))
     {

@@ -84,7 +84,8 @@ pub(super) fn keygen(keygen: &KeygenArgs) -> Result<u8, Failure> {
         return Err(Failure::usage("--name must have at most 64 characters, and no control characters"));
     };
     write_atomic(&public_path, format!("{public}\n").as_bytes())?;
-    let (private_file, public_file) = (path.to_string_lossy(), public_path.to_string_lossy());
+    let private_file = path.to_string_lossy();
+    let public_file = public_path.to_string_lossy();
     let key = json!({"key": public.to_string(), "privateFile": private_file, "publicFile": public_file});
     keygen.output.show(
         &key,

@@ -193,10 +193,14 @@ impl Clock {
     /// milliseconds the system clock is ahead of it.
     pub fn tick(&self) -> i64 {
         self.record_tick(self.now());
-        let (inner, mut vote) = (&*self.0, self.0.vote());
-        let (before, date, after) = (inner.uptime(), self.system_date(), inner.uptime());
+        let inner = &*self.0;
+        let mut vote = self.0.vote();
+        let before = inner.uptime();
+        let date = self.system_date();
+        let after = inner.uptime();
         // Neither rounding nor a delay between these reads may move the date.
-        let (min, max) = (date.offset_from(after) - 1, date.offset_from(before) + 1);
+        let min = date.offset_from(after) - 1;
+        let max = date.offset_from(before) + 1;
         let system = inner.system_offset.load(Ordering::Relaxed).max(min).min(max);
         vote.count(after, system, inner.last_list_time.load(Ordering::Relaxed) > 0);
         inner.system_offset.store(system, Ordering::Relaxed);

@@ -48,8 +48,8 @@ impl DurationHistogram {
     /// the percentile lies above it.
     pub fn percentile(&self, percent: u64) -> Duration {
         let metric = self.0.metric();
-        let (buckets, count) =
-            (metric.get_histogram().get_bucket(), metric.get_histogram().get_sample_count());
+        let buckets = metric.get_histogram().get_bucket();
+        let count = metric.get_histogram().get_sample_count();
         if count == 0 {
             return Duration::ZERO;
         }

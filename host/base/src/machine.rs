@@ -91,7 +91,9 @@ impl Cgroup {
             let path = groups.find(|(controllers, _)| controllers.split(',').any(|name| name == controller));
             path.map_or("", |(_, path)| path.trim_matches('/')).to_owned()
         };
-        let (new, v1_cpu, v1_memory) = (root.join(path_of("")), root.join("cpuacct"), root.join("memory"));
+        let new = root.join(path_of(""));
+        let v1_cpu = root.join("cpuacct");
+        let v1_memory = root.join("memory");
         Self([new, root.to_owned(), v1_cpu.join(path_of("cpuacct")), v1_memory.join(path_of("memory"))])
     }
 
@@ -153,7 +155,8 @@ fn load_average(text: &str) -> Option<f64> {
 }
 
 fn memory(text: &str) -> Option<f64> {
-    let (total, available) = (field(text, "MemTotal")?, field(text, "MemAvailable")?);
+    let total = field(text, "MemTotal")?;
+    let available = field(text, "MemAvailable")?;
     (total > 0).then(|| 1.0 - to_f64(available) / to_f64(total))
 }
 

@@ -39,7 +39,8 @@ pub struct RequestId {
 impl RequestId {
     /// Returns 16 random hexadecimal digits.
     pub fn generate() -> Self {
-        let (random, mut id) = (rand::random::<u64>(), Self { bytes: [0; MAX_ID_BYTES], len: 16 });
+        let random = rand::random::<u64>();
+        let mut id = Self { bytes: [0; MAX_ID_BYTES], len: 16 };
         for (at, digit) in id.bytes[..id.len].iter_mut().enumerate() {
             *digit = b"0123456789abcdef"[((random >> (4 * at)) & 0xf) as usize];
         }
@@ -205,8 +206,9 @@ impl RequestRecord {
 
 impl Drop for RequestRecord {
     fn drop(&mut self) {
-        let (id, client, user) =
-            (self.id.as_str(), self.client.as_str(), self.user.get().map(String::as_str));
+        let id = self.id.as_str();
+        let client = self.client.as_str();
+        let user = self.user.get().map(String::as_str);
         let route = self.route.get().map_or(UNMATCHED_ROUTE, String::as_str);
         let duration_ms = self.started.elapsed().as_micros() as f64 / 1000.0;
         match &self.source {
@@ -215,7 +217,8 @@ impl Drop for RequestRecord {
                 tracing::info!(target: ACCESS_LOG_TARGET, parent: None, id, route, client, user, status, duration_ms, "request");
             }
             RequestSource::Member { member, call } => {
-                let (member, call) = (*member, call.as_str());
+                let member = *member;
+                let call = call.as_str();
                 tracing::info!(target: ACCESS_LOG_TARGET, parent: None, id, route, client, user, member, call, duration_ms, "forwarded request");
             }
         }

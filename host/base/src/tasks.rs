@@ -115,7 +115,8 @@ impl Tasks {
     /// Not generic, so that tokio's task machinery is compiled once instead of per task.
     fn spawn_boxed(&self, name: &'static str, runtime: &Handle, task: BoxFuture<'static, TaskResult>) {
         let future = AssertUnwindSafe(task).catch_unwind();
-        let (abort, failure_state) = (self.abort.clone(), Arc::clone(&self.failure_state));
+        let abort = self.abort.clone();
+        let failure_state = Arc::clone(&self.failure_state);
         let guard = RunningGuard::new(name, &self.running);
         let run = async move {
             let _counted = guard;

@@ -50,7 +50,8 @@ pub(super) fn run(backup: &BackupArgs) -> Result<u8, Failure> {
 fn download(server: &NodeClient, out: &mut dyn Write) -> Result<VerifiedBackup, Failure> {
     let unwritable = |error| Failure::failed(format!("cannot write: {error}"));
     let invalid = |error| Failure::failed(format!("the backup {error}"));
-    let (mut verifier, mut bytes) = (BackupVerifier::default(), 0);
+    let mut verifier = BackupVerifier::default();
+    let mut bytes = 0;
     let mut on_chunk = |chunk: &[u8]| {
         out.write_all(chunk).map_err(unwritable)?;
         let before = bytes / PROGRESS_INTERVAL_BYTES;

@@ -27,7 +27,8 @@ pub(super) fn write_man_pages(directory: &Path, command: clap::Command) -> Resul
 }
 
 fn write_pages(directory: &Path, command: &clap::Command) -> io::Result<()> {
-    let (man, mut page) = (clap_mangen::Man::new(command.clone()), Vec::new());
+    let man = clap_mangen::Man::new(command.clone());
+    let mut page = Vec::new();
     man.render(&mut page)?;
     // The generated title omits an empty date, which shifts the later fields. Long words such as JSON
     // examples cannot be justified, so align to the left.

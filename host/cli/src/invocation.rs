@@ -30,7 +30,8 @@ pub(crate) fn parse(arguments: impl Iterator<Item = OsString>) -> Result<Cli, cl
 
 /// Moves the shared options behind the last name of the command.
 fn move_shared_options(mut command: &Command, mut rest: impl Iterator<Item = OsString>) -> Vec<OsString> {
-    let (mut names, mut options) = (Vec::from_iter(rest.next()), Vec::new());
+    let mut names = Vec::from_iter(rest.next());
+    let mut options = Vec::new();
     while command.has_subcommands() {
         let Some(argument) = rest.next() else { return names };
         if let Some((name, value)) = argument.to_str().and_then(shared_option) {

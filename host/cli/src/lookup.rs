@@ -59,7 +59,8 @@ pub(super) fn run(command: Command) -> Result<u8, Failure> {
 
 fn print_members(members: &[MemberLookup], requested: Option<&str>) {
     let row = |member: &MemberLookup| {
-        let (name, change) = (member.member.clone(), change(member, requested));
+        let name = member.member.clone();
+        let change = change(member, requested);
         let Some(lookup) = &member.lookup else {
             return vec![name, "-".into(), "-".into(), "-".into(), change];
         };

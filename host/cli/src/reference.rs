@@ -107,7 +107,8 @@ fn settings_reference_is_up_to_date() {
          - A list in a variable is a TOML array, `MUSTER_DNS__NAMESPACES='[\"public\", \"dev\"]'`, or has commas: `public,dev`. Lists of\n  \
          tables, such as `[[hook]]`, need the file. A plugin's own settings, such as `lookup.settings`, are passed as written.\n",
     );
-    let (mut comment, mut has_table) = (String::new(), false);
+    let mut comment = String::new();
+    let mut has_table = false;
     for line in SETTINGS.lines() {
         let (line, prefix) = line.strip_prefix("#| ").map_or((line, ""), |line| (line, "example: "));
         if let Some(text) = line.strip_prefix('#') {

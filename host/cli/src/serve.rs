@@ -64,7 +64,8 @@ async fn serve(settings: Settings, log: LogControl, release_memory: fn()) -> Res
     })?;
     let mut endpoint = EndpointFile::create(&settings, node.http());
     print_line(node.ready_line());
-    let (status, naming) = (node.status(), node.naming());
+    let status = node.status();
+    let naming = node.naming();
     systemd.ready(&status);
     let reloader = node.reloader();
     let reload = async || {

@@ -21,7 +21,8 @@ impl Body {
     /// # Errors
     /// Returns an error if the body is incomplete, late, or larger than `max_bytes`.
     pub async fn bytes(mut self, max_bytes: usize) -> Result<Bytes, Error> {
-        let (mut bytes, late) = (Vec::new(), Error::Timeout(self.timeout));
+        let mut bytes = Vec::new();
+        let late = Error::Timeout(self.timeout);
         while let Some(chunk) = timeout_at(self.deadline, self.next()).await.map_err(|_| late.clone())?? {
             if chunk.len() > max_bytes - bytes.len() {
                 return Err(Error::TooLarge(max_bytes));

@@ -40,7 +40,8 @@ pub fn address(url: &Uri) -> Result<(&str, u16), Error> {
         Some("https") => 443,
         _ => return Err(Error::InvalidUrl("must begin with http:// or https://")),
     };
-    let (host, port) = (authority.host(), authority.port_u16());
+    let host = authority.host();
+    let port = authority.port_u16();
     // `Uri` does not distinguish an invalid port from a missing one.
     if port.is_none() && !authority.as_str().trim_end_matches(':').ends_with(host) {
         return Err(Error::InvalidUrl("has an invalid port"));
@@ -53,7 +54,8 @@ pub fn address(url: &Uri) -> Result<(&str, u16), Error> {
 /// # Errors
 /// Fails if the name cannot be resolved, or with the last error once all addresses have failed.
 pub async fn connect_tcp(host: impl ToSocketAddrs) -> io::Result<TcpStream> {
-    let (mut addresses, mut attempts) = (lookup_host(host).await?, FuturesUnordered::new());
+    let mut addresses = lookup_host(host).await?;
+    let mut attempts = FuturesUnordered::new();
     let mut failure = io::Error::other("the host has no address");
     loop {
         attempts.extend(addresses.next().map(TcpStream::connect));

@@ -114,7 +114,9 @@ impl DialState {
 
     /// Records that the address leads to the member `id`, or to this node.
     pub(super) fn record_found(&mut self, now: Instant, id: Option<NodeId>) {
-        (self.id, self.error, self.failures) = (id, None, 0);
+        self.id = id;
+        self.error = None;
+        self.failures = 0;
         self.check_at = Some(now + CHECK_INTERVAL);
     }
 

@@ -31,7 +31,8 @@ impl ClusterHub {
     /// Opens a connection to every member that has none, and checks the addresses that may lead elsewhere by
     /// now.
     pub(super) fn dial(self: &Arc<Self>) {
-        let (now, aliases) = (Instant::now(), self.options().members.aliases());
+        let now = Instant::now();
+        let aliases = self.options().members.aliases();
         let mut state = self.state();
         let addresses: Vec<String> = state.members.peers().keys().chain(&aliases).cloned().collect();
         for address in addresses {
@@ -95,7 +96,8 @@ impl ClusterHub {
     /// Returns whether this node is starting, and the listed node that sent `hello` has left its group for another.
     /// Only `muster raft recover` leads there. The operator has then given this group up, and it must not revive.
     fn has_replaced_this_group(&self, hello: &PeerHello) -> bool {
-        let (members, address) = (self.store().status().members, to_raft_address(&hello.address));
+        let members = self.store().status().members;
+        let address = to_raft_address(&hello.address);
         self.ensure_same_group(hello).is_err()
             && members.iter().any(|member| member.id == hello.id && member.address == address)
             && *self.store().join_state().borrow() != JoinState::CaughtUp
@@ -121,7 +123,8 @@ impl ClusterHub {
     fn belongs_to_another_member(&self, address: &str, found: &PeerHello) -> bool {
         let has_entry =
             found.id == self.options().id.0 || self.state().members.peers().contains_key(&found.address);
-        let (members, name) = (self.store().status().members, to_raft_address(address));
+        let members = self.store().status().members;
+        let name = to_raft_address(address);
         has_entry
             && found.address != address
             && members.iter().any(|member| member.id != found.id && member.address == name)
@@ -185,7 +188,8 @@ impl ClusterHub {
             (true, _) => tracing::warn!(member = address, %error, "failed to connect to member"),
             (false, _) => {}
         }
-        let (is_overturned, link) = (attempt.is_overturned(), self.link_of(attempt));
+        let is_overturned = attempt.is_overturned();
+        let link = self.link_of(attempt);
         // A member's only entry outlasts failed checks, so that a DNS outage disconnects nobody.
         let advertised = link.as_ref().and_then(MemberLink::advertised_address);
         let is_second_name =
@@ -314,7 +318,8 @@ impl ClusterHub {
         reader: SessionReader,
         writer: SessionWriter,
     ) {
-        let (id, own_id) = (NodeId(hello.id), self.options().id);
+        let id = NodeId(hello.id);
+        let own_id = self.options().id;
         let Some((link, outbound)) =
             self.options().links.admit(own_id, id, hello.incarnation, initiator, peer_guard)
         else {

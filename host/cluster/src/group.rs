@@ -251,7 +251,8 @@ impl ClusterHub {
         let state = self.state();
         let peers = state.members.peers().iter();
         let others = peers.map(|(address, peer)| {
-            let (id, report) = (peer.id?, state.reports.get(address)?.clone());
+            let id = peer.id?;
+            let report = state.reports.get(address)?.clone();
             let linked = options.links.get(id).is_some();
             Some(PeerObservation {
                 id,

@@ -304,7 +304,8 @@ impl ClusterHub {
     /// Adopts the latest member list, publishes the members' states and notifies the naming loop.
     async fn sync_members(self: &Arc<Self>) -> Result<(), DeliveryError> {
         let _in_order = self.sync_lock.lock().await;
-        let (addresses, aliases) = (self.listed_addresses(), self.options.members.aliases());
+        let addresses = self.listed_addresses();
+        let aliases = self.options.members.aliases();
         let view = {
             let mut state = self.state();
             state.members.set_addresses(&addresses);

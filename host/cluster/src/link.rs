@@ -38,12 +38,14 @@ pub(super) fn start(
     writer: SessionWriter,
 ) {
     let (data, received) = mpsc::channel(FRAME_QUOTA);
-    let (from, task_hub) = (link.id, hub.clone());
+    let from = link.id;
+    let task_hub = hub.clone();
     tasks.spawn("member link distro", |_| async move {
         forward_distro(&task_hub, from, received).await; // Ends with the read task below.
         Ok(())
     });
-    let (task_link, task_hub) = (link.clone(), hub.clone());
+    let task_link = link.clone();
+    let task_hub = hub.clone();
     tasks.spawn("member link reader", |stop| async move {
         let result = tokio::select! {
             result = read_loop(&task_hub, &task_link, reader, data) => result.err(),
@@ -56,7 +58,8 @@ pub(super) fn start(
         task_hub.links().remove(&task_link);
         Ok(())
     });
-    let (task_link, task_hub) = (link.clone(), hub.clone());
+    let task_link = link.clone();
+    let task_hub = hub.clone();
     tasks.spawn("member link writer", |stop| async move {
         tokio::select! {
             result = write_loop(task_hub.links(), writer, outbound) => {
@@ -138,7 +141,8 @@ fn spawn_call_handler(
     let Ok(permit) = link.calls.clone().try_acquire_owned() else {
         return link.queue.try_send_control(MemberFrame::Response { call, body: CallBody::bare(own::BUSY) });
     };
-    let (task_hub, link) = (hub.clone(), link.clone());
+    let task_hub = hub.clone();
+    let link = link.clone();
     hub.tasks().spawn("member call", |stop| async move {
         let _capacity = permit;
         let respond = async {

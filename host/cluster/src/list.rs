@@ -73,7 +73,8 @@ impl MemberList {
     /// Records whether the listed `address` leads to this node, and so is not another member. Returns whether
     /// that is a change.
     pub(super) fn set_alias(&self, address: &str, is_alias: bool) -> bool {
-        let (this, mut listing) = (self.lock_own_member(), self.lock_listing());
+        let this = self.lock_own_member();
+        let mut listing = self.lock_listing();
         let changed = if is_alias && listing.found.iter().any(|member| member.address == address) {
             listing.aliases.insert(address.to_owned())
         } else {
@@ -94,7 +95,8 @@ impl MemberList {
     ///
     /// Returns whether the result included this node, which stays a member either way.
     pub fn replace_from_lookup(&self, found: &[FoundMember]) -> bool {
-        let (this, mut listing) = (self.lock_own_member(), self.lock_listing());
+        let this = self.lock_own_member();
+        let mut listing = self.lock_listing();
         let found: Vec<Member> = found.iter().map(|item| to_member(item, this.port)).collect();
         let is_listed = |address: &String| found.iter().any(|member| member.address == *address);
         listing.aliases.retain(is_listed);

@@ -110,7 +110,8 @@ pub struct BoundedList<T> {
 
 impl<T: Serialize> FromIterator<T> for BoundedList<T> {
     fn from_iter<I: IntoIterator<Item = T>>(iter: I) -> Self {
-        let (mut items, mut bytes) = (Vec::new(), 0_usize);
+        let mut items = Vec::new();
+        let mut bytes = 0_usize;
         for item in iter {
             bytes = bytes.saturating_add(encoded_len(&item)).saturating_add(1);
             if bytes > MAX_RESPONSE_BYTES {

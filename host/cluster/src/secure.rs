@@ -215,8 +215,8 @@ fn split_session(
 ) -> Result<(SessionReader, SessionWriter), HandshakeError> {
     let noise = Arc::new(noise.into_stateless_transport_mode().map_err(HandshakeError::Noise)?);
     let (read, write) = stream.into_split();
-    let (read, write) =
-        (BufReader::with_capacity(MAX_CHUNK_BYTES, read), BufWriter::with_capacity(MAX_CHUNK_BYTES, write));
+    let read = BufReader::with_capacity(MAX_CHUNK_BYTES, read);
+    let write = BufWriter::with_capacity(MAX_CHUNK_BYTES, write);
     let reader =
         SessionReader { stream: read, noise: noise.clone(), nonce: 0, buffer: vec![0; MAX_CHUNK_BYTES] };
     Ok((reader, SessionWriter { stream: write, noise, nonce: 0, buffer: vec![0; MAX_CHUNK_BYTES] }))

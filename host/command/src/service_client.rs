@@ -105,7 +105,9 @@ pub struct ServiceClient<'a> {
 impl ServiceClient<'_> {
     /// Returns the name, with its group and namespace unless they are the defaults.
     pub fn label(&self) -> String {
-        let (name, group, namespace) = (self.key.name(), self.key.group(), self.key.namespace());
+        let name = self.key.name();
+        let group = self.key.group();
+        let namespace = self.key.namespace();
         if self.key == ServiceKey::new("", "", name) {
             return name.to_owned();
         }
@@ -235,7 +237,9 @@ impl ServiceClient<'_> {
     /// Turns a missing service into an error.
     pub fn existing(&self, state: Option<ServiceState>) -> Result<ServiceState, Failure> {
         state.ok_or_else(|| {
-            let (name, group, namespace) = (self.key.name(), self.key.group(), self.key.namespace());
+            let name = self.key.name();
+            let group = self.key.group();
+            let namespace = self.key.namespace();
             Failure::failed(format!(
                 "there is no service {name} in group {group} of namespace {namespace}; see `muster service list -n {namespace}`"
             ))
@@ -270,7 +274,8 @@ impl ServiceClient<'_> {
         cluster: &str,
         checker: &CheckerSettings,
     ) -> Result<bool, RequestFailure> {
-        let (service, cluster_name) = (self.service(), Some(cluster.to_owned()));
+        let service = self.service();
+        let cluster_name = Some(cluster.to_owned());
         let request = ValidateCheck { service, cluster_name, health_checker: checker_json(checker) };
         Ok(self.server.send(&request, |request| request.read_only()).await?.data.stored)
     }

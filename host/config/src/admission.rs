@@ -141,7 +141,8 @@ impl Admission {
     /// Makes each edit a change of its own.
     pub(crate) fn split(self) -> impl Iterator<Item = (ConfigKey, Result<Admitted, PublishError>)> {
         self.change.edits.into_iter().zip(self.verdicts).map(move |(edit, mut verdict)| {
-            let (key, error) = (edit.key.clone(), verdict.take_error(self.purpose));
+            let key = edit.key.clone();
+            let error = verdict.take_error(self.purpose);
             (key, error.map_or_else(|| Ok(Admitted(edit.into(), vec![verdict])), Err))
         })
     }
@@ -175,7 +176,8 @@ impl ConfigService {
             caller: (purpose != Purpose::Approve).then_some(caller),
             reveal_to: (run == Run::Dry { reveal: true }).then_some(caller),
         };
-        let (mut verdicts, mut progress) = (Vec::new(), Progress::default());
+        let mut verdicts = Vec::new();
+        let mut progress = Progress::default();
         for edit in &change.edits {
             if !verdicts.is_empty() {
                 // Short contents are parsed on this thread, and an archive can have thousands.
@@ -240,7 +242,8 @@ impl ConfigService {
             ConfigOp::Remove { .. } => self.rules().approval.admit_delete(key, caller).err(),
             _ => self.rules().approval.admit_publish(key, caller).err(),
         };
-        let (may_write, is_secret) = (caller.allows(Action::Write, &key.into()), self.is_current_secret(key));
+        let may_write = caller.allows(Action::Write, &key.into());
+        let is_secret = self.is_current_secret(key);
         let mut verdict = Verdict { may_write, approval, is_secret, ..Verdict::default() };
         if !op.versions().all(|name| progress.versions.insert((key, name))) {
             verdict.refusal = Some(PublishError::ListedTwice);
@@ -266,7 +269,8 @@ impl ConfigService {
                 }
             }
             ConfigOp::Annotate { description, tags } => {
-                let (description, tags) = (description.clone(), tags.clone());
+                let description = description.clone();
+                let tags = tags.clone();
                 verdict.refuse(check_metadata(&PublishMetadata {
                     description,
                     tags,
@@ -292,7 +296,8 @@ impl ConfigService {
     /// Checks the conditions of an edit, and that its version can be written. Returns how many betas it adds.
     fn check_state(&self, edit: &Edit, purpose: Purpose, added_betas: isize) -> Result<isize, PublishError> {
         let config = self.index.get(&edit.key);
-        let (config, name) = (config.as_deref(), edit.op.version());
+        let config = config.as_deref();
+        let name = edit.op.version();
         if !edit.expected.iter().all(|seen| seen.holds_for(config)) {
             return Err(PublishError::VersionConflict);
         }
@@ -380,8 +385,8 @@ impl ConfigService {
             _ => return Ok(()),
         };
         let current_kind = || Some(self.index.get(key)?.formal.as_ref()?.kind);
-        let (mode, kind) =
-            (self.rules().syntax.resolve(key), metadata.kind.or_else(current_kind).unwrap_or_default());
+        let mode = self.rules().syntax.resolve(key);
+        let kind = metadata.kind.or_else(current_kind).unwrap_or_default();
         verdict.kind = kind;
         if metadata.encrypted_key.is_empty() && (mode != SyntaxCheck::Off || run != Run::Real) {
             verdict.syntax_error = self.find_syntax_error(kind, content).await?;

@@ -54,7 +54,8 @@ impl CachedContent {
             let json = (text.len() > LARGE_CONTENT_BYTES)
                 .then(|| serde_json::to_vec(&text).ok().map(Into::into))
                 .flatten();
-            let (md5, modified) = (ascii(&md5.to_string()), (modified, date(modified)));
+            let md5 = ascii(&md5.to_string());
+            let modified = (modified, date(modified));
             Arc::new(Self { text: text.into(), json, md5, modified })
         })
     }

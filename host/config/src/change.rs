@@ -82,7 +82,8 @@ impl Edit {
 
 impl From<Publication> for Edit {
     fn from(Publication { key, content, metadata, gray, cas_md5 }: Publication) -> Self {
-        let (md5, metadata) = (Md5([0; 16]), Box::new(metadata));
+        let md5 = Md5([0; 16]);
+        let metadata = Box::new(metadata);
         Self::new(key, ConfigOp::Publish { content, md5, metadata, gray, expected_md5: cas_md5 })
     }
 }

@@ -13,7 +13,8 @@ impl ConfigService {
     /// # Errors
     /// See [`ReadError`].
     pub async fn history(&self, key: &ConfigKey, skip: usize, take: usize) -> Result<HistoryPage, ReadError> {
-        let (mut page, keyring) = (self.store.history(key, skip, take).await?, self.index.keyring());
+        let mut page = self.store.history(key, skip, take).await?;
+        let keyring = self.index.keyring();
         page.records.iter_mut().for_each(|(_, record)| keyring.open_version(key, &mut record.version));
         Ok(page)
     }

@@ -61,7 +61,8 @@ impl HistoryLimit {
             return;
         }
         self.unchecked_bytes.store(0, Relaxed);
-        let (limit, trimming) = (Arc::clone(self), Arc::clone(&self.trimming).lock_owned().await);
+        let limit = Arc::clone(self);
+        let trimming = Arc::clone(&self.trimming).lock_owned().await;
         #[allow(
             clippy::disallowed_methods,
             reason = "awaited here; a task, so that it outlives a cancelled request"
@@ -92,11 +93,13 @@ impl HistoryLimit {
         if counters.history_bytes <= self.max_bytes {
             return Ok(());
         }
-        let (mut usage, mut from) = (HistoryUsage::default(), 0);
+        let mut usage = HistoryUsage::default();
+        let mut from = 0;
         while let Some(page) = self.next_page(&mut from).await? {
             page.iter().for_each(|(_, key, bytes)| usage.add(key, *bytes));
         }
-        let (mut plan, mut from) = (usage.plan(self.max_bytes - self.max_bytes / FREED_FRACTION), 0);
+        let mut plan = usage.plan(self.max_bytes - self.max_bytes / FREED_FRACTION);
+        let mut from = 0;
         while !plan.is_done()
             && let Some(page) = self.next_page(&mut from).await?
         {

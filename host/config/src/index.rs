@@ -230,7 +230,8 @@ impl ConfigIndex {
         };
         self.migration.count_change();
         let exists = |config: Option<&Arc<Config>>| config.is_some_and(|config| config.formal.is_some());
-        let (existed, now_exists) = (exists(before.as_ref()), exists(new.as_ref()));
+        let existed = exists(before.as_ref());
+        let now_exists = exists(new.as_ref());
         self.update_listing(key, before.as_deref(), new.as_ref().filter(|_| now_exists));
         if before.is_some() != new.is_some() {
             self.quotas_mut().update_usage(key, new.is_some());
@@ -444,7 +445,8 @@ impl ConfigIndex {
 
     /// Returns the listeners of `key`.
     pub fn listeners_of(&self, key: &ConfigKey) -> Vec<ListenerInfo> {
-        let (config, all) = (self.get(key), self.listeners.get(key));
+        let config = self.get(key);
+        let all = self.listeners.get(key);
         let all = all.iter().flat_map(|all| all.values());
         all.filter_map(|listener| listener.describe(key, config.as_deref())).collect()
     }
@@ -460,7 +462,8 @@ impl ConfigIndex {
         // The map is locked for one configuration at a time, because clients register meanwhile.
         let keys = self.listened_keys();
         let found = keys.iter().filter(|key| predicate(key)).flat_map(|key| {
-            let (config, all) = (self.get(key), self.listeners.get(key));
+            let config = self.get(key);
+            let all = self.listeners.get(key);
             let at_ip = all.iter().flat_map(|all| all.values()).filter(|listener| listener.has_ip(ip));
             let at_ip: Vec<_> = at_ip.cloned().collect();
             at_ip.into_iter().filter_map(move |listener| listener.describe(key, config.as_deref()))

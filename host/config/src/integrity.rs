@@ -12,7 +12,8 @@ use muster_raft::{GetError, Store};
 /// This reads both rows atomically, so a mismatch here is corruption.
 pub(crate) async fn verify_content(store: &Store, key: &ConfigKey, gray: &str) -> Result<(), GetError> {
     let keys = vec![RowKey::Config(key.clone()), RowKey::ConfigContent(key.clone(), gray.to_owned())];
-    let (key, gray) = (key.to_string(), gray.to_owned());
+    let key = key.to_string();
+    let gray = gray.to_owned();
     let check = move |rows: Vec<Option<Row>>| match &rows[..] {
         [Some(Row::Config(config)), Some(Row::Text(content))]
             if version_of(config, &gray).is_some_and(|version| version.md5 != md5_of(content)) =>

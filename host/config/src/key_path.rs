@@ -13,7 +13,8 @@ const MAX_DEPTH: usize = 1_000;
 
 /// Returns the line, from 0, of the first key whose path contains `term`, which is in lower case.
 pub(crate) fn find(content: &str, term: &str) -> Option<usize> {
-    let (content, path) = (content.trim_start_matches('\u{feff}'), KeyPath { term, ..KeyPath::default() });
+    let content = content.trim_start_matches('\u{feff}');
+    let path = KeyPath { term, ..KeyPath::default() };
     let is_json = content.trim_start().starts_with(['{', '[', '/']);
     is_json.then(|| find_in_json(content, path.clone())).flatten().or_else(|| find_in_yaml(content, path))
 }
@@ -52,7 +53,8 @@ impl KeyPath<'_> {
 
 /// Reads JSON as leniently as Java clients do: with comments, and with keys in any quotes or none.
 fn find_in_json(content: &str, mut path: KeyPath<'_>) -> Option<usize> {
-    let (mut rest, mut key) = (content, "");
+    let mut rest = content;
+    let mut key = "";
     loop {
         rest = rest.trim_start();
         let first = rest.chars().next()?;

@@ -123,7 +123,8 @@ impl Keyring {
         if let Some(seal) = &mut version.seal
             && let Some(digest) = self.open_digest(name, seal)
         {
-            ((version.md5, version.size), seal.is_open) = (digest, true);
+            (version.md5, version.size) = digest;
+            seal.is_open = true;
         }
     }
 

@@ -45,7 +45,8 @@ impl ConfigService {
         max: usize,
     ) -> Result<BTreeMap<usize, ConfigLineMatch>, ReadError> {
         let lines = Arc::new(Mutex::new(Vec::new()));
-        let (term, collected) = (term.to_owned(), Arc::clone(&lines));
+        let term = term.to_owned();
+        let collected = Arc::clone(&lines);
         let is_match = Arc::new(move |row: &Row| {
             let Row::Text(content) = row else { return false };
             let Some(line) = find_line(content, &term) else { return false };

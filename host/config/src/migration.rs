@@ -119,9 +119,10 @@ impl ConfigService {
             } else if let ConfigItem::Version(version) | ConfigItem::History(_, version) = item
                 && result.status.is_written(true)
             {
-                let (key, bytes) = (&version.key, usize::try_from(version.size).unwrap_or(usize::MAX));
-                let (is_secret, is_history) =
-                    (self.is_current_secret(key), matches!(item, ConfigItem::History(..)));
+                let key = &version.key;
+                let bytes = usize::try_from(version.size).unwrap_or(usize::MAX);
+                let is_secret = self.is_current_secret(key);
+                let is_history = matches!(item, ConfigItem::History(..));
                 let is_new = version.gray.is_none() && self.index.get(key).is_none();
                 let admitted = match is_history {
                     true if is_secret => self.admit_secret(bytes).map_err(Into::into),
@@ -195,7 +196,8 @@ impl ConfigService {
     }
 
     async fn assess_version(&self, source: &SourceVersion) -> Result<ImportResult, ReadError> {
-        let (config, gray) = (self.index.get(&source.key), source.gray_name());
+        let config = self.index.get(&source.key);
+        let gray = source.gray_name();
         let Some((config, current)) =
             config.as_ref().and_then(|config| Some((config, version_of(config, &gray)?)))
         else {
@@ -241,7 +243,8 @@ impl ConfigService {
         let Some(at) = source.modified.filter(|at| *at >= self.history_start(self.clock.date())) else {
             return Ok(ImportStatus::Skipped.because("expired"));
         };
-        let (records, gray) = (self.history(&source.key, 0, usize::MAX).await?.records, source.gray_name());
+        let records = self.history(&source.key, 0, usize::MAX).await?.records;
+        let gray = source.gray_name();
         let is_stored = records.iter().any(|(_, record)| {
             (record.at, record.operation, record.version.md5, recorded_gray(record))
                 == (at, operation, source.md5, &gray)
@@ -322,10 +325,13 @@ impl ConfigService {
                 let Some((content, md5)) = self.take_stored(&mut source).await? else {
                     return Ok(Some(damaged_content()));
                 };
-                let (size, seal) = (content.len() as u64, source.metadata.seal.take());
+                let size = content.len() as u64;
+                let seal = source.metadata.seal.take();
                 self.history_limit.before_write(size).await;
                 let version = ConfigVersion { md5, size, seal, ..stored_version(&source, now) };
-                let (at, user, ip) = (version.modified, version.user.clone(), version.ip.clone());
+                let at = version.modified;
+                let user = version.user.clone();
+                let ip = version.ip.clone();
                 let gray = source.gray.map(|rule| (rule.name().into(), rule));
                 let record = HistoryRecord {
                     id: 0,
@@ -360,7 +366,8 @@ impl ConfigService {
                 metadata.tags.get_or_insert_default();
                 let op = self.publish_op(content, md5, Box::new(metadata), gray, None).await?;
                 let at = modified.unwrap_or(now);
-                let (edit, created) = (edit(key, op, at, author), created.unwrap_or(at));
+                let edit = edit(key, op, at, author);
+                let created = created.unwrap_or(at);
                 self.commit_import(ConfigImport::Edit { edit, created, overwrite }).await
             }
         }

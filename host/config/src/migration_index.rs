@@ -39,7 +39,8 @@ impl MigrationIndex {
 
     /// Returns the bases of other items than configurations that follow `after`, until they have `max_bytes`.
     pub fn items(&self, after: Option<&str>, max_bytes: usize) -> BTreeMap<String, String> {
-        let (range, mut bytes) = ((after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded), 0);
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let mut bytes = 0;
         let fits = |(name, base): &(&String, &String)| {
             let has_room = bytes < max_bytes;
             bytes += name.len() + base.len();

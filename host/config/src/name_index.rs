@@ -41,7 +41,8 @@ impl NameIndex {
 
     /// Returns the number of keys in `namespace` or in all namespaces, and the first `limit` of them.
     pub(crate) fn first(&self, namespace: Option<&str>, limit: usize) -> (usize, Vec<ConfigKey>) {
-        let (mut total, mut found) = (0, Vec::new());
+        let mut total = 0;
+        let mut found = Vec::new();
         for names in self.0.iter().filter(|names| namespace.is_none_or(|namespace| namespace == names.key()))
         {
             total += names.len();

@@ -21,7 +21,8 @@ impl ConfigService {
     ) -> Result<Box<str>, PublishError> {
         let bytes = admitted.change().bytes();
         let (Change { edits, comment, replaces }, verdicts) = admitted.into_parts();
-        let (terms, mut staged) = (EditTerms { comment, ..EditTerms::default() }, Vec::new());
+        let terms = EditTerms { comment, ..EditTerms::default() };
+        let mut staged = Vec::new();
         for (edit, verdict) in edits.into_iter().zip(verdicts) {
             staged.push(self.stage(edit, verdict.is_secret, author, terms.clone()).await?);
         }
@@ -88,7 +89,8 @@ impl ConfigService {
     /// Returns the change that `proposal` stores. A content that cannot be read is empty, and the first reason is
     /// returned too.
     pub(crate) async fn proposed_change(&self, proposal: &ProposedChange) -> (Change, Option<PublishError>) {
-        let (mut edits, mut unreadable) = (Vec::new(), None);
+        let mut edits = Vec::new();
+        let mut unreadable = None;
         for (position, stored) in proposal.edits.iter().enumerate() {
             let op = proposal.rebased(stored, self.index.get(&stored.key).as_deref());
             let mut edit = Edit::new(stored.key.clone(), op);

@@ -164,8 +164,8 @@ impl ConfigService {
         gray: &str,
         version: &ConfigVersion,
     ) -> Result<Option<Arc<CachedContent>>, ReadError> {
-        let (&ConfigVersion { md5, modified, .. }, is_large) =
-            (version, version.size > LARGE_CONTENT_BYTES as u64);
+        let &ConfigVersion { md5, modified, .. } = version;
+        let is_large = version.size > LARGE_CONTENT_BYTES as u64;
         if let Some(seal) = version.seal.as_ref().filter(|_| version.is_locked()) {
             return Err(self.unreadable(key, seal));
         }

@@ -71,11 +71,13 @@ impl ConfigService {
             keys.extend(record.version.seal.is_some().then(|| key.clone()));
         });
         let sealed = Arc::new(sealed.await?);
-        let (service, known) = (self.clone(), Arc::clone(&sealed));
+        let service = self.clone();
+        let known = Arc::clone(&sealed);
         let records = self.store.fold_history(Vec::new(), move |records, key, number, record| {
             if known.contains(key) || service.is_current_secret(key) {
-                let (md5, size, seal) =
-                    (record.version.md5, record.version.size, record.version.seal.clone());
+                let md5 = record.version.md5;
+                let size = record.version.size;
+                let seal = record.version.seal.clone();
                 records.push(SecretRecord { key: key.clone(), number, md5, size, seal });
             }
         });
@@ -91,7 +93,8 @@ impl ConfigService {
                     .as_ref()
                     .map_or_else(|| sealed.contains(key) || self.is_current_secret(key), |_| has_text)
                 {
-                    let (proposal, key) = (Arc::clone(&proposal), key.clone());
+                    let proposal = Arc::clone(&proposal);
+                    let key = key.clone();
                     proposed.push(ProposedSecret { proposal, position, key, digest: (md5, size), seal });
                 }
             }
@@ -105,7 +108,9 @@ impl ConfigService {
         history: &SecretHistory,
     ) -> Result<(u64, Vec<(u64, AuditEntry)>), ReadError> {
         let is_secret = |key: &ConfigKey| history.sealed.contains(key) || self.is_current_secret(key);
-        let (mut count, mut hidden, mut before) = (0, Vec::new(), u64::MAX);
+        let mut count = 0;
+        let mut hidden = Vec::new();
+        let mut before = u64::MAX;
         loop {
             let page =
                 self.store.audit_entries_before(AuditLogKind::Changes, before, AUDIT_PAGE_SIZE).await?;
@@ -126,7 +131,8 @@ impl ConfigService {
         cipher: &EncryptionKey,
         progress: &mut EncryptionProgress,
     ) -> Result<(), PublishError> {
-        let (mut history, keyring) = (self.secret_history().await?, self.index.keyring());
+        let mut history = self.secret_history().await?;
+        let keyring = self.index.keyring();
         // A record whose key is lost can only expire.
         let is_outdated =
             |seal: &Seal| *seal.key != *cipher.fingerprint() && keyring.key(&seal.key).is_some();
@@ -148,8 +154,11 @@ impl ConfigService {
         records: &[SecretRecord],
         progress: &mut EncryptionProgress,
     ) -> Result<(), PublishError> {
-        let (mut batch, mut failed) = (Vec::new(), HashSet::new());
-        let (mut count, mut bytes, mut batch_bytes) = (0, 0, 0);
+        let mut batch = Vec::new();
+        let mut failed = HashSet::new();
+        let mut count = 0;
+        let mut bytes = 0;
+        let mut batch_bytes = 0;
         for record in records {
             if count >= MAX_RECORDS || bytes >= MAX_BYTES {
                 break;
@@ -170,9 +179,12 @@ impl ConfigService {
                     continue;
                 }
             }
-            (count, bytes, batch_bytes) = (count + 1, bytes + record.size, batch_bytes + record.size);
+            count = count + 1;
+            bytes = bytes + record.size;
+            batch_bytes = batch_bytes + record.size;
             if batch.len() >= MAX_BATCH_RECORDS || batch_bytes >= MAX_INLINE as u64 {
-                let (length, full) = (batch.len(), std::mem::take(&mut batch));
+                let length = batch.len();
+                let full = std::mem::take(&mut batch);
                 self.commit_reseal(Reseal::History(full), length, progress).await?;
                 batch_bytes = 0;
             }
@@ -207,7 +219,9 @@ impl ConfigService {
         for text @ ProposedSecret { proposal, position, key, .. } in texts {
             match self.sealed_proposal(cipher, text).await {
                 Ok(sealed) => {
-                    let (row, id, position) = (proposal.row(), proposal.id.clone(), *position);
+                    let row = proposal.row();
+                    let id = proposal.id.clone();
+                    let position = *position;
                     self.commit_reseal(Reseal::Proposal { row, id, position, sealed }, 1, progress).await?;
                     count += 1;
                 }

@@ -64,7 +64,8 @@ impl ConfigService {
 
     /// Counts the stored contents of secrets by key. Reads every history record and audit log entry.
     pub(crate) async fn encryption_report(&self) -> Result<EncryptionReport, ReadError> {
-        let (mut counts, mut plain_configs) = (ContentsByKey::default(), BTreeSet::new());
+        let mut counts = ContentsByKey::default();
+        let mut plain_configs = BTreeSet::new();
         let history = self.secret_history().await?;
         history.records.iter().for_each(|record| counts.of(record.seal.as_deref()).history_records += 1);
         let (plain_digests, _) = self.plain_digests(&history).await?;
@@ -83,7 +84,8 @@ impl ConfigService {
                 counts.history_records += 1;
             }
         }
-        let (own, responses) = (self.index.keyring().fingerprints(), self.peer_keys.query().await);
+        let own = self.index.keyring().fingerprints();
+        let responses = self.peer_keys.query().await;
         let needed = counts.0.keys().flatten().map(ToString::to_string);
         let known = responses.value.iter().flat_map(|response| response.value.iter().cloned());
         let others: BTreeSet<_> = needed.chain(known).filter(|key| !own.contains(key)).collect();

@@ -36,7 +36,8 @@ impl ConfigService {
 /// Returns `None` if either content cannot be parsed, since any error may hide behind that.
 fn match_errors(new: &Checked, stored: &Checked) -> Option<Vec<bool>> {
     let hasher = RandomState::new();
-    let (new, mut stored) = (fingerprints(new, &hasher)?, fingerprints(stored, &hasher)?);
+    let new = fingerprints(new, &hasher)?;
+    let mut stored = fingerprints(stored, &hasher)?;
     let mut is_stored = vec![false; new.len()];
     // First the errors that are where they were, then those whose item has moved within its list.
     for pass in 0..2 {
@@ -48,7 +49,8 @@ fn match_errors(new: &Checked, stored: &Checked) -> Option<Vec<bool>> {
         }
         for (error, is_stored) in new.iter().zip(&mut is_stored).filter(|(_, is_stored)| !**is_stored) {
             if let Some(index) = error.and_then(|error| unmatched.get_mut(&error[pass])?.pop()) {
-                (*is_stored, stored[index]) = (true, None);
+                *is_stored = true;
+                stored[index] = None;
             }
         }
     }

@@ -27,7 +27,8 @@ impl ConfigService {
             return Ok(ConfigOp::Publish { content, md5, metadata, gray, expected_md5 });
         }
         let _permit = self.uploads.acquire().await;
-        let (id, chunks) = (rand::random(), split(&content));
+        let id = rand::random();
+        let chunks = split(&content);
         let count = u32::try_from(chunks.len()).unwrap_or(u32::MAX);
         // A step that was refused makes the commit fail, which reports it.
         let execute = |op| self.store.execute::<UploadOutcome>(Command::Upload(op));

@@ -269,7 +269,8 @@ impl ConfigService {
                 .map_err(failed);
         }
         let stored = input.clone();
-        (input.content, input.format) = (content.into(), metadata.kind.unwrap_or(stored.format));
+        input.content = content.into();
+        input.format = metadata.kind.unwrap_or(stored.format);
         let findings = plugins.inspect(&binding.plugin, &input, is_secret).await.map_err(failed)?;
         let old_findings = if stored.previous.is_none() || !findings.iter().any(|finding| finding.is_error) {
             Vec::new()
@@ -360,7 +361,8 @@ impl ConfigService {
         let modified = |key: &ConfigKey| Some(self.index.get(key)?.formal.as_ref()?.modified);
         let mut candidates: Vec<_> = keys.map(|key| (std::cmp::Reverse(modified(&key)), key)).collect();
         candidates.sort_unstable();
-        let (mut inputs, mut bytes) = (Vec::new(), 0);
+        let mut inputs = Vec::new();
+        let mut bytes = 0;
         for (_, key) in candidates.iter().filter(|(_, key)| !self.validates_secret(key)) {
             for binding in bindings.iter().filter(|binding| binding.covers(key)) {
                 if let Ok(input @ ValidatorInput { previous: Some(_), .. }) =

@@ -71,7 +71,8 @@ impl ConfigService {
     pub(crate) async fn commit(&self, admitted: Admitted, author: &Author) -> Result<(), PublishError> {
         let _reservations = self.reserve_quota(&admitted)?;
         let (Change { edits, comment, .. }, verdicts) = admitted.into_parts();
-        let (terms, is_single) = (EditTerms { comment, ..EditTerms::default() }, edits.len() == 1);
+        let terms = EditTerms { comment, ..EditTerms::default() };
+        let is_single = edits.len() == 1;
         let mut staged = Vec::new();
         for (edit, verdict) in edits.into_iter().zip(verdicts) {
             if let Some(syntax_error) = &verdict.syntax_error {
@@ -183,7 +184,8 @@ impl ConfigService {
     }
 
     pub(crate) fn edit(&self, key: ConfigKey, op: ConfigOp, author: Author) -> ConfigEdit {
-        let (at, retention) = (self.clock.date(), self.retention());
+        let at = self.clock.date();
+        let retention = self.retention();
         ConfigEdit { key, op, at, user: author.user, ip: author.ip, retention, terms: EditTerms::default() }
     }
 

@@ -62,7 +62,8 @@ pub(crate) fn apply(metadata: &Metadata, profile: &mut CheckProfile, origins: &m
     let mut set = |field: &str, key: &Key| {
         let value = read(metadata, key)?;
         if let Some(origin) = origins.iter_mut().find(|origin| origin.field == field) {
-            (origin.value, origin.source) = (value.to_string(), format!("metadata {}", key.0));
+            origin.value = value.to_string();
+            origin.source = format!("metadata {}", key.0);
         }
         Some(value)
     };

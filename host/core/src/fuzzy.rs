@@ -56,7 +56,9 @@ impl FuzzyPattern {
             return None;
         }
         let mut parts = text.split(">>");
-        let (namespace, group, name) = (parts.next()?, parts.next()?, parts.next()?);
+        let namespace = parts.next()?;
+        let group = parts.next()?;
+        let name = parts.next()?;
         if parts.next().is_some() || group.is_empty() || name.is_empty() {
             return None;
         }

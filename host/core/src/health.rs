@@ -272,7 +272,8 @@ impl CheckRules {
         let mut origins = Vec::new();
         let params = interval_params(switches, kind);
         let from_switches = "switches";
-        let (nacos, muster) = ("Nacos default", "Muster default");
+        let nacos = "Nacos default";
+        let muster = "Muster default";
         let mut resolver = ParamResolver { layers: &layers, origins: &mut origins };
         let profile = CheckProfile {
             rise: resolver.resolve("rise", |l| l.rise, switches.check_times, from_switches),

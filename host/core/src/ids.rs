@@ -52,7 +52,8 @@ static HASH_STATE: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 impl From<ServiceKeyParts<'_>> for ServiceKey {
     fn from(ServiceKeyParts { namespace, group, name }: ServiceKeyParts<'_>) -> Self {
         let text: Box<str> = [&namespace, &group, GROUP_SEPARATOR, &name].concat().into();
-        let (group, name) = (namespace.len() as u32, (text.len() - name.len()) as u32);
+        let group = namespace.len() as u32;
+        let name = (text.len() - name.len()) as u32;
         // A single write, because each one has a fixed cost.
         let mut hasher = HASH_STATE.build_hasher();
         hasher.write(text.as_bytes());

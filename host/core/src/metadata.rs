@@ -30,7 +30,9 @@ fn encode_string(block: &mut String, text: &str) {
 
 /// Removes and returns the first string of `block`.
 fn decode_string<'a>(block: &mut &'a str) -> Option<&'a str> {
-    let (mut length, mut multiplier, mut rest) = (0, 1, block.chars());
+    let mut length = 0;
+    let mut multiplier = 1;
+    let mut rest = block.chars();
     loop {
         let digit = rest.next()? as usize;
         length += digit % BASE * multiplier;

@@ -259,7 +259,8 @@ impl ThreeWay {
     /// Decides on `key`. Dubbo writes its metadata wherever a provider starts, so that is copied both ways.
     /// Once this cluster is writable, it loses nothing because Nacos has lost it.
     pub fn decide(self, key: &ConfigKey, writable: MigrationSide) -> Decision {
-        let (leading, following) = (self.of(writable), self.of(writable.other()));
+        let leading = self.of(writable);
+        let following = self.of(writable.other());
         let is_lost_in_nacos = writable == MigrationSide::Muster && self.nacos.is_none();
         if leading == following {
             Decision::Equal
@@ -278,7 +279,8 @@ impl ThreeWay {
 /// Returns whether Dubbo writes this configuration by itself: an interface's mapping to applications, an
 /// application's metadata under its revision hash, or a service definition. Settings and rules do not match.
 pub fn is_dubbo_metadata(key: &ConfigKey) -> bool {
-    let (group, data_id) = (key.group(), key.data_id());
+    let group = key.group();
+    let data_id = key.data_id();
     let has_extension = ConfigType::from_extension(data_id).is_some();
     let is_mapping = group == "mapping" && data_id.contains('.');
     let is_revision = group.len() == 32 && group.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -167,7 +167,8 @@ impl FromStr for TargetRule {
 
     fn from_str(text: &str) -> Result<Self, InvalidTargetRule> {
         let bare = text.strip_prefix('!');
-        let (excludes, name) = (bare.is_some(), bare.unwrap_or(text));
+        let excludes = bare.is_some();
+        let name = bare.unwrap_or(text);
         if let Some((_, addresses)) = KEYWORDS.into_iter().find(|(keyword, _)| *keyword == name) {
             return Ok(Self { excludes, addresses });
         }

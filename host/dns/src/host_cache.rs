@@ -76,7 +76,8 @@ impl HostCache {
 
     /// Resolves the requested names with the system resolver, as health checks do. Never returns.
     pub(crate) async fn run(&self, clock: &Clock) {
-        let (mut lookups, mut sweeps) = (FuturesUnordered::new(), tokio::time::interval(SWEEP_INTERVAL));
+        let mut lookups = FuturesUnordered::new();
+        let mut sweeps = tokio::time::interval(SWEEP_INTERVAL);
         loop {
             while lookups.len() < MAX_LOOKUPS
                 && let Some(name) = self.next_request()
@@ -110,7 +111,8 @@ impl HostCache {
         let Some(entry) = names.entries.get_mut(name) else { return };
         entry.expires_at = now + if addresses.is_some() { self.ttl } else { MAX_WAIT };
         if addresses.is_some() {
-            (entry.addresses, entry.resolved_at) = (addresses, now);
+            entry.addresses = addresses;
+            entry.resolved_at = now;
         }
         if let Some((_, end)) = entry.lookup.take() {
             end.cancel();

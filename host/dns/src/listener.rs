@@ -60,7 +60,8 @@ impl DnsSockets {
     pub fn serve(self, tasks: &Tasks, responder: &Arc<DnsResponder>, settings: &DnsSettings) -> SocketAddr {
         let udp = Arc::new(self.udp);
         for _ in 0..std::thread::available_parallelism().map_or(1, NonZeroUsize::get).min(MAX_UDP_TASKS) {
-            let (udp, responder) = (Arc::clone(&udp), Arc::clone(responder));
+            let udp = Arc::clone(&udp);
+            let responder = Arc::clone(responder);
             tasks.spawn_until_stopped("dns-udp", async move {
                 serve_udp(&udp, &responder).await;
             });
@@ -69,7 +70,9 @@ impl DnsSockets {
         tasks.spawn_until_stopped("dns-hosts", async move {
             resolver.resolve_hosts().await;
         });
-        let (tcp, responder, settings) = (self.tcp, Arc::clone(responder), settings.clone());
+        let tcp = self.tcp;
+        let responder = Arc::clone(responder);
+        let settings = settings.clone();
         tasks.spawn_until_stopped("dns-tcp", async move {
             serve_tcp(&tcp, &responder, &settings).await;
         });

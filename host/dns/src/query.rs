@@ -44,7 +44,8 @@ impl<'a> Reader<'a> {
 
     /// Reads an uncompressed name. A query's name has nothing before it to point to.
     fn name(&mut self) -> Option<Vec<&'a [u8]>> {
-        let (mut labels, mut total) = (Vec::new(), 1);
+        let mut labels = Vec::new();
+        let mut total = 1;
         loop {
             let length = usize::from(self.bytes(1)?[0]);
             if length == 0 {
@@ -62,7 +63,8 @@ impl<'a> Reader<'a> {
 /// Returns `None` for a message that must get no response: a fragment, or itself a response.
 pub(crate) fn header(message: &[u8]) -> Option<Header> {
     let mut reader = Reader(message.get(..HEADER_LENGTH)?);
-    let (id, flags) = (reader.u16()?, reader.u16()?);
+    let id = reader.u16()?;
+    let flags = reader.u16()?;
     (flags >> 15 == 0).then_some(Header { id, opcode: flags >> 11, recursion_desired: flags & 0x100 != 0 })
 }
 
@@ -78,8 +80,10 @@ pub(crate) fn parse(message: &[u8]) -> Option<Query<'_>> {
         if !reader.name()?.is_empty() || reader.u16()? != OPT {
             return None;
         }
-        let (udp_size, version, flags, options) =
-            (reader.u16()?, reader.bytes(2)?[1], reader.u16()?, reader.u16()?);
+        let udp_size = reader.u16()?;
+        let version = reader.bytes(2)?[1];
+        let flags = reader.u16()?;
+        let options = reader.u16()?;
         query.edns = Some(Edns { version, udp_size, has_extensions: flags != 0 || options != 0 });
         reader.bytes(options.into())?;
     }

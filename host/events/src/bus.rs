@@ -49,7 +49,9 @@ impl Events {
         if events.is_empty() {
             return;
         }
-        let (is_live, hooks, mut log) = (self.is_live(), self.hooks(), self.log());
+        let is_live = self.is_live();
+        let hooks = self.hooks();
+        let mut log = self.log();
         for event in events.into_iter().map(Arc::new) {
             let number = log.push(event.clone());
             if is_live {

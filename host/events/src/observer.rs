@@ -83,7 +83,8 @@ pub async fn start(tasks: &Tasks, events: Events, sources: Sources) -> StoppedOb
     let is_current = sources.has_current_data().await;
     // Start collecting first, so that no change is missed.
     sources.services.take_updates();
-    let ((now, date_offset), services) = (sources.clock.date_and_offset(), sources.services.all());
+    let (now, date_offset) = sources.clock.date_and_offset();
+    let services = sources.services.all();
     let mut plugins = PluginTracker::default();
     plugins.observe(now, &sources.desired, &sources.rollouts);
     let mut observer = Observer {

@@ -30,7 +30,8 @@ impl PluginTracker {
         desired: &DesiredPlugins,
         rollouts: &RolloutHandle,
     ) -> Vec<Event> {
-        let (views, mut events) = (rollouts.views(), Vec::new());
+        let views = rollouts.views();
+        let mut events = Vec::new();
         for (plugin @ (kind, name), row) in desired.all().iter() {
             let state = self.0.entry(plugin.clone()).or_default();
             let view = views.iter().find(|view| view.kind == *kind && view.name == *name);
@@ -50,7 +51,8 @@ impl PluginTracker {
                 let subject = PluginEvent { kind: *kind, name: name.clone(), version, reason };
                 events.push(Event { at, kind: event, subject: Subject::Plugin(Box::new(subject)) });
             }
-            (state.row, state.stage) = (row.clone(), stage);
+            state.row = row.clone();
+            state.stage = stage;
         }
         events
     }

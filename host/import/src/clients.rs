@@ -39,7 +39,8 @@ pub(super) async fn list(arguments: &ImportArgs) -> Result<(), Failure> {
     let source = Source::Server(Server::connect(options.clone()).await?);
     let selection = arguments.selection(namespaces::resolve(&source, &arguments.namespace).await?);
     let mut records = source.read(Selection { configs: false, access: false, ..selection });
-    let (mut rows, mut unread) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut unread = Vec::new();
     let mut persistent = BTreeMap::<_, BTreeSet<_>>::new();
     while let Some(record) = records.next().await? {
         let Record::Instance(instance) = record else { continue };

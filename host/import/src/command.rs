@@ -104,7 +104,8 @@ async fn import(arguments: &ImportArgs, sources: Vec<NodeClient>) -> Result<(), 
         }
         let outcome =
             if will_apply && has_first_copy && admitted.is_ok() { apply(&mut plan).await } else { admitted };
-        let (left_out, failed) = (plan.report.left_out.len(), plan.report.left_out_by(Cause::Failed).count());
+        let left_out = plan.report.left_out.len();
+        let failed = plan.report.left_out_by(Cause::Failed).count();
         let unaccepted = if arguments.allow_partial { failed } else { left_out };
         let partial = (will_apply && unaccepted > 0).then(|| {
             let hint = if failed == 0 { "; --allow-partial accepts that" } else { "" };

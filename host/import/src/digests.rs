@@ -52,7 +52,8 @@ impl TargetDigests {
     ) -> Result<(), Failure> {
         let request = ListMigrationDigests { revision: self.revision.clone(), after: None };
         let mut page = server.call(&request).await?.data;
-        let (revision, mut items) = (Some(page.revision.clone()), BTreeMap::new());
+        let revision = Some(page.revision.clone());
+        let mut items = BTreeMap::new();
         if revision == self.revision {
             return Ok(());
         }

@@ -255,6 +255,8 @@ fn source_version(version: Version, gray: Option<GrayRule>) -> Box<SourceVersion
         encrypted_key: encrypted_data_key.into(),
         ..PublishMetadata::default()
     };
-    let (size, content, user) = (content.len() as u64, Some(content), (!user.is_empty()).then_some(user));
+    let size = content.len() as u64;
+    let content = Some(content);
+    let user = (!user.is_empty()).then_some(user);
     Box::new(SourceVersion { key, gray, content, md5, size, metadata, user, ip, created, modified })
 }

@@ -103,7 +103,8 @@ impl<'a> Lease<'a> {
         writable: MigrationSide,
         resumed: Option<&Migration>,
     ) -> Result<Self, Failure> {
-        let (holder, now) = (format!("{:016x}", rand::random::<u64>()), Instant::now());
+        let holder = format!("{:016x}", rand::random::<u64>());
+        let now = Instant::now();
         let change = MigrationChange::Acquire {
             holder: holder.clone(),
             source: source.to_owned(),
@@ -160,7 +161,8 @@ impl<'a> Lease<'a> {
     /// Sends the report, which renews the lease.
     pub(super) async fn renew(&self) -> Result<MigrationResult, Failure> {
         let _renewing = self.renewing.lock().await;
-        let (sent, (mut report, reported)) = (Instant::now(), self.report.borrow().clone());
+        let sent = Instant::now();
+        let (mut report, reported) = self.report.borrow().clone();
         report.lag_millis =
             report.lag_millis.saturating_add(reported.elapsed().as_millis().try_into().unwrap_or(u64::MAX));
         let request =
@@ -210,7 +212,8 @@ impl<'a> Lease<'a> {
         mut changes: BTreeMap<String, Option<String>>,
     ) -> Result<(), Failure> {
         while !changes.is_empty() {
-            let (mut batch, mut bytes) = (BTreeMap::new(), 0);
+            let mut batch = BTreeMap::new();
+            let mut bytes = 0;
             while bytes < MAX_RECORD_BYTES
                 && batch.len() < MAX_CHANGE_ITEMS
                 && let Some((name, base)) = changes.pop_first()

@@ -56,7 +56,8 @@ impl LeftOut {
     /// Returns `None` unless the notice is a loss.
     pub(super) fn from_notice(notice: &Notice) -> Option<Self> {
         let Effect::Loss { item: kind, remedy } = notice.kind.effect() else { return None };
-        let (name, reason) = (notice.example.clone(), notice.kind.text().into());
+        let name = notice.example.clone();
+        let reason = notice.kind.text().into();
         Some(Self { cause: Cause::Unavailable, kind, name, reason, remedy })
     }
 

@@ -39,7 +39,8 @@ async fn is_id(source: &Source, text: &str) -> Result<bool, Error> {
 async fn read(source: &Source, namespaces: Vec<String>) -> Result<Vec<Namespace>, Error> {
     let selection =
         Selection { configs: false, naming: false, access: false, namespaces, ..Selection::default() };
-    let (mut records, mut found) = (source.read(selection), Vec::new());
+    let mut records = source.read(selection);
+    let mut found = Vec::new();
     while let Some(record) = records.next().await? {
         if let Record::Namespace(one) = record {
             found.push(Namespace { id: one.id, name: one.name, ..Namespace::default() });

@@ -87,8 +87,11 @@ impl<'a> Plan<'a> {
             written: 0,
             verified: 0,
         };
-        let (mut batcher, mut progress) = (Batcher::new(server, Mode::Compare), Progress::start());
-        let (mut services, mut access, mut count) = (SourceServices::default(), Vec::new(), 0_u64);
+        let mut batcher = Batcher::new(server, Mode::Compare);
+        let mut progress = Progress::start();
+        let mut services = SourceServices::default();
+        let mut access = Vec::new();
+        let mut count = 0_u64;
         while let Some(record) = records.next().await? {
             count += 1;
             progress.update(|| format!("comparing: {count} items"));
@@ -172,7 +175,8 @@ impl<'a> Plan<'a> {
     /// Compares users, then roles, then permissions, because each depends on what becomes of the former.
     async fn compare_access(&mut self, mut entries: Vec<Entry>) -> Result<(), Failure> {
         entries.sort_by(|left, right| left.id.cmp(&right.id));
-        let (mut batcher, mut progress) = (Batcher::new(self.server, Mode::Compare), Progress::start());
+        let mut batcher = Batcher::new(self.server, Mode::Compare);
+        let mut progress = Progress::start();
         let mut compared = Vec::new();
         for entry in entries {
             progress.update(|| format!("comparing: {}", entry.id.label()));
@@ -214,7 +218,8 @@ impl<'a> Plan<'a> {
 
     /// Writes the plan, and verifies the MD5 of every version that the target should have.
     pub(super) async fn apply(&mut self) -> Result<(), Failure> {
-        let (mut batcher, mut progress) = (Batcher::new(self.server, self.mode), Progress::start());
+        let mut batcher = Batcher::new(self.server, self.mode);
+        let mut progress = Progress::start();
         if let Some(spool) = self.spool.take() {
             let entries = spool.into_sorted();
             let total = entries.len();

@@ -163,7 +163,8 @@ impl Report {
 
     fn all_notes(&self, max_names: usize) -> Vec<String> {
         let notes = self.reasons.iter().map(|(code, names)| {
-            let (count, names) = (names.len(), &names[..names.len().min(max_names)]);
+            let count = names.len();
+            let names = &names[..names.len().min(max_names)];
             let reason = reason(&ImportStatus::Skipped.because(code)).to_owned();
             // History records have only numbers for names.
             if matches!(code.as_str(), "expired" | "own-history") {

@@ -38,7 +38,8 @@ pub(super) async fn mark_conflicts(
         |id: &&EntryId| matches!(id, EntryId::Role(user, _) if common.contains(&EntryId::User(user.clone())));
     let related: BTreeSet<_> =
         common.iter().copied().filter(has_common_holder).chain(bases).filter_map(EntryId::role).collect();
-    let (mut own, mut held_by_others) = (BTreeSet::new(), BTreeSet::new());
+    let mut own = BTreeSet::new();
+    let mut held_by_others = BTreeSet::new();
     for (entry, result) in &roles {
         let Some(role) = entry.id.role() else { continue };
         let is_own = match result.status {

@@ -147,7 +147,8 @@ impl Seeder {
             }
         }
         skipped.retain(|one| {
-            let (namespace, group) = (one.namespace_id.clone(), one.group_name.clone());
+            let namespace = one.namespace_id.clone();
+            let group = one.group_name.clone();
             !lists
                 .get(&ServiceName { namespace, group, name: one.service_name.clone() })
                 .is_some_and(Vec::is_empty)

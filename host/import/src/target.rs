@@ -80,8 +80,10 @@ impl<'a> Batcher<'a> {
         if entries.is_empty() {
             return Ok(Vec::new());
         }
-        let (dry_run, overwrite) = (self.mode == Mode::Compare, self.mode.overwrites());
-        let (mut configs, mut access) = (Vec::new(), Vec::new());
+        let dry_run = self.mode == Mode::Compare;
+        let overwrite = self.mode.overwrites();
+        let mut configs = Vec::new();
+        let mut access = Vec::new();
         for entry in &entries {
             match if dry_run { entry.summary() } else { entry.item.clone() } {
                 Item::Config(item) => configs.push(json!(item)),

@@ -67,7 +67,8 @@ pub(super) fn to_text(verification: &Verification) -> String {
         }
     }
     lines.extend(notes.iter().map(|note| format!("note: {note}")));
-    let (differences, unreadable) = (differences.len(), unreadable.len());
+    let differences = differences.len();
+    let unreadable = unreadable.len();
     lines.push(format!(
         "configurations compared: {configs}; instance lists compared: {services}; differences: {differences}; not \
          read: {unreadable}"

@@ -48,7 +48,8 @@ impl LookupAdmin {
 
     /// Returns the members' ids and their previews, in the same order, this node first.
     async fn preview_members(&self) -> (Vec<Option<NodeId>>, Vec<MemberLookup>) {
-        let (mut members, mut seen) = (self.members.members(|_| true), BTreeSet::new());
+        let mut members = self.members.members(|_| true);
+        let mut seen = BTreeSet::new();
         // A member may be listed under several addresses.
         members.retain(|member| member.id.is_none_or(|id| seen.insert(id)));
         let previews = members.into_iter().enumerate().map(async |(index, Member { address, id, .. })| {
@@ -81,7 +82,8 @@ impl LookupAdmin {
     }
 
     async fn preview(&self) -> LookupPreview {
-        let (mut preview, progress) = (self.previewer.preview().await, self.handle.progress());
+        let mut preview = self.previewer.preview().await;
+        let progress = self.handle.progress();
         preview.running = progress.kind().to_string();
         preview.consecutive_failures = progress.consecutive_failures();
         preview
@@ -110,7 +112,8 @@ fn is_configured(member: &MemberLookup, kind: &str) -> bool {
 }
 
 fn record_switch(member: &mut MemberLookup, result: Result<(), String>) {
-    (member.switched, member.error) = (result.is_ok(), result.err());
+    member.switched = result.is_ok();
+    member.error = result.err();
 }
 
 fn refusal(members: &[MemberLookup], kind: &str, force: bool) -> Option<LookupRefusal> {

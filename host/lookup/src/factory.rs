@@ -88,7 +88,8 @@ impl PluginSourceFactory {
         let PluginComponent { origin, wasm, mut manifest } = component;
         let mut is_quarantined = false;
         if let Some(active) = self.node.host.active(PluginKind::MemberLookup, &manifest.plugin.name) {
-            let (info, previous) = (active.info(), active.manifest());
+            let info = active.info();
+            let previous = active.manifest();
             if previous == manifest && info.inspection.sha256 == sha256(&wasm) {
                 return Ok(());
             }
@@ -174,8 +175,8 @@ pub(crate) async fn read_settings(
     let file = file.ok_or(SwitchError::NoFile)?.to_owned();
     let read = tokio::task::spawn_blocking(move || {
         let settings = Settings::load(&file)?;
-        let (secrets, selection) =
-            (SecretStore::load(&settings.secrets)?, PluginSelection::from_settings(&settings)?);
+        let secrets = SecretStore::load(&settings.secrets)?;
+        let selection = PluginSelection::from_settings(&settings)?;
         Ok((settings, secrets, selection))
     });
     read.await.map_err(|_| SwitchError::Stopping)?

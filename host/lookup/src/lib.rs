@@ -194,7 +194,8 @@ impl<M: SourceFactory> LookupTask<M> {
     /// Spawns the task that polls the source and handles switch commands.
     pub fn start(mut self, tasks: &Tasks, mut next: Duration) -> LookupHandle {
         let (handle, mut commands) = switch::channel(Arc::clone(&self.progress));
-        (self.serving, self.accept_partial) = (true, true);
+        self.serving = true;
+        self.accept_partial = true;
         tasks.spawn("lookup", |stop| async move {
             loop {
                 tokio::select! {
@@ -414,7 +415,9 @@ impl<M: SourceFactory> LookupTask<M> {
             tracing::warn!(requested = kind, running, %error, "failed to switch the lookup");
         })?;
         self.plugin_failures.record_success(&failure_subject(&running));
-        (self.source, self.schedule, self.failures) = (source, schedule, 0);
+        self.source = source;
+        self.schedule = schedule;
+        self.failures = 0;
         self.members.set_info("lookup", self.schedule.name.clone().into());
         self.progress.record_switch(&self.schedule.name);
         self.cookie = Some(cookie);
@@ -451,7 +454,8 @@ type FirstList = (Vec<FoundMember>, Vec<u8>, muster_core::Millis);
 impl LookupSchedule {
     /// Clamps the interval requested by the source.
     fn clamp_interval(&self, next: muster_core::Millis) -> Duration {
-        let (low, high) = (millis(self.min_interval), millis(self.max_interval));
+        let low = millis(self.min_interval);
+        let high = millis(self.max_interval);
         Duration::from_millis(next.clamp(low, high.max(low)).0)
     }
 }

@@ -172,8 +172,8 @@ impl LookupInput {
         let descriptor = version.descriptor();
         granted.granted_files =
             settings.plugins.grants.get(kind).map(|item| item.files.clone()).unwrap_or_default();
-        let (files, missing_grants) =
-            (granted.files(plugin_settings), granted.missing_grants_hint(&descriptor, plugin_settings));
+        let files = granted.files(plugin_settings);
+        let missing_grants = granted.missing_grants_hint(&descriptor, plugin_settings);
         if let Some(missing_grants) = &missing_grants {
             tracing::warn!(plugin = %kind, missing_grants, "lookup requests more than the settings grant");
         }
@@ -286,7 +286,8 @@ impl PluginSource {
 
 impl MemberSource for PluginSource {
     async fn find(&self, cookie: Option<Vec<u8>>) -> Result<LookupResponse, String> {
-        let (input, kind) = (&*self.input, PluginKind::MemberLookup);
+        let input = &*self.input;
+        let kind = PluginKind::MemberLookup;
         let version = self
             .host
             .active(kind, &input.kind)

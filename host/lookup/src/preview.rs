@@ -55,7 +55,8 @@ impl LookupPreviewer {
 
     /// Reads the settings file and calls the lookup that it names.
     pub(crate) async fn preview(&self) -> LookupPreview {
-        let (mut configured, mut lacks_plugin_file) = (None, false);
+        let mut configured = None;
+        let mut lacks_plugin_file = false;
         let attempt = async {
             let _running = self.running.lock().await;
             let (settings, secrets, selection) = read_settings(self.node.file.as_deref()).await?;

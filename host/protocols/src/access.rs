@@ -199,7 +199,8 @@ pub(crate) fn try_authorize(
     is_local: impl Fn() -> bool,
     preview: impl FnOnce(Option<Lockout>),
 ) -> Option<Result<Principal, AccessDenied>> {
-    let (remote, local) = (authenticator.anonymous_access(false), authenticator.anonymous_access(true));
+    let remote = authenticator.anonymous_access(false);
+    let local = authenticator.anonymous_access(true);
     // Evaluate `is_local` only if it affects the result.
     let use_local = !remote.satisfies(requirement) && local.satisfies(requirement) && is_local();
     let anonymous = if use_local { local } else { remote };

@@ -36,7 +36,8 @@ impl<T> ConnectionsByAddress<T> {
     }
 
     pub(crate) fn insert(&mut self, address: IpAddr, connection: T) -> ConnectionTicket {
-        let (address, serial) = (address.to_canonical(), self.next_serial);
+        let address = address.to_canonical();
+        let serial = self.next_serial;
         let group = self.groups.entry(address).or_default();
         self.ranking.remove(&(group.len(), address));
         group.insert(serial, connection);

@@ -11,11 +11,13 @@ use serde::ser::Error as _;
 /// Fails if `frame` cannot be serialized or has no such field.
 pub(crate) fn splice(frame: &impl Serialize, field: &str, value: Bytes) -> serde_json::Result<[Bytes; 3]> {
     // This cannot match inside a string, where the quotes would be escaped.
-    let (json, blank) = (serde_json::to_string(frame)?, format!(r#""{field}":"""#));
+    let json = serde_json::to_string(frame)?;
+    let blank = format!(r#""{field}":"""#);
     let at = json
         .find(&blank)
         .ok_or_else(|| serde_json::Error::custom(format!("placeholder {blank} not found")))?;
-    let (json, end) = (Bytes::from(json), at + blank.len());
+    let json = Bytes::from(json);
+    let end = at + blank.len();
     Ok([json.slice(..end - 2), value, json.slice(end..)])
 }
 

@@ -85,7 +85,8 @@ pub(crate) fn acquire(
     if limiters.is_empty() {
         return Ok(());
     }
-    let (from, now) = (from(), Instant::now());
+    let from = from();
+    let now = Instant::now();
     limiters.iter().try_for_each(|limiter| limiter.acquire(from, now))
 }
 

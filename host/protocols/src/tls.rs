@@ -157,7 +157,9 @@ impl TlsTerminator {
         let key_file = options.key.as_deref().ok_or(TlsError::Missing(section, "key"))?;
         let key = private_key(setting("key"), key_file)?;
         let key_mismatch = |source: rustls::Error| {
-            let (key, certificate, source) = (key_file.into(), file.into(), Box::new(source));
+            let key = key_file.into();
+            let certificate = file.into();
+            let source = Box::new(source);
             TlsError::KeyMismatch { section, key, certificate, source }
         };
         let provider = Arc::new(rustls::crypto::ring::default_provider());

@@ -60,7 +60,8 @@ impl PluginFiles {
                     break;
                 }
                 Some(name) if attempt == MAX_ATTEMPTS => {
-                    let (path, index) = (self.0.join(name), self.0.join(INDEX_FILE));
+                    let path = self.0.join(name);
+                    let index = self.0.join(INDEX_FILE);
                     return Err(PluginStoreError::Missing { path, index }.into());
                 }
                 // The version was just replaced; read the index again.

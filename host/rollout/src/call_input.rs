@@ -91,7 +91,8 @@ impl CallInput {
             }
             Self::Filter { service, subscriber, instances } => {
                 let candidates = Arc::new(SnapshotCandidates::new(service.clone(), instances.to_vec()));
-                let (service, subscriber) = (service.clone(), subscriber.clone());
+                let service = service.clone();
+                let subscriber = subscriber.clone();
                 let call = FilterCall { service, subscriber, candidates, settings, deadline: CALL_TIMEOUT };
                 let result = version.select_uncounted(call.clone(), round).await;
                 result.map(|selected| CallResult::of_selection(&call, instances, &selected))

@@ -182,7 +182,8 @@ impl CallResult {
             let effects = one.effects.difference(&other.effects).take(MAX_SHOWN_EFFECTS);
             effects.map(|(text, _)| text.as_str()).collect::<Vec<_>>().join(", ")
         };
-        let (before, mut after) = (only(self, candidate), only(candidate, self));
+        let before = only(self, candidate);
+        let mut after = only(candidate, self);
         if before == after {
             after += " (another value)";
         }
@@ -230,7 +231,8 @@ impl Subject {
     fn difference(&self, origin: &Origin, [active, candidate]: [VerdictSummary; 2]) -> Difference {
         let (kind, change) = match (self, origin.target()) {
             (_, Some((fault, description))) => {
-                let (fault, description) = (fault.to_owned(), description.to_owned());
+                let fault = fault.to_owned();
+                let description = description.to_owned();
                 return Difference::Simulated { fault, description, active, candidate };
             }
             (Self::Target(target), _) => return Difference::health(target, true, [active, candidate]),

@@ -131,7 +131,8 @@ fn example_batches(hook: &HookSettings) -> Vec<Case> {
         settings: hook.settings.clone(),
         input: CallInput::Hook { name: hook.name.clone(), events, receiver },
     };
-    let (examples, up) = (|| HookEvent::examples(Millis(1_000)), SimulatedReceiver::Responds(200));
+    let examples = || HookEvent::examples(Millis(1_000));
+    let up = SimulatedReceiver::Responds(200);
     let single = examples().take(EventKind::ALL.len());
     let mut cases: Vec<_> =
         single.map(|event| case(format!("for {}", event.kind), [event].into(), up)).collect();
@@ -161,7 +162,8 @@ impl Case {
             }
             CallInput::Filter { service, subscriber, instances } => {
                 let input = |(clause, instances): (_, Vec<_>)| {
-                    let (service, subscriber) = (service.clone(), subscriber.clone());
+                    let service = service.clone();
+                    let subscriber = subscriber.clone();
                     (clause, CallInput::Filter { service, subscriber, instances: instances.into() })
                 };
                 let selected = result.effects.iter().map(|(_, index)| *index).collect();
@@ -184,10 +186,12 @@ impl Case {
             }
             CallInput::Validator(input) => {
                 let with = |content: &str, previous: Option<&Arc<str>>| {
-                    let (content, previous) = (content.into(), previous.cloned());
+                    let content = content.into();
+                    let previous = previous.cloned();
                     CallInput::Validator(ValidatorInput { content, previous, ..input.clone() })
                 };
-                let (content, text) = (&input.content, input.content.trim_end());
+                let content = &input.content;
+                let text = input.content.trim_end();
                 let shorter = text.rsplit_once('\n').map_or("", |(rest, _)| rest);
                 let inputs = [
                     ("if it were new", with(content, None)),

@@ -48,9 +48,13 @@ impl Comparer<'_> {
     /// # Errors
     /// Returns a description if the candidate fails where the active version does not.
     pub(crate) async fn compare(&self, cases: Vec<Case>) -> Result<Comparison, String> {
-        let (mut queue, mut comparison, started) =
-            (VecDeque::from(cases), Comparison::default(), Instant::now());
-        let (mut agreed, mut varied, mut skipped, mut seen) = (VecDeque::new(), 0, 0, [false; 2]);
+        let mut queue = VecDeque::from(cases);
+        let mut comparison = Comparison::default();
+        let started = Instant::now();
+        let mut agreed = VecDeque::new();
+        let mut varied = 0;
+        let mut skipped = 0;
+        let mut seen = [false; 2];
         while let Some(case) = queue.pop_front() {
             let has_room = started.elapsed() < TIME_LIMIT && comparison.differences.len() < MAX_DIFFERENCES;
             let expected = if has_room { call(self.active, &case, self.secrets, 0).await } else { None };
@@ -164,7 +168,8 @@ async fn call(
         CallInput::Check { .. } => secrets.resolve_granted(&version.descriptor(), &case.settings),
         _ => secrets.resolve(&version.descriptor(), &case.settings),
     };
-    let (settings, mut attempt) = (Arc::new(settings.ok()?), 1);
+    let settings = Arc::new(settings.ok()?);
+    let mut attempt = 1;
     let error =
         loop {
             match case.input.call(version, settings.clone(), round).await? {

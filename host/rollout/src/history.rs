@@ -203,7 +203,8 @@ impl HistoryEntry {
         let entry = |code: &str, values, text: &str| Self { values: Some(values), ..plain(code, text) };
         let none = Values::default();
         let by = |(code, action): (&str, &str), actor: &AuditActor| {
-            let (user, from) = (actor.name.as_deref().map(str::to_owned), actor.from.to_string());
+            let user = actor.name.as_deref().map(str::to_owned);
+            let from = actor.from.to_string();
             let values = Values { actor: Some(PluginHistoryActor { user, from }), ..Values::default() };
             entry(code, values, &format!("{action} {}", describe_actor(actor)))
         };

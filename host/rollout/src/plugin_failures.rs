@@ -148,7 +148,8 @@ impl PluginFailures {
             self.remove(subject);
             return;
         }
-        let (key, mut entries) = (self.0.hasher.hash_one(subject), self.entries(subject.kind as usize));
+        let key = self.0.hasher.hash_one(subject);
+        let mut entries = self.entries(subject.kind as usize);
         if entries.len() >= MAX_TRACKED && !entries.contains_key(&key) {
             // Make room only if that is cheap: thousands of subjects may fail every second.
             let stale = entries.iter().take(EVICTION_SAMPLE).find(|(_, entry)| entry.is_stale(date));
@@ -172,7 +173,8 @@ impl PluginFailures {
             code.clone_into(&mut failure.code);
             failure.message = error.to_string().chars().take(MAX_MESSAGE_CHARS).collect();
         }
-        (failure.count, failure.last) = (failure.count + 1, date);
+        failure.count = failure.count + 1;
+        failure.last = date;
         if is_lasting(failure) && !was_lasting {
             let PluginFailure { plugin, code, message, target, count, .. } = &*failure;
             let service = failure.service();
@@ -223,7 +225,8 @@ impl PluginFailures {
         if !has_entries.load(Ordering::Relaxed) {
             return None;
         }
-        let (key, mut entries) = (self.0.hasher.hash_one(subject), self.entries(subject.kind as usize));
+        let key = self.0.hasher.hash_one(subject);
+        let mut entries = self.entries(subject.kind as usize);
         let removed = entries.remove(&key)?;
         has_entries.store(!entries.is_empty(), Ordering::Relaxed);
         Some(removed.failure)

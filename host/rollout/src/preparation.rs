@@ -79,7 +79,8 @@ impl PreparationStep {
                 active.compile().await.map_err(|error| error.to_string())?;
                 let cases = cases::collect([active, &version], &users, registry, &secrets).await;
                 let comparer = Comparer { active, candidate: &version, secrets: &secrets };
-                let (comparison, name) = (comparer.compare(cases).await?, version.descriptor().name.clone());
+                let comparison = comparer.compare(cases).await?;
+                let name = version.descriptor().name.clone();
                 let targets =
                     if users.has_instances { Some(registry.probed_targets(&name).await) } else { None };
                 Ok(StepOutput::Validated(Some(comparison), targets))

@@ -83,7 +83,8 @@ impl VersionReporter {
     /// Returns the status of all plugins, or of those called `name`, including ones that were never
     /// activated.
     pub fn versions(&self, name: Option<&str>) -> Vec<PluginVersions> {
-        let (views, infos) = (self.rollouts.views(), self.plugins.list());
+        let views = self.rollouts.views();
+        let infos = self.plugins.list();
         let is_loaded =
             |view: &RolloutView| infos.iter().any(|info| info.kind == view.kind && info.name == view.name);
         let loaded = infos.iter().map(|info| ((info.kind, &*info.name), Some(info)));
@@ -196,8 +197,10 @@ impl VersionReporter {
     }
 
     fn rollout(&self, view: &RolloutView, candidate: &CandidateView) -> api::Rollout {
-        let (stage, stats) = (candidate.rollout.stage(), candidate.stats);
-        let (limits, now) = (candidate.rollout.limits(), self.clock.now());
+        let stage = candidate.rollout.stage();
+        let stats = candidate.stats;
+        let limits = candidate.rollout.limits();
+        let now = self.clock.now();
         let share = (stage == RolloutStage::Shadow).then_some(limits.shadow_share);
         let names = |ids: &[u64]| ids.iter().map(|id| self.member_name(*id)).collect();
         let members = view.members.as_ref().map(|members| api::RolloutMembers {
@@ -328,7 +331,8 @@ fn owned(counts: &BTreeMap<&str, u64>) -> BTreeMap<String, u64> {
 /// Lists what a version requests, one entry per item, so that two versions can be compared as sets.
 fn permissions(info: &PluginInfo, manifest: &PluginManifest) -> Vec<api::PluginPermission> {
     use PluginPermissionValue::{Count, Millis, Text};
-    let (grants, limits) = (&manifest.grants, &manifest.limits);
+    let grants = &manifest.grants;
+    let limits = &manifest.limits;
     let mut all = Vec::new();
     let mut add = |code: &str, value| all.push(api::PluginPermission { code: code.into(), value });
     for (code, _) in

@@ -105,7 +105,8 @@ impl CandidateView {
         let hint =
             |subject: &str| format!("{subject}; `muster plugin rollout {name} --to active` does not wait");
         let stage = self.rollout.stage();
-        let (runs, count) = (self.rollout.limits().requirements(stage).0, self.rollout.progress(&self.stats));
+        let runs = self.rollout.limits().requirements(stage).0;
+        let count = self.rollout.progress(&self.stats);
         let seconds = self.rollout.min_duration(self.decisions).0.div_ceil(1000);
         let is_prolonged = count >= runs && self.rollout.has_suspicion(&self.stats, self.decisions);
         let mut reached = None;

@@ -147,7 +147,8 @@ fn for_each_checker(
     rules: &CheckRules,
     visit: &mut impl FnMut(&str, &CheckerSettings, bool),
 ) {
-    let (stored, populated) = (snapshot.metadata.as_deref(), snapshot.clusters());
+    let stored = snapshot.metadata.as_deref();
+    let populated = snapshot.clusters();
     for (name, settings) in stored.into_iter().flat_map(|stored| &stored.clusters) {
         visit(name, &settings.checker, populated.contains_key(name.as_str()));
     }

@@ -99,13 +99,18 @@ impl PluginEntry {
     /// Records that a file of `plugins.directory` became active without a rollout.
     pub(crate) fn activate_file(&mut self, file: PluginDigests) {
         self.candidate.take_if(|candidate| *candidate == file);
-        (self.origin, self.retry, self.probation_accepted) = (VersionOrigin::Directory, false, None);
-        (self.active, self.directory_file) = (Some(file.clone()), Some(file));
+        self.origin = VersionOrigin::Directory;
+        self.retry = false;
+        self.probation_accepted = None;
+        self.active = Some(file.clone());
+        self.directory_file = Some(file);
     }
 
     /// Forgets the candidate, which has become active or was rolled back.
     pub(crate) fn clear_candidate(&mut self) {
-        (self.candidate, self.approved, self.review) = (None, None, Review::default());
+        self.candidate = None;
+        self.approved = None;
+        self.review = Review::default();
     }
 
     pub(crate) fn digests(&self) -> impl Iterator<Item = &PluginDigests> {

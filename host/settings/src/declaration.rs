@@ -220,7 +220,8 @@ fn check(section: &mut SectionReader<'_>, file: &Path) -> ClusterSettings {
 
 fn instance(section: &mut SectionReader<'_>) -> Option<DeclaredInstance> {
     let address: Option<String> = section.required("address");
-    let (cluster, metadata) = (cluster(section), pairs(section, "metadata"));
+    let cluster = cluster(section);
+    let metadata = pairs(section, "metadata");
     let weight = section.optional_within("weight", &(0.0..=MAX_WEIGHT));
     let enabled = section.optional("enabled");
     if let Some(key) = metadata.keys().find(|key| facts::is_reserved(key)) {
@@ -249,7 +250,8 @@ type Validator = fn(&str) -> Result<(), InvalidParam>;
 
 /// Reads an optional name.
 fn name(section: &mut SectionReader<'_>, key: &'static str, validate: Validator) -> Option<String> {
-    let (location, text) = (section.location_of(key), section.optional::<String>(key)?);
+    let location = section.location_of(key);
+    let text = section.optional::<String>(key)?;
     let problem = match validate(&text) {
         Ok(()) if !text.is_empty() => return Some(text),
         Ok(()) => "must not be empty".into(),
@@ -261,7 +263,8 @@ fn name(section: &mut SectionReader<'_>, key: &'static str, validate: Validator)
 }
 
 fn pairs(section: &mut SectionReader<'_>, name: &'static str) -> BTreeMap<String, String> {
-    let (table, mut all) = (section.free_form(name), BTreeMap::new());
+    let table = section.free_form(name);
+    let mut all = BTreeMap::new();
     flatten(section, name, "", table, &mut all);
     all
 }

@@ -143,7 +143,8 @@ fn directive(part: &str) -> Result<String, String> {
 fn expand(directives: &[String], moved: &[(&str, &[&str])]) -> Vec<String> {
     let mut all = directives.to_vec();
     for (old, new) in moved {
-        let (mut inherited, mut named) = (Vec::new(), Vec::new());
+        let mut inherited = Vec::new();
+        let mut named = Vec::new();
         for directive in all {
             let target = target_of(&directive);
             if is_within(target, old) {

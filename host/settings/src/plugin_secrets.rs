@@ -92,7 +92,8 @@ impl SecretFileWatcher {
     ///
     /// A new value is used once two consecutive polls have read it, since the file may be partly written.
     pub fn poll(&mut self) -> Vec<Result<String, SecretError>> {
-        let (previous, mut events) = (std::mem::take(&mut self.differing), Vec::new());
+        let previous = std::mem::take(&mut self.differing);
+        let mut events = Vec::new();
         for (name, loaded) in self.store.all.load_full().iter() {
             // A pipe can be read only once.
             let is_special = |path: &&Path| path.metadata().is_ok_and(|metadata| !metadata.is_file());
@@ -149,7 +150,8 @@ impl SecretStore {
     /// # Errors
     /// Reports all unavailable secrets.
     pub fn load(sources: &BTreeMap<String, SecretSource>) -> Result<Self, SecretError> {
-        let (mut all, mut missing) = (BTreeMap::new(), Vec::new());
+        let mut all = BTreeMap::new();
+        let mut missing = Vec::new();
         for (name, source) in sources {
             let file = match source {
                 SecretSource::File(path) => Some(path.clone()),

@@ -110,15 +110,16 @@ impl OidcSettings {
 
 impl LdapSettings {
     pub(super) fn read(section: &mut SectionReader<'_>) -> Self {
-        let (start_tls, insecure) = (section.get("start-tls", false), section.get("insecure", false));
+        let start_tls = section.get("start-tls", false);
+        let insecure = section.get("insecure", false);
         let urls: Option<Vec<String>> = section.required("urls");
         if urls.as_ref().is_some_and(Vec::is_empty) {
             section.problem("urls", "must name a server");
         }
         let urls = urls.unwrap_or_default();
         urls.iter().for_each(|url| check_url(section, "urls", url, "ldap", start_tls || insecure));
-        let (dn, password) =
-            (section.optional::<String>("bind-dn"), section.optional::<Secret>("bind-password"));
+        let dn = section.optional::<String>("bind-dn");
+        let password = section.optional::<Secret>("bind-password");
         if dn.is_some() != password.is_some() {
             section.problem("bind-password", "and bind-dn must be set together");
         }

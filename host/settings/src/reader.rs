@@ -98,7 +98,8 @@ impl<'a> SectionReader<'a> {
     ) -> Option<T> {
         let value: T = self.optional(key)?;
         if !bounds.contains(&value) {
-            let (low, high) = (bounds.start().show(), bounds.end().show());
+            let low = bounds.start().show();
+            let high = bounds.end().show();
             self.problem(key, format!("must be from {low} to {high}, is {}", value.show()));
             return None;
         }

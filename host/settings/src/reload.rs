@@ -81,7 +81,8 @@ pub struct SettingsChanges {
 impl Settings {
     /// Compares these settings with those of a newer version of their file.
     pub fn changes(&self, newer: &Self) -> SettingsChanges {
-        let (before, after) = (&self.written.0, &newer.written.0);
+        let before = &self.written.0;
+        let after = &newer.written.0;
         let paths: BTreeSet<_> = before.keys().chain(after.keys()).collect();
         let mut changes = SettingsChanges::default();
         for path in paths.into_iter().filter(|path| before.get(*path) != after.get(*path)) {
@@ -116,7 +117,8 @@ impl Settings {
         }
         for (plugin, GrantSettings { hosts, secrets, .. }) in newer.plugins.grants {
             let grants = next.plugins.grants.entry(plugin).or_default();
-            (grants.hosts, grants.secrets) = (hosts, secrets);
+            grants.hosts = hosts;
+            grants.secrets = secrets;
         }
         next.plugins.grants.retain(|_, grants| *grants != GrantSettings::default());
         next.written.0.retain(|path, _| !is_reloadable(path));

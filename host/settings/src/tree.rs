@@ -200,7 +200,8 @@ fn suggest_quotes(text: &str, line: usize) -> Option<String> {
     if value.is_empty() || value.contains(['"', '\'']) || is_list {
         return None;
     }
-    let (bare, quoted) = (format!("{key}={rest}"), format!("{} = \"{value}\"", key.trim()));
+    let bare = format!("{key}={rest}");
+    let quoted = format!("{} = \"{value}\"", key.trim());
     (DeTable::parse(&bare).is_err() && DeTable::parse(&quoted).is_ok()).then_some(quoted)
 }
 

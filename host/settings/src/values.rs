@@ -128,7 +128,8 @@ impl FromSetting for ByteSize {
 
 impl Bounded for ByteSize {
     fn show(&self) -> String {
-        let (mib, kib) = (1 << 20, 1 << 10);
+        let mib = 1 << 20;
+        let kib = 1 << 10;
         match self.0 {
             bytes if bytes >= mib && bytes.is_multiple_of(mib) => format!("{}MiB", bytes / mib),
             bytes if bytes >= kib && bytes.is_multiple_of(kib) => format!("{}KiB", bytes / kib),

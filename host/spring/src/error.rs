@@ -47,7 +47,9 @@ pub fn fail<T>(offset: usize, message: impl Into<Cow<'static, str>>) -> ParseRes
 impl OffsetError {
     /// Converts the offset in `text` to a line and a column. Lines end with LF, CR LF or CR.
     pub fn locate(self, text: &str) -> ContentSyntaxError {
-        let (mut line, mut column, mut previous) = (1, 1, '\0');
+        let mut line = 1;
+        let mut column = 1;
+        let mut previous = '\0';
         for (_, c) in text.char_indices().take_while(|(offset, _)| *offset < self.offset) {
             match c {
                 '\n' if previous == '\r' => {}

@@ -11,7 +11,8 @@ pub(crate) fn code_point(text: &str, digits: usize) -> (char, &str) {
     if (0xd800..0xdc00).contains(&code)
         && let Some((low @ 0xdc00..0xe000, after)) = rest.strip_prefix("\\u").and_then(|low| hex(low, 4))
     {
-        (code, rest) = (0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00), after);
+        code = 0x10000 + ((code - 0xd800) << 10) + (low - 0xdc00);
+        rest = after;
     }
     (char::from_u32(code).unwrap_or(char::REPLACEMENT_CHARACTER), rest)
 }

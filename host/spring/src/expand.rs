@@ -142,7 +142,8 @@ impl<'a> Expansion<'a> {
         names: &mut BTreeSet<Cow<'a, str>>,
         depth: usize,
     ) -> Result<()> {
-        let (items, mut merged) = (&self.tree.items, Vec::new());
+        let items = &self.tree.items;
+        let mut merged = Vec::new();
         for &[key, value] in pairs.as_chunks().0.iter().rev() {
             let line = self.line(key);
             let name = match &items[key].kind {
@@ -184,13 +185,15 @@ impl<'a> Expansion<'a> {
     ) -> Result<Node> {
         // `hosts[]=a,b` is a list in properties, and so is the text `a,b`.
         let name = name.strip_suffix("[]").filter(|_| self.format == Format::Properties).unwrap_or(name);
-        let (spelling, elements) = (parent.join(name), Vec::from_iter(elements(name).take(MAX_DEPTH + 1)));
+        let spelling = parent.join(name);
+        let elements = Vec::from_iter(elements(name).take(MAX_DEPTH + 1));
         let mut node = self.node(value, line, spelling, depth + elements.len().max(1))?;
         if spelling.length > MAX_NAME_BYTES {
             return Err(ContentSyntaxError::at_line(line, "the full name of a key is longer than 4 KiB"));
         }
         for (index, element) in elements.into_iter().enumerate().rev() {
-            (node.key, node.name) = (canonical(element), element.to_owned());
+            node.key = canonical(element);
+            node.name = element.to_owned();
             if index > 0 {
                 self.budget.spend(line, 0)?;
                 node = Node { document: self.document, ..Node::new(line, Value::Map(vec![node])) };

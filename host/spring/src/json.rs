@@ -80,7 +80,9 @@ impl JsonParser<'_> {
     }
 
     fn collection(&mut self, is_object: bool, depth: usize) -> ParseResult {
-        let (height, offset, close) = (self.tree.height(), self.offset(), if is_object { '}' } else { ']' });
+        let height = self.tree.height();
+        let offset = self.offset();
+        let close = if is_object { '}' } else { ']' };
         self.consume(1);
         while !self.eat(close) {
             if is_object {
@@ -106,7 +108,8 @@ impl JsonParser<'_> {
     }
 
     fn string(&mut self) -> ParseResult {
-        let (offset, mut end) = (self.offset(), 1);
+        let offset = self.offset();
+        let mut end = 1;
         loop {
             end += match &self.rest.as_bytes()[end..] {
                 [b'"', ..] => break,

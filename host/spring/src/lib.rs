@@ -100,7 +100,8 @@ pub fn read_profiles(
 }
 
 fn read(format: Format, text: &str, style: Style) -> Result<Vec<Node>, ContentSyntaxError> {
-    let (text, mut tree) = (text.trim_start_matches('\u{feff}'), Tree::new());
+    let text = text.trim_start_matches('\u{feff}');
+    let mut tree = Tree::new();
     format.parse(text, &mut tree).map_err(|error| error.locate(text))?;
     expand::documents(&tree, text, format, style)
 }

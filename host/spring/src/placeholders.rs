@@ -60,7 +60,8 @@ impl<'a> Resolver<'a> {
                 children.iter().try_for_each(|child| self.visit(child))?;
             }
             Value::Text(text) if text.contains("${") => {
-                (self.line, self.open) = (node.line, vec![node]);
+                self.line = node.line;
+                self.open = vec![node];
                 let value = self.text(text, 0)?.map_or_else(|| Value::Unknown(text.clone()), Value::Text);
                 self.values.push(value);
             }

@@ -70,7 +70,8 @@ pub(crate) fn profiles(
 ) -> Result<impl Iterator<Item = Result<Profile, ContentSyntaxError>>, ContentSyntaxError> {
     documents.retain(|document| !matches!(&document.value, Value::Text(text) if text.is_empty()));
     let mut budget = Budget::new(MAX_BYTES, "the profiles and placeholders expand to too many values");
-    let (mut conditions, mut selections) = (Vec::new(), vec![None]);
+    let mut conditions = Vec::new();
+    let mut selections = vec![None];
     for document in &documents {
         let condition = condition(document, &mut budget)?;
         for terms in &condition {

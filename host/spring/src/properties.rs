@@ -20,7 +20,9 @@ pub(crate) fn parse(text: &str, tree: &mut Tree) -> ParseResult {
     check_byte_order_mark(text)?;
     let mut builder =
         Builder { tree, entry: None, height: 0, offset: 0, separator: None, last_comment: None };
-    let (mut next_line, mut is_continuation, mut escape) = (0, false, None);
+    let mut next_line = 0;
+    let mut is_continuation = false;
+    let mut escape = None;
     for whole_line in text.split_inclusive(['\n', '\r']) {
         let is_rest_of_crlf = whole_line == "\n" && text[..next_line].ends_with('\r');
         next_line += whole_line.len();
@@ -71,7 +73,8 @@ impl Builder<'_> {
         if matches!(line.trim_ascii_end(), "#---" | "!---") && first != self.last_comment {
             self.separator = Some(offset);
         } else {
-            (self.separator, self.last_comment) = (None, first);
+            self.separator = None;
+            self.last_comment = first;
         }
     }
 
@@ -86,7 +89,8 @@ impl Builder<'_> {
         let Some((offset, entry)) = self.entry.take() else { return };
         if let Some(separator) = self.separator.take() {
             self.end_document();
-            (self.height, self.offset) = (self.tree.height(), separator);
+            self.height = self.tree.height();
+            self.offset = separator;
         }
         let mut is_escaped = false;
         let end = entry.find(|c| {

@@ -121,7 +121,8 @@ impl DifferenceList {
     }
 
     fn world(&mut self, old: &Capabilities<'_>, new: &Capabilities<'_>) {
-        let (before, after) = (old.inspection, new.inspection);
+        let before = old.inspection;
+        let after = new.inspection;
         if before.kind != after.kind {
             // Another kind of plugin receives different data and has different effects.
             self.add(CapabilityChange::More, format!("world: {}, was {}", after.world, before.world));
@@ -131,7 +132,8 @@ impl DifferenceList {
                 format!("built for muster:plugin@{}, was @{}", after.api, before.api),
             );
         }
-        let (before, after) = (&old.manifest.plugin.name, &new.manifest.plugin.name);
+        let before = &old.manifest.plugin.name;
+        let after = &new.manifest.plugin.name;
         if before != after {
             self.add(CapabilityChange::Other, format!("name: {after}, was {before}"));
         }
@@ -200,7 +202,8 @@ impl DifferenceList {
     }
 
     fn names(&mut self, key: &str, old: &[String], new: &[String]) {
-        let (old, new): (BTreeSet<_>, BTreeSet<_>) = (old.iter().collect(), new.iter().collect());
+        let old: BTreeSet<_> = old.iter().collect();
+        let new: BTreeSet<_> = new.iter().collect();
         for name in new.difference(&old) {
             self.add(CapabilityChange::More, format!("{key}: {name:?}"));
         }
@@ -213,7 +216,8 @@ impl DifferenceList {
         let unversioned = |imports: &[String]| -> BTreeSet<String> {
             imports.iter().map(|import| import.split('@').next().unwrap_or(import).to_owned()).collect()
         };
-        let (old, new) = (unversioned(&before.inspection.imports), unversioned(new));
+        let old = unversioned(&before.inspection.imports);
+        let new = unversioned(new);
         for import in new.difference(&old) {
             // Using an existing grant is not an addition.
             let is_allowed = is_inert(import) || is_granted(before.manifest, import);
@@ -238,7 +242,8 @@ impl DifferenceList {
         self.limit("limits.body", &before.max_body(), &new.limits.max_body(), bytes);
         self.limit("limits.in-flight", &before.in_flight, in_flight, u32::to_string);
         self.limit("limits.connections", &before.connections, connections, u32::to_string);
-        let (old_cpu, new_cpu) = (cpu_limit(old.plugin.kind, before.cpu), cpu_limit(kind, *cpu));
+        let old_cpu = cpu_limit(old.plugin.kind, before.cpu);
+        let new_cpu = cpu_limit(kind, *cpu);
         self.limit("limits.cpu", &old_cpu, &new_cpu, |time| format!("{time:?}"));
         // Without a limit the caller sets the deadline, which may be arbitrarily long.
         let ceiling = |deadline: Option<Duration>| deadline.unwrap_or(Duration::MAX);

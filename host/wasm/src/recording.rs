@@ -86,7 +86,8 @@ impl Recording {
 
     /// Returns this recording with `fault` injected, or `None` if that changes nothing.
     pub fn with_fault(&self, fault: TargetFault) -> Option<Self> {
-        let (mut faulty, mut rng) = (self.clone(), StdRng::seed_from_u64(1));
+        let mut faulty = self.clone();
+        let mut rng = StdRng::seed_from_u64(1);
         fault.inject(&mut faulty.steps, |bytes| rng.fill_bytes(bytes));
         fault.affects(&faulty.steps).then(|| faulty.into_lenient())
     }

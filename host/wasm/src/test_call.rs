@@ -236,7 +236,8 @@ impl TestCallSetup {
             LiveCall::Find(call) => (find_input(call), call.deadline),
             LiveCall::Select(call) => (select_input(call), call.deadline),
             LiveCall::Deliver(call) => {
-                let (events, settings) = (call.events.to_vec(), Settings::clone(&call.settings));
+                let events = call.events.to_vec();
+                let settings = Settings::clone(&call.settings);
                 (TraceInput::Deliver(DeliverTraceInput { events, settings }), call.deadline)
             }
         };

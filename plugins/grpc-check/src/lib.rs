@@ -194,7 +194,8 @@ fn call(connection: &mut (impl Read + Write), request: &[u8]) -> io::Result<Heal
     let mut connection = BufReader::with_capacity(READ_BUFFER_BYTES, connection);
     // Acknowledgements are sent only before a blocking read: a server that has already responded does not
     // need them.
-    let (mut message, mut pending_acks) = (Vec::new(), Vec::new());
+    let mut message = Vec::new();
+    let mut pending_acks = Vec::new();
     for _ in 0..MAX_FRAMES {
         if connection.buffer().is_empty() && !pending_acks.is_empty() {
             connection.get_mut().write_all(&pending_acks)?;

@@ -22,7 +22,8 @@ fn parse_range(text: &str) -> Option<RangeInclusive<u16>> {
         return Some(class * 100..=class * 100 + 99);
     }
     let (low, high) = text.split_once('-').unwrap_or((text, text));
-    let (low, high) = (parse_code(low)?, parse_code(high)?);
+    let low = parse_code(low)?;
+    let high = parse_code(high)?;
     (low <= high).then_some(low..=high)
 }
 

@@ -69,7 +69,8 @@ impl HealthCheck for Http {
     }
 
     fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
-        let (rule, tls) = (StatusRule::from_settings(settings)?, Tls::of(settings)?);
+        let rule = StatusRule::from_settings(settings)?;
+        let tls = Tls::of(settings)?;
         if let Some(Problem { key, message }) = request_problem(settings) {
             // These settings were stored before validation rejected them, so the instance is not at fault.
             return Ok(Verdict::inconclusive("http.settings", format!("the setting {key} {message}")));
@@ -167,7 +168,8 @@ fn request(settings: &Settings) -> Request {
 fn headers(text: &str) -> impl Iterator<Item = (&str, &str)> {
     text.split('|').filter_map(|entry| {
         let (name, value) = entry.split_once(':')?;
-        let (name, value) = (name.trim(), value.trim());
+        let name = name.trim();
+        let value = value.trim();
         (!name.is_empty() && !value.contains(':')).then_some((name, value))
     })
 }

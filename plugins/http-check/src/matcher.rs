@@ -23,7 +23,9 @@ impl<'a> BodyMatcher<'a> {
     /// Returns `None` if there is no condition, so that the body need not be read.
     pub(crate) fn from_settings(settings: &'a Settings) -> Result<Option<Self>, Problem> {
         let get = |key| settings.get(key).filter(|value| !value.is_empty());
-        let (text, pointer, value) = (get("expect"), get("expect-json"), get("expect-value"));
+        let text = get("expect");
+        let pointer = get("expect-json");
+        let value = get("expect-value");
         let regex = get("expect-regex").map(compile).transpose()?;
         if pointer.is_some_and(|pointer| !pointer.starts_with('/')) {
             return Err(Problem::new("expect-json", "must be a JSON pointer such as /db/status"));

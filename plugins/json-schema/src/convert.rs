@@ -40,7 +40,8 @@ pub(crate) fn convert(node: &Node, name: &str) -> Option<Value> {
         "array" => {
             let item = |(index, item): (usize, &str)| {
                 let mut item = Node::new(node.line, Value::Text(item.trim_ascii().to_owned()));
-                (item.key, item.is_typed) = (index.to_string(), node.is_typed);
+                item.key = index.to_string();
+                item.is_typed = node.is_typed;
                 item
             };
             Value::List(text.split(',').filter(|_| !text.is_empty()).enumerate().map(item).collect())

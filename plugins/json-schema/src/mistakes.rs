@@ -30,7 +30,8 @@ fn meant_keyword(word: &str) -> Option<&'static str> {
 /// Returns whether at most `edits` insertions, deletions, replacements or swaps make the words equal but for case.
 fn is_within(a: &[u8], b: &[u8], edits: usize) -> bool {
     let same = a.iter().zip(b).take_while(|(a, b)| a.eq_ignore_ascii_case(b)).count();
-    let (a, b) = (&a[same..], &b[same..]);
+    let a = &a[same..];
+    let b = &b[same..];
     if a.is_empty() || b.is_empty() || edits == 0 {
         return a.len().max(b.len()) <= edits;
     }

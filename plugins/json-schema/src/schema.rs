@@ -85,7 +85,9 @@ fn limit(keyword: &str) -> Option<(Measure, Bound)> {
 
 impl<'a> Schema<'a> {
     pub(crate) fn compile(root: &'a Node, is_spring: bool) -> Result<Self, String> {
-        let (subschemas, shapes, sources) = (Vec::new(), Vec::new(), Vec::new());
+        let subschemas = Vec::new();
+        let shapes = Vec::new();
+        let sources = Vec::new();
         let mut schema = Self { is_spring, subschemas, shapes, root, ids: BTreeMap::new(), sources };
         schema.id(root);
         while let Some(&source) = schema.sources.get(schema.subschemas.len()) {
@@ -185,7 +187,8 @@ impl<'a> Schema<'a> {
         let entries =
             |keyword| node.get(keyword).map(map).transpose().map(|entries| entries.into_iter().flatten());
         // A heap needs less code than a sort.
-        let (mut named, mut patterns) = (BinaryHeap::new(), Vec::new());
+        let mut named = BinaryHeap::new();
+        let mut patterns = Vec::new();
         for schema in entries("properties")? {
             let key = if self.is_spring { relaxed(&schema.key) } else { schema.key.clone() };
             named.push((key, self.id(schema)));

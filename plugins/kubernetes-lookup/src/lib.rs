@@ -69,7 +69,8 @@ impl MemberLookup for Kubernetes {
         // A dual-stack service lists every pod in a slice of each address type.
         let slices: Vec<&Value> = all.iter().filter(|slice| slice["addressType"] == address_type).collect();
         if slices.is_empty() {
-            let (namespace, service) = (settings.text("namespace"), settings.text("service"));
+            let namespace = settings.text("namespace");
+            let service = settings.text("service");
             return Err(Fault::internal(format!(
                 "no {address_type} EndpointSlice of the service {namespace}/{service}; check `kubectl -n {namespace} get endpointslices`"
             )));
@@ -90,7 +91,8 @@ impl MemberLookup for Kubernetes {
 
 /// Requests the slices of the service.
 fn list_slices(settings: &Settings, sources: &impl Sources) -> Result<Value, Fault> {
-    let (namespace, service) = (settings.text("namespace"), settings.text("service"));
+    let namespace = settings.text("namespace");
+    let service = settings.text("service");
     let path = format!(
         "{}/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{service}",
         base_path(settings)?

@@ -106,7 +106,8 @@ impl HealthCheck for MySql {
         Ok(match tls_failed {
             None => verdict,
             Some(reason) => {
-                let (address, port) = (&target.address, target.port);
+                let address = &target.address;
+                let port = target.port;
                 log::warn(&format!(
                     "MySQL at {address}, port {port}: TLS failed, fell back to plaintext: {reason}"
                 ));

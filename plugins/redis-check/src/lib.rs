@@ -32,7 +32,8 @@ impl HealthCheck for Redis {
 
     /// Reuses the connection of the previous check, which saves the handshakes and the login.
     fn check(_: &Target, settings: &Settings, net: &impl Net) -> Result<Verdict, Fault> {
-        let (role, password) = (settings.text("role"), settings.text("password"));
+        let role = settings.text("role");
+        let password = settings.text("password");
         let pooled = net.kept().and_then(|connection| probe(Client::new(connection), None, role, net).ok());
         if let Some(verdict) = pooled {
             return Ok(verdict);
@@ -43,7 +44,8 @@ impl HealthCheck for Redis {
             "" => Some(vec!["AUTH", password]),
             user => Some(vec!["AUTH", user, password]),
         };
-        let (tls, login) = (tls.as_ref(), login.as_deref());
+        let tls = tls.as_ref();
+        let login = login.as_deref();
         let result = connect(net, tls).and_then(|client| match probe(client, login, role, net) {
             // twemproxy closes the connection on `INFO`, and drops the replies to earlier commands.
             Err(Error::Dial(DialError::Closed)) => {

@@ -13,7 +13,8 @@ const NO_ROLE: &str = "the server does not report its role";
 
 /// Reads the replies to [`COMMANDS`], requests the details that they call for, and returns the verdict.
 pub(crate) fn verdict(client: &mut Client<impl Connection>, required_role: &str) -> Result<Verdict, Error> {
-    let (replication, cluster) = (client.receive()?, client.receive()?);
+    let replication = client.receive()?;
+    let cluster = client.receive()?;
     let role_error = replication.as_ref().err().cloned();
     let info = Info(replication.unwrap_or_default());
     let verdict = match info.role() {

@@ -86,7 +86,8 @@ struct HealthThreshold {
 /// Selects the instances with `code`, or all instances if too few of those are healthy.
 fn select_local(column: &Column, code: u32, states: &[u8], threshold: HealthThreshold) -> Selection {
     let selected = column.rows(|instance_code| instance_code == code);
-    let (mut enabled, mut healthy) = (0_u64, 0_u64);
+    let mut enabled = 0_u64;
+    let mut healthy = 0_u64;
     for &index in &selected {
         let state = states.get(index as usize).copied().unwrap_or_default();
         enabled += u64::from(state & ENABLED != 0);

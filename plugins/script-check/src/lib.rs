@@ -74,7 +74,8 @@ impl HealthCheck for Script {
     }
 
     fn check(target: &Target, settings: &Settings, _: &impl Net) -> Result<Verdict, Fault> {
-        let (script, tls) = (settings.text("script"), Tls::of(settings)?);
+        let script = settings.text("script");
+        let tls = Tls::of(settings)?;
         PARSED.with_borrow_mut(|parsed| {
             if !parsed.contains_key(script) {
                 if parsed.len() >= MAX_PARSED_SCRIPTS {

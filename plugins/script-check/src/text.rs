@@ -75,6 +75,7 @@ pub(crate) fn parse_json(bytes: &[u8]) -> ScriptResult<Dynamic> {
 
 /// Serialises a value, with any secret in it properly escaped.
 pub(crate) fn to_json(value: &Dynamic) -> ScriptResult<String> {
-    let (plain, revealed) = (to_value(value, str::to_owned), to_value(value, reveal_text));
+    let plain = to_value(value, str::to_owned);
+    let revealed = to_value(value, reveal_text);
     if plain == revealed { Ok(plain.to_string()) } else { conceal(revealed.to_string()) }
 }

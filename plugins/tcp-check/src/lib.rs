@@ -50,7 +50,8 @@ impl HealthCheck for Tcp {
 /// The message never quotes the response: a client that can set a check could otherwise read any server's greeting.
 fn converse(connection: &mut impl Connection, request: &str, expected: &str) -> Result<Verdict, DialError> {
     connection.write_all(request.as_bytes())?;
-    let (mut response, mut chunk) = (Vec::new(), [0; 1024]);
+    let mut response = Vec::new();
+    let mut chunk = [0; 1024];
     let mut is_found = expected.is_empty();
     while !is_found {
         let length = match connection.read(&mut chunk).map_err(DialError::from) {

@@ -70,7 +70,8 @@ impl PushFilter for VersionMatch {
 /// count as 0.
 fn versions_match(left: &str, right: &str, depth: usize) -> bool {
     let strip_v = |version: &str| version.strip_prefix('v').unwrap_or(version).to_owned();
-    let (left, right) = (strip_v(left), strip_v(right));
+    let left = strip_v(left);
+    let right = strip_v(right);
     if depth == usize::MAX {
         return left == right;
     }

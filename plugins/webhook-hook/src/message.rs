@@ -50,7 +50,8 @@ fn count_kinds<'a>(events: impl Iterator<Item = &'a Event>) -> String {
 
 /// Returns a message without any text from the events, in place of one that was refused with `refusal`.
 pub(crate) fn render_counts(format: Format, title: &str, events: &[Event], refusal: &str) -> String {
-    let (title, counts) = (escape(format, title), count_kinds(events.iter()));
+    let title = escape(format, title);
+    let counts = count_kinds(events.iter());
     format!("{title}\n{counts}\nThe chat service refused the details ({refusal}). See the console.")
 }
 

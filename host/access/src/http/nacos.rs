@@ -209,7 +209,8 @@ async fn set_password(call: &Call<'_>) -> HttpResult {
 
 async fn change_password(call: &Call<'_>) -> HttpResult {
     let name = call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
-    let (old, new) = (password(call, "oldPassword")?, password(call, "newPassword")?);
+    let old = password(call, "oldPassword")?;
+    let new = password(call, "newPassword")?;
     match call.app.authenticate_password(name, old, call.client_ip()).await.map_err(|error| error.denial()) {
         Ok(_) => {}
         Err(denied @ (AccessDenied::LoginThrottled(_) | AccessDenied::ProviderUnavailable)) => {
@@ -222,7 +223,8 @@ async fn change_password(call: &Call<'_>) -> HttpResult {
 }
 
 fn paged<T: Clone>(call: &Call<'_>, all: impl Iterator<Item = T>) -> Result<Page<T>, ApiError> {
-    let (page, all) = (page(call, 1, 100)?, all.collect::<Vec<_>>());
+    let page = page(call, 1, 100)?;
+    let all = all.collect::<Vec<_>>();
     Ok(Page {
         total_count: all.len(),
         page_number: page.number,
@@ -278,7 +280,8 @@ fn search_roles(call: &Call<'_>) -> HttpResult {
 }
 
 fn roles(call: &Call<'_>) -> HttpResult {
-    let (role, user) = (pattern(call, "role"), pattern(call, "username"));
+    let role = pattern(call, "role");
+    let user = pattern(call, "username");
     let all = visible_roles(call).into_iter().filter(|(name, _)| role.matches(name));
     let all = all.flat_map(|(name, role)| {
         role.users.into_iter().map(move |username| RoleAssignment { role: name.clone(), username })
@@ -296,7 +299,8 @@ fn reject_admin_role(role: &str, verb: &str) -> Result<(), ApiError> {
 }
 
 async fn assign_role(call: &Call<'_>) -> HttpResult {
-    let (role, user) = (call.params.required("role")?, call.params.required("username")?);
+    let role = call.params.required("role")?;
+    let user = call.params.required("username")?;
     call.authorize(ALL_USERS)?;
     reject_admin_role(role, "create")?;
     call.app.assign_role(role, user).await?;
@@ -304,7 +308,8 @@ async fn assign_role(call: &Call<'_>) -> HttpResult {
 }
 
 async fn unassign_role(call: &Call<'_>) -> HttpResult {
-    let (role, user) = (call.params.required("role")?, call.params.get("username"));
+    let role = call.params.required("role")?;
+    let user = call.params.get("username");
     call.authorize(ALL_USERS)?;
     reject_admin_role(role, "delete")?;
     call.app.unassign_role(role, user).await?;
@@ -313,7 +318,8 @@ async fn unassign_role(call: &Call<'_>) -> HttpResult {
 
 fn permission(call: &Call<'_>) -> Result<(String, Permission), ApiError> {
     let role = call.params.required("role")?;
-    let (resource, action) = (call.params.required("resource")?, call.params.required("action")?);
+    let resource = call.params.required("resource")?;
+    let action = call.params.required("action")?;
     let permission = Permission::new(resource, action).map_err(crate::AccessError::from)?;
     Ok((role.to_owned(), permission))
 }

@@ -20,7 +20,8 @@ pub(super) fn failure(status: StatusCode, message: &str, console_url: Option<&st
 
 /// Shows the code for `muster login --sso`.
 pub(super) fn code(account: &str, code: &str) -> HttpResponse {
-    let (account, code) = (escape(account), escape(code));
+    let account = escape(account);
+    let code = escape(code);
     let body = format!(
         r#"<p>Paste this code into <kbd>muster login --sso</kbd> within 2 minutes.</p><code id="code">{code}</code>
 <p><strong>If you did not run that command yourself, close this page.</strong> Whoever gets the code can act as {account}.</p>"#

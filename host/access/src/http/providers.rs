@@ -42,7 +42,8 @@ async fn test(call: &Call<'_>) -> Result<ProviderTest, ApiError> {
     // It reveals the directory's entries, and tries passwords without the throttle.
     require_administrator(call)?;
     let TestProvider { provider, username, password } = call.parse()?;
-    let (providers, mut steps) = (&call.app.0.options.providers, Steps::default());
+    let providers = &call.app.0.options.providers;
+    let mut steps = Steps::default();
     // The first step also covers the wait for a turn.
     steps.begin("connect");
     let short_names = call.app.short_group_names();

@@ -67,7 +67,8 @@ impl ProviderGate {
         &self,
         probe: impl Future<Output = Result<Vec<String>, ProviderError>>,
     ) -> Result<Vec<String>, ProviderError> {
-        let (provider, result) = (self.provider.as_str(), self.call(probe).await);
+        let provider = self.provider.as_str();
+        let result = self.call(probe).await;
         let before = self.status.lock().replace(ProviderStatus {
             name: provider.into(),
             error: result.as_ref().err().map(ToString::to_string),

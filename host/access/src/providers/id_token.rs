@@ -179,7 +179,8 @@ fn check_claims(claims: &Map<String, Value>, expected: &ExpectedClaims<'_>) -> R
     )?;
     require(claim("nonce") == expected.nonce, IdTokenError::Nonce)?;
     require(claim("sub").as_str().is_some_and(|subject| !subject.is_empty()), IdTokenError::Malformed)?;
-    let (expires, now) = (claim("exp").as_f64().ok_or(IdTokenError::Malformed)?, expected.now as f64);
+    let expires = claim("exp").as_f64().ok_or(IdTokenError::Malformed)?;
+    let now = expected.now as f64;
     let has_begun = claim("nbf").as_f64().is_none_or(|begins| begins <= now + CLOCK_TOLERANCE);
     require(has_begun && now < expires + CLOCK_TOLERANCE, IdTokenError::Expired)
 }

@@ -210,7 +210,8 @@ impl OidcClient {
         code: &str,
         verifier: &str,
     ) -> Result<TokenResponse, ProviderError> {
-        let (id, redirect_uri) = (self.settings.client_id.as_str(), self.url_of::<FinishOidcLogin>());
+        let id = self.settings.client_id.as_str();
+        let redirect_uri = self.url_of::<FinishOidcLogin>();
         let secret =
             self.settings.client_secret.as_ref().map(|secret| self.secrets.resolve_reference(secret));
         let secret = secret.transpose().map_err(|error| Unavailable(error.to_string()))?;

@@ -113,7 +113,8 @@ impl HealthCheckHarness<'_> {
 
     async fn check_memory(&mut self) -> Result<CheckOutcome, Failure> {
         let target = targets::open(TargetBehavior::Noise).await.map_err(Failure::failed)?;
-        let (mut baseline, mut peak) = (0, 0);
+        let mut baseline = 0;
+        let mut peak = 0;
         for nth in 1..=MEMORY_TEST_CALLS {
             let result = self.call("many calls", target, true).await?;
             if let Err(error) = verdict(&result) {

@@ -60,7 +60,8 @@ impl ConformanceReport {
 
     /// Skipped checks have their own list, because `ok` is neither true nor false for them.
     pub(super) fn as_json(&self, plugin: &str) -> Value {
-        let (mut checks, mut skipped) = (Vec::new(), Vec::new());
+        let mut checks = Vec::new();
+        let mut skipped = Vec::new();
         for (check, rule, outcome) in &self.0 {
             match outcome {
                 Ok(()) => checks.push(json!({"check": check, "rule": rule, "ok": true, "why": null})),

@@ -66,8 +66,8 @@ pub(super) async fn check(
     if let (Some(file), Ok(findings)) = (&args.content, &verdict) {
         for ValidatorFinding { is_error, path, line, message } in findings {
             let line = line.map(|line| format!(":{line}")).unwrap_or_default();
-            let (severity, colon) =
-                (if *is_error { "error" } else { "warning" }, if path.is_empty() { "" } else { ": " });
+            let severity = if *is_error { "error" } else { "warning" };
+            let colon = if path.is_empty() { "" } else { ": " };
             eprint_line(&format!("{}{line}: {severity}: {path}{colon}{message}", file.display()));
         }
     }

@@ -65,7 +65,8 @@ pub(crate) fn write(
             plugins.len()
         )));
     }
-    let (mut blobs, mut manifests) = (BTreeMap::new(), Vec::new());
+    let mut blobs = BTreeMap::new();
+    let mut manifests = Vec::new();
     for (plugin, inspection) in plugins {
         let artifact_error = |source| BundleError::Artifact { name: plugin.name.clone(), source };
         let artifact = OciArtifact::new(plugin, inspection).map_err(artifact_error)?;

@@ -160,7 +160,8 @@ impl RegistryClient {
         for _ in 0..=MAX_REDIRECTS {
             let mut outgoing = RegistryRequest::new(Method::GET, location);
             outgoing.max_response_bytes = size.max(MAX_RESPONSE_BYTES);
-            let (method, uri) = (outgoing.method.clone(), outgoing.uri.clone());
+            let method = outgoing.method.clone();
+            let uri = outgoing.uri.clone();
             let response = self.send_authenticated(outgoing).await?;
             match response.status() {
                 StatusCode::OK => return Ok(response.into_body()),
@@ -175,7 +176,9 @@ impl RegistryClient {
     }
 
     fn uri(&self, rest: &str) -> Result<Uri, RegistryError> {
-        let (scheme, authority, repository) = (&self.scheme, &self.authority, &self.repository);
+        let scheme = &self.scheme;
+        let authority = &self.authority;
+        let repository = &self.repository;
         self.parse(&format!("{scheme}://{authority}/v2/{repository}/{rest}"))
     }
 
@@ -203,7 +206,8 @@ impl RegistryClient {
         outgoing: RegistryRequest,
         expected: StatusCode,
     ) -> Result<Response<Bytes>, RegistryError> {
-        let (method, uri) = (outgoing.method.clone(), outgoing.uri.clone());
+        let method = outgoing.method.clone();
+        let uri = outgoing.uri.clone();
         let response = self.send_authenticated(outgoing).await?;
         if response.status() == expected { Ok(response) } else { Err(status_error(method, &uri, &response)) }
     }

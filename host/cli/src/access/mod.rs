@@ -95,7 +95,8 @@ pub(super) enum Command {
 const SINGLE_PAGE: AccountPage = AccountPage { search: None, page_no: None, page_size: Some(1_000_000) };
 
 fn list_permissions(text: &str, output: OutputArgs) -> Result<(), Failure> {
-    let (mut rows, mut objects) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut objects = Vec::new();
     for ApiPermission { method, target, permission } in apis() {
         if format!("{method:<6}  {permission:<18}  {target}").to_lowercase().contains(&text.to_lowercase()) {
             rows.push(vec![method.to_string(), permission.to_string(), target.to_string()]);

@@ -38,7 +38,10 @@ pub(super) async fn run(args: ConfigCheckArgs) -> Result<u8, Failure> {
             items.map(|item| (item.group_name.into(), item.data_id.into())).collect()
         }
     };
-    let (mut results, mut lines, mut failed, mut validated) = (Vec::new(), Vec::new(), 0, 0);
+    let mut results = Vec::new();
+    let mut lines = Vec::new();
+    let mut failed = 0;
+    let mut validated = 0;
     let mut approval = String::new();
     for (group_name, data_id) in names {
         let label = format!("{group_name}/{data_id}");

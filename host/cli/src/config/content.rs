@@ -89,8 +89,9 @@ pub(super) async fn get(config: &ConfigKeyArgs, output: OutputArgs) -> Result<()
 
 /// Describes a configuration that does not exist, with the likely mistake.
 async fn describe_missing(config: &ConfigKeyArgs) -> String {
-    let (name, group, id) =
-        (&config.name, config.scope.group(), canonical_namespace(&config.scope.namespace));
+    let name = &config.name;
+    let group = config.scope.group();
+    let id = canonical_namespace(&config.scope.namespace);
     let namesakes = list::in_all_groups(config).await.unwrap_or_default();
     let mut groups = namesakes.iter().map(|item| &*item.group_name);
     let advice = match groups.find(|other| *other != group) {
@@ -163,7 +164,8 @@ async fn publish(
     done: &str,
     beta_clients: Option<String>,
 ) -> Result<(), Failure> {
-    let (server, terms) = (&config.scope.server, how.terms());
+    let server = &config.scope.server;
+    let terms = how.terms();
     let (verb, response) = if how.propose.is_some() {
         let proposed = server.call(&ProposeConfig(WriteConfig { publish: request, terms })).await?;
         print_line(&format!(
@@ -218,7 +220,8 @@ async fn deleted(config: &ConfigKeyArgs) -> String {
 }
 
 pub(super) async fn propose_deletion(config: &ConfigKeyArgs, note: String) -> Result<(), Failure> {
-    let (group_name, data_id) = (config.scope.group().to_owned(), config.name.clone());
+    let group_name = config.scope.group().to_owned();
+    let data_id = config.name.clone();
     let request = SubmitChange(ChangeRequest {
         namespace_id: Some(config.scope.namespace.clone()),
         edits: vec![ChangeEdit { action: EditAction::Delete, group_name, data_id, ..ChangeEdit::default() }],

@@ -18,7 +18,8 @@ fn row(key: String, contents: StoredContents, note: String) -> Vec<String> {
 /// Prints the report. Fails if a secret may be stored in plain text, or a member lacks the key of a current one.
 pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8, Failure> {
     let found = server.call(&GetEncryption {}).await?;
-    let (report, is_printed) = (found.escaped()?, output.print(&found.json)?);
+    let report = found.escaped()?;
+    let is_printed = output.print(&found.json)?;
     let has_plain = report.plain != StoredContents::default();
     if !is_printed && !report.keys.is_empty() {
         let keys = report.keys.iter().map(|key| {
@@ -72,7 +73,9 @@ pub(super) async fn report(server: &NodeClient, output: OutputArgs) -> Result<u8
 
 /// Encrypts batches until nothing is left, or a batch makes no progress.
 pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
-    let (mut total, mut plain, mut records) = (0, 0, 0);
+    let mut total = 0;
+    let mut plain = 0;
+    let mut records = 0;
     let EncryptionProgress { key, remaining, failures, .. } = loop {
         let progress = match server.call(&EncryptConfigs {}).await {
             Ok(progress) => progress.data,
@@ -84,7 +87,8 @@ pub(super) async fn encrypt(server: &NodeClient) -> Result<u8, Failure> {
                 )));
             }
         };
-        (total, plain) = (total + progress.encrypted, plain + progress.were_plain);
+        total = total + progress.encrypted;
+        plain = plain + progress.were_plain;
         records += progress.records;
         if progress.remaining == 0 || progress.encrypted + progress.records == 0 {
             break progress;

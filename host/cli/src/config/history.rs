@@ -19,7 +19,8 @@ pub(super) async fn print(config: &ConfigKeyArgs, output: OutputArgs) -> Result<
     let changes = changes(config).await?;
     for json in records.json.as_array_mut().into_iter().flatten() {
         if let Some(change) = json["id"].as_str().and_then(|id| changes.get(id)) {
-            (json["comment"], json["approver"]) = (json!(change.comment), json!(change.approver));
+            json["comment"] = json!(change.comment);
+            json["approver"] = json!(change.approver);
             json["emergency"] = change.emergency.into();
         }
     }

@@ -46,7 +46,8 @@ pub(crate) struct ListArgs {
 impl ListArgs {
     /// Returns the arguments that `config search` stands for.
     pub(super) fn search(scope: ScopeArgs, text: String, output: OutputArgs) -> Self {
-        let (pattern, labels) = ("*".into(), LabelFilterArgs::default());
+        let pattern = "*".into();
+        let labels = LabelFilterArgs::default();
         Self { scope, pattern, containing: Some(text), lines: true, deleted: false, labels, output }
     }
 }
@@ -70,7 +71,8 @@ async fn fetch_all<T, R: Route<Response = Page<T>>>(
     server: &NodeClient,
     request: impl Fn(Option<usize>, Option<usize>) -> R,
 ) -> Result<Received<Vec<T>>, Failure> {
-    let (mut data, mut json) = (Vec::new(), Vec::new());
+    let mut data = Vec::new();
+    let mut json = Vec::new();
     for number in 1.. {
         let mut page = server.call(&request(Some(number), Some(PAGE_SIZE))).await?;
         data.append(&mut page.data.page_items);

@@ -125,7 +125,8 @@ pub(super) async fn run(command: ProposalCommand) -> Result<(), Failure> {
 
 fn select(config: &ConfigKeyArgs, id: Option<String>) -> ProposalParams {
     let params = config.params();
-    let (group_name, data_id) = (Some(params.group_name), Some(params.data_id));
+    let group_name = Some(params.group_name);
+    let data_id = Some(params.data_id);
     ProposalParams { id, namespace_id: params.namespace_id, group_name, data_id, whole: true }
 }
 
@@ -162,8 +163,9 @@ async fn list(scope: &ScopeArgs, request: &ListReleases, output: OutputArgs) -> 
         return Ok(());
     }
     let row = |release: ConfigRelease| {
-        let (author, edits, state) =
-            (author(&release), release.edits.len().max(1).to_string(), state(&release));
+        let author = author(&release);
+        let edits = release.edits.len().max(1).to_string();
+        let state = state(&release);
         let ConfigRelease { namespace_id, group_name, data_id, id, proposed, comment, .. } = release;
         let note = comment.unwrap_or_default();
         vec![namespace_id, group_name, data_id, id, author, date(proposed), edits, state.into(), note]
@@ -230,7 +232,8 @@ async fn show(config: &ConfigKeyArgs, request: &GetRelease, output: OutputArgs) 
     }
     let Some(review) = &found.data.review else {
         // An older node has one content, and does not check it.
-        let (old, new) = (found.data.formal_content.as_deref(), found.data.content.as_deref());
+        let old = found.data.formal_content.as_deref();
+        let new = found.data.content.as_deref();
         return new.map_or(Ok(()), |new| print_difference("now", old.unwrap_or_default(), new, is_hidden));
     };
     for edit in &review.edits {

@@ -164,8 +164,9 @@ fn damping(profile: &CheckProfile, probe: &ProbeState) -> String {
     if profile.flap_half_life.value.as_u64() == Some(0) {
         return "off".into();
     }
-    let (penalty, suppress, reuse) =
-        (probe.damping.penalty, &profile.flap_suppress.value, &profile.flap_reuse.value);
+    let penalty = probe.damping.penalty;
+    let suppress = &profile.flap_suppress.value;
+    let reuse = &profile.flap_reuse.value;
     match probe.damping.held_for_millis {
         Some(remaining) => format!(
             "held unhealthy for {} more if it stays stable: penalty {penalty:.2}, released below {reuse}",

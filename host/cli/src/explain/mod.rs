@@ -142,7 +142,9 @@ async fn show<R: Route>(
 
 /// Returns a function for `map_err` that says where the service was looked for.
 fn about(client: &ServiceClient<'_>) -> impl FnOnce(Failure) -> Failure {
-    let (name, group, namespace) = (client.key.name(), client.key.group(), client.key.namespace());
+    let name = client.key.name();
+    let group = client.key.group();
+    let namespace = client.key.namespace();
     move |failure| Failure::Failed(format!("{name} (group {group}, namespace {namespace}): {failure}"))
 }
 

@@ -91,8 +91,8 @@ fn describe_inputs(inputs: &FilterInputs) -> String {
 }
 
 fn instance(instance: &ExplainedInstance) -> Vec<String> {
-    let (reported, shown) =
-        (health_name(instance.healthy), health_name(instance.shown_healthy == Some(true)));
+    let reported = health_name(instance.healthy);
+    let shown = health_name(instance.shown_healthy == Some(true));
     let list = match instance.left_out_by {
         Some(step) => format!("out: {}", step.as_str()),
         None if reported != shown => format!("shown as {shown}"),

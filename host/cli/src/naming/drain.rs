@@ -141,7 +141,8 @@ impl DrainArgs {
     /// Reports the state that the node has after the changes.
     fn report(&self, instances: &[AddressInstance]) -> Result<(), Failure> {
         let (left, done): (Vec<_>, Vec<_>) = instances.iter().partition(|found| self.needs_change(found));
-        let (total, outcome) = (instances.len(), self.outcome());
+        let total = instances.len();
+        let outcome = self.outcome();
         if !left.is_empty() {
             let names: Vec<_> = left.iter().map(|found| self.label(found)).collect();
             let count = left.len();

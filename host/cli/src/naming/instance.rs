@@ -163,7 +163,8 @@ impl InstanceArgs {
         client: &ServiceClient<'_>,
         state: &'a ServiceState,
     ) -> Result<&'a InstanceState, Failure> {
-        let (service, address) = (client.label(), self.label());
+        let service = client.label();
+        let address = self.label();
         match self.matching(state)[..] {
             [instance] => Ok(instance),
             [] => Err(Failure::failed(format!(
@@ -291,7 +292,8 @@ async fn deregister(arguments: &InstanceArgs) -> Result<(), Failure> {
     let state = client.existing(client.state_with_overrides().await?)?;
     let instance = arguments.find(&client, &state)?;
     client.send(&Request::deregister(instance, state.ephemeral)).await?;
-    let (service, address) = (client.label(), arguments.label());
+    let service = client.label();
+    let address = arguments.label();
     if let Some(source) = origin::source(instance.origin.as_ref()) {
         return Err(Failure::failed(format!(
             "{address} is copied from {source}, and returns while {source} lists it: deregister it there"

@@ -195,7 +195,8 @@ pub(crate) fn run(command: &Command) -> Result<u8, Failure> {
 }
 
 async fn list(scope: &ScopeArgs, pattern: &str, output: OutputArgs) -> Result<(), Failure> {
-    let (namespace, mut items) = (scope.namespace_id().await?, Vec::new());
+    let namespace = scope.namespace_id().await?;
+    let mut items = Vec::new();
     for page in 1.. {
         let request = ListNacosServices {
             namespace_id: Some(namespace.clone()),
@@ -225,7 +226,8 @@ async fn list(scope: &ScopeArgs, pattern: &str, output: OutputArgs) -> Result<()
         value
     };
     let to_row = |item: &NacosServiceSummary| {
-        let (total, healthy) = (item.ip_count.to_string(), item.healthy_instance_count.to_string());
+        let total = item.ip_count.to_string();
+        let healthy = item.healthy_instance_count.to_string();
         let disabled = disabled(item).map_or_else(|| "?".into(), usize::to_string);
         vec![item.group_name.clone(), item.name.clone(), total, healthy, disabled]
     };
@@ -291,8 +293,8 @@ fn check_cells(check: &CheckState, ephemeral: bool) -> Vec<String> {
 }
 
 async fn create(service: &ServiceArgs, ephemeral: bool, changes: &ServiceChanges) -> Result<(), Failure> {
-    let (client, mut state) =
-        (service.client().await?, ServiceState { ephemeral, ..ServiceState::default() });
+    let client = service.client().await?;
+    let mut state = ServiceState { ephemeral, ..ServiceState::default() };
     changes.apply(&mut state);
     client.send(&Request::save_service(&state, false)).await?;
     print_line(&format!("Created service {}.", client.label()));

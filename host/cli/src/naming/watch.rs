@@ -18,7 +18,8 @@ type Instances = BTreeMap<(String, String), InstanceState>;
 /// Prints the instances, then their changes. Returns only if the first request fails or the output is closed.
 pub(super) async fn run(client: &ServiceClient<'_>, format: WatchFormat) -> Result<(), Failure> {
     let clock = Clock::system();
-    let (mut known, mut is_connected) = (Instances::new(), true);
+    let mut known = Instances::new();
+    let mut is_connected = true;
     let mut response = Ok(client.state().await?);
     if matches!(response, Ok(None)) {
         warn(format!("service {} does not exist yet; waiting for it", client.label()));

@@ -64,7 +64,9 @@ pub(crate) struct FilterListArgs {
 
 impl FilterScopeArgs {
     async fn params(&self, server: &NodeClient) -> Result<FilterBindingParams, Failure> {
-        let (name, group, service) = (self.name.clone(), self.group.clone(), self.service.clone());
+        let name = self.name.clone();
+        let group = self.group.clone();
+        let service = self.service.clone();
         Ok(FilterBindingParams { name, namespace: self.namespace_id(server).await?, group, service })
     }
 

@@ -56,7 +56,8 @@ pub(crate) struct GrantListArgs {
 
 impl GrantChangeArgs {
     fn params(&self) -> PluginGrantParams {
-        let (hosts, secrets) = (Some(self.hosts.join(",")), Some(self.secrets.join(",")));
+        let hosts = Some(self.hosts.join(","));
+        let secrets = Some(self.secrets.join(","));
         PluginGrantParams { name: self.name.clone(), hosts, secrets }
     }
 
@@ -92,13 +93,15 @@ pub(super) fn show(show: &GrantListArgs) -> Result<u8, Failure> {
 fn as_text(plugin: &PluginGrants) -> String {
     let PluginGrants { name, loaded, requested, by_file, by_cluster, in_force } = plugin;
     let mut text = format!("{name}{}", if *loaded { "" } else { "  (not loaded)" });
-    let (hosts, settings) = (list(&requested.hosts), list(&requested.secret_settings));
+    let hosts = list(&requested.hosts);
+    let settings = list(&requested.secret_settings);
     let _ = write!(text, "\n  requested       hosts {hosts}; secrets in the settings {settings}");
     if let Some(sealed) = requested.sealed_secrets.as_ref().filter(|sealed| !sealed.is_empty()) {
         let _ = write!(text, " (sealed: {})", list(sealed));
     }
     let mut add = |label: &str, access: &PluginAccess, note: &str| {
-        let (hosts, secrets) = (list(&access.hosts), list(&access.secrets));
+        let hosts = list(&access.hosts);
+        let secrets = list(&access.secrets);
         let _ = write!(text, "\n  {label:<15} hosts {hosts}; secrets {secrets}{note}");
     };
     let ignored =

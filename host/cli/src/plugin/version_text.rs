@@ -88,7 +88,8 @@ fn rollout_lines(rollout: &Rollout, name: &str) -> Vec<String> {
         format!(": waiting for {text}{}", count.map(|count| format!(" ({count} so far)")).unwrap_or_default())
     });
     let mut lines = vec![format!("{summary}{}", waiting.unwrap_or_default())];
-    let (compared, disagreed) = (rollout.agreed + rollout.disagreed, rollout.disagreed);
+    let compared = rollout.agreed + rollout.disagreed;
+    let disagreed = rollout.disagreed;
     if compared > 0 {
         let accepted = if rollout.accepted { "; differences are accepted" } else { "" };
         lines.push(format!("{disagreed} of {compared} compared results differ{accepted}"));

@@ -111,7 +111,8 @@ pub(super) fn install(install: &InstallArgs) -> Result<u8, Failure> {
         approve: install.approve.clone(),
     };
     let (kind, name) = package.component.identity();
-    let (server, wasm) = (&install.server, package.component.wasm);
+    let server = &install.server;
+    let wasm = package.component.wasm;
     runtime()?.block_on(async {
         let stored = server.upload(&request, COMPONENT_MEDIA_TYPE, wasm).await?.data;
         print_line(&format!("Stored {name} (sha256 {}).", stored.sha256));
@@ -133,7 +134,9 @@ async fn wait_for_rollout(
     kind: &str,
     stored: &InstalledPlugin,
 ) -> Result<u8, Failure> {
-    let (mut last, mut printed, mut paused_polls) = (String::new(), Vec::new(), 0);
+    let mut last = String::new();
+    let mut printed = Vec::new();
+    let mut paused_polls = 0;
     loop {
         let plugins = fetch_plugins(server, name).await?;
         let plugin = select(&plugins, Some(kind), name)?;

@@ -44,7 +44,8 @@ pub(super) fn read_envelope(response: &Response<Bytes>) -> Result<Value, NodeErr
 
 /// Returns the body of a route that has no envelope, and reports errors as plain text.
 pub(super) fn read_text(response: &Response<Bytes>) -> Result<&[u8], NodeError> {
-    let (status, body) = (response.status(), response.body());
+    let status = response.status();
+    let body = response.body();
     if status.is_success() {
         Ok(body)
     } else if status == StatusCode::FORBIDDEN && body.starts_with(b"{") {
@@ -59,7 +60,8 @@ const FIRST_OWN_CODE: u64 = 60_000;
 
 /// Returns the error that a response reports.
 pub(super) fn rejection(response: &Response<Bytes>) -> NodeError {
-    let (status, body) = (response.status(), response.body());
+    let status = response.status();
+    let body = response.body();
     let json: Value = serde_json::from_slice(body).unwrap_or_default();
     let code = json["code"].as_u64();
     let message = match (json["data"].as_str(), json["message"].as_str()) {

@@ -47,7 +47,8 @@ pub(super) fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<ArchiveEntry>, 
         }
     }
     let names: Vec<_> = archive.file_names_raw().map(file_name).collect();
-    let (mut entries, mut remaining) = (Vec::new(), max_bytes);
+    let mut entries = Vec::new();
+    let mut remaining = max_bytes;
     for (index, name) in names.into_iter().enumerate() {
         let Some(name) = name else { continue };
         let mut content = Vec::new();

@@ -27,8 +27,13 @@ pub(super) enum MetadataError {
 
 /// Reads the list under the first key, whatever that is called (E004, E005).
 pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, MetadataError> {
-    let (mut metadata, mut item, mut items) = (ArchiveMetadata::new(), None::<BTreeMap<String, String>>, 0);
-    let (mut depth, mut key, mut root_keys, mut is_map) = (0_usize, None::<String>, 0, false);
+    let mut metadata = ArchiveMetadata::new();
+    let mut item = None::<BTreeMap<String, String>>;
+    let mut items = 0;
+    let mut depth = 0_usize;
+    let mut key = None::<String>;
+    let mut root_keys = 0;
+    let mut is_map = false;
     let lookahead = Cell::new(0);
     let characters = text.chars().take_while(|_| lookahead.replace(lookahead.get() + 1) < MAX_LOOKAHEAD);
     for event in Parser::new_from_iter(characters) {
@@ -41,7 +46,8 @@ pub(super) fn read(text: &str, max_items: usize) -> Result<ArchiveMetadata, Meta
                 depth += 1;
                 is_map |= depth == 1;
                 if depth == 3 && root_keys == 1 {
-                    (item, items) = (Some(BTreeMap::new()), items + 1);
+                    item = Some(BTreeMap::new());
+                    items = items + 1;
                 }
                 if items > max_items {
                     return Err(MetadataError::TooManyItems);

@@ -47,7 +47,8 @@ pub fn read_within(archive: &[u8], max_bytes: u64) -> Result<ArchiveContents, Ar
     let mut take = |name: &str| {
         entries.iter().position(|entry| entry.name == name).map(|index| entries.remove(index).content)
     };
-    let (current, legacy) = (take(METADATA), take(LEGACY_METADATA));
+    let current = take(METADATA);
+    let legacy = take(LEGACY_METADATA);
     let mut listed = parse(METADATA, current, |text| metadata::read(text, max_items))?;
     let apps = parse(LEGACY_METADATA, legacy.filter(|_| listed.is_none()), |text| {
         metadata::read_legacy(text, max_items)
@@ -115,7 +116,8 @@ pub(super) fn item(
     let Some((group, data_id)) = parts else {
         return Err(text.err().unwrap_or_else(|| "entries must be named GROUP/NAME".into()));
     };
-    let (group, data_id) = (&names::decode(group), &names::decode(data_id));
+    let group = &names::decode(group);
+    let data_id = &names::decode(data_id);
     let is_export = listed.is_some();
     let metadata = match listed {
         Some(listed) => listed.remove(&(group.to_owned(), data_id.to_owned())),

@@ -115,7 +115,8 @@ pub(super) async fn listen(
     if let (true, Some((_, first))) = (allowed.is_empty(), denied.first()) {
         ctx.authorize(first)?;
     }
-    let (connection, index) = (ctx.connection, ctx.app.configs.index());
+    let connection = ctx.connection;
+    let index = ctx.app.configs.index();
     // A client that reconnects lists all its contents in its first request.
     let has_content = || contexts.iter().any(|context| !context.md5.is_empty());
     let new = || ConnectionListener::new(ctx.app, connection, has_content());
@@ -128,8 +129,10 @@ pub(super) async fn listen(
     }
     // A longer tag cannot match any version.
     let tag = ctx.request.header("Vipserver-Tag").filter(|tag| tag.chars().nth(MAX_GRAY_TAG_LEN).is_none());
-    let (reader, owned_tag) = (ConfigReader { tag, ..reader(connection) }, tag.map(ArcStr::from));
-    let (mut changed, mut rejection) = (Vec::new(), None);
+    let reader = ConfigReader { tag, ..reader(connection) };
+    let owned_tag = tag.map(ArcStr::from);
+    let mut changed = Vec::new();
+    let mut rejection = None;
     for (context, key) in allowed {
         if !listen {
             listener.unregister(index, &key);
@@ -138,7 +141,8 @@ pub(super) async fn listen(
         listener.unconfirmed.lock().remove(&key);
         let version =
             ClientVersion::reported(&context.md5, index.get(&key).as_deref(), reader, ctx.app.clock.date());
-        let (tenant, reported_md5) = (context.tenant().map(Into::into), version.md5().clone());
+        let tenant = context.tenant().map(Into::into);
+        let reported_md5 = version.md5().clone();
         let lease =
             || ctx.app.configs.listener_limit.lease(&connection.ip, 1).map_err(|error| error.to_string());
         let registration = ListenerRegistration { tenant, tag: owned_tag.clone(), reported_md5, version };

@@ -184,7 +184,8 @@ impl ConnectionListener {
     }
 
     fn notify(&self, connection: &Arc<Connection>, key: ConfigKey, tenant: Option<ArcStr>, attempts: u8) {
-        let (clock, counted) = (self.clock.clone(), self.gauges.notifications.guard());
+        let clock = self.clock.clone();
+        let counted = self.gauges.notifications.guard();
         let notification = ChangeNotification { key, tenant, attempts, clock, _counted: counted };
         connection.send_request(self.clock.now(), Arc::new(notification));
     }
@@ -252,7 +253,8 @@ impl ConfigListener for ConnectionListener {
     }
 
     fn describe(&self, key: &ConfigKey, config: Option<&Config>) -> Option<ListenerInfo> {
-        let (connection, registrations) = (self.connection.upgrade()?, self.registrations());
+        let connection = self.connection.upgrade()?;
+        let registrations = self.registrations();
         let registration = registrations.get(key)?.first()?;
         let status = registration.version.status(config, registration.reader(&connection));
         Some(ListenerInfo {
@@ -298,7 +300,8 @@ impl std::fmt::Debug for ChangeNotification {
 
 impl ServerRequest for ChangeNotification {
     fn encode(&self, id: u64, _: &Connection) -> (Bytes, Bytes) {
-        let (data_id, group) = (self.key.data_id(), self.key.group());
+        let data_id = self.key.data_id();
+        let group = self.key.group();
         let body = ChangeNotificationBody { data_id, group, tenant: self.tenant.as_deref() };
         (encode_server_request("ConfigChangeNotifyRequest", "config", id, &body), Bytes::new())
     }

@@ -288,7 +288,8 @@ async fn query(ctx: &GrpcContext<'_, ConfigGrpcService>, name: ConfigName) -> Gr
     }
     let Some((found, version)) = found else {
         let message = "config data not exist";
-        let (result_code, error_code) = (codes::FAIL, NOT_FOUND);
+        let result_code = codes::FAIL;
+        let error_code = NOT_FOUND;
         let missing = NotFoundResponse {
             result_code,
             error_code,
@@ -342,7 +343,8 @@ async fn publish(ctx: &GrpcContext<'_, ConfigGrpcService>, write: WriteRequest) 
 
 /// `ConfigRemoveRequest`.
 async fn remove(ctx: &GrpcContext<'_, ConfigGrpcService>, write: WriteRequest) -> GrpcResult {
-    let (key, gray) = (write.authorized_key(ctx)?, guards(ctx, &write, [])?.for_delete()?);
+    let key = write.authorized_key(ctx)?;
+    let gray = guards(ctx, &write, [])?.for_delete()?;
     ctx.app.configs.remove(key, gray, author(ctx, None)).await?;
     Ok(ctx.reply(EmptyBody {}))
 }

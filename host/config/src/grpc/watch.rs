@@ -287,7 +287,9 @@ impl ServerRequest for WatchNotification {
 }
 
 pub(super) async fn watch(ctx: &GrpcContext<'_, ConfigGrpcService>, request: WatchRequest) -> GrpcResult {
-    let (watches, connection, index) = (&ctx.app.watches, ctx.connection, ctx.app.configs.index());
+    let watches = &ctx.app.watches;
+    let connection = ctx.connection;
+    let index = ctx.app.configs.index();
     let text = request.group_key_pattern.as_str();
     if request.watch_type == "CANCEL_WATCH" {
         watches.cancel(text, &connection.id);

@@ -113,8 +113,10 @@ async fn set(call: &Call<'_>) -> HttpResult {
     }
     let (before, _) = call.app.configs.index().quota(&scope);
     let number = |name: &str| call.params.number::<u64>(name);
-    let (quota, max_size) = (number("quota")?, number("maxSize")?);
-    let (max_aggr_count, max_aggr_size) = (number("maxAggrCount")?, number("maxAggrSize")?);
+    let quota = number("quota")?;
+    let max_size = number("maxSize")?;
+    let max_aggr_count = number("maxAggrCount")?;
+    let max_aggr_size = number("maxAggrSize")?;
     if [quota, max_size, max_aggr_count, max_aggr_size].iter().all(Option::is_none) {
         let text =
             "The parameters quota, maxSize, maxAggrCount, maxAggrSize cannot be empty at the same time";

@@ -61,7 +61,8 @@ async fn readable(
     call: &Call<'_>,
     predicate: impl Fn(&ConfigKey, &ConfigVersion) -> bool + Send + 'static,
 ) -> Result<Vec<Entry>, ApiError> {
-    let (index, principal) = (Arc::clone(call.app.configs.index()), call.principal.clone());
+    let index = Arc::clone(call.app.configs.index());
+    let principal = call.principal.clone();
     offload_if(is_large(index.len(), 0), move || {
         let mut all = index.find_all(|_| true);
         all.retain(|(key, config)| {
@@ -85,7 +86,8 @@ fn limit(requested: Option<usize>) -> Result<usize, ApiError> {
 /// Lists the configurations that `q` names, followed with `contents=true` by those whose content has it.
 async fn list(call: &Call<'_>) -> HttpResult {
     let request: FindConfigs = call.parse()?;
-    let (filter, limit) = (ConfigFilter::parse(request.filter)?, limit(request.limit)?);
+    let filter = ConfigFilter::parse(request.filter)?;
+    let limit = limit(request.limit)?;
     if filter.selects_whole_namespaces() && call.principal.allows_all(Action::Read, ResourceKind::Configs) {
         return list_first(call, filter.namespace, limit).await;
     }
@@ -97,7 +99,8 @@ async fn list(call: &Call<'_>) -> HttpResult {
         criteria.selects(key, version) && (in_contents || criteria.is_named(key, version))
     })
     .await?;
-    let (mut lines, mut truncated) = (BTreeMap::new(), false);
+    let mut lines = BTreeMap::new();
+    let mut truncated = false;
     if in_contents {
         let is_scan = is_large(all.len(), search::content_bytes(&all));
         let _scan = if is_scan { Some(call.app.content_scans.acquire(call).await?) } else { None };
@@ -145,9 +148,11 @@ async fn list_first(call: &Call<'_>, namespace: Option<String>, limit: usize) ->
 /// Lists the deleted configurations that the caller may read, newest first.
 async fn list_deleted(call: &Call<'_>) -> HttpResult {
     let request: ListDeletedConfigs = call.parse()?;
-    let (filter, limit) = (ConfigFilter::parse(request.filter)?, limit(request.limit)?);
+    let filter = ConfigFilter::parse(request.filter)?;
+    let limit = limit(request.limit)?;
     let slot = call.app.large_lists.acquire(call).await?;
-    let (namespace, principal) = (filter.namespace.clone(), call.principal.clone());
+    let namespace = filter.namespace.clone();
+    let principal = call.principal.clone();
     let is_listed: DeletionFilter = Box::new(move |key, record| {
         filter.selects(key, &record.version)
             && filter.is_named(key, &record.version)
@@ -175,7 +180,8 @@ async fn list_deleted(call: &Call<'_>) -> HttpResult {
 /// Compares the versions for all clients in two namespaces.
 async fn compare(call: &Call<'_>) -> HttpResult {
     let request: CompareConfigs = call.parse()?;
-    let (source, target) = (namespace(&request.namespace_id)?, namespace(&request.target_namespace_id)?);
+    let source = namespace(&request.namespace_id)?;
+    let target = namespace(&request.target_namespace_id)?;
     let is_heavy = is_large(call.app.configs.index().len(), 0);
     let slot = if is_heavy { Some(call.app.large_lists.acquire(call).await?) } else { None };
     let side = |namespace: String| readable(call, move |key, _| key.namespace() == namespace);

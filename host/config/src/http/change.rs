@@ -37,7 +37,8 @@ impl ChangeSide {
 
 /// Returns the change with the history id `nid`.
 pub(super) async fn v2(call: &Call<'_>) -> HttpResult {
-    let (key, number) = (common::key(call)?, call.params.required_number("nid")?);
+    let key = common::key(call)?;
+    let number = call.params.required_number("nid")?;
     let missing = || ApiError::not_found(codes::RESOURCE_NOT_FOUND, "history record not found");
     let configs = &call.app.configs;
     let record = configs.history_record(&key, number).await?.ok_or_else(missing)?;
@@ -108,7 +109,8 @@ async fn next_record(
     id: u64,
     record: &HistoryRecord,
 ) -> Result<Option<(u64, u64)>, ApiError> {
-    let (configs, mut next) = (&call.app.configs, None);
+    let configs = &call.app.configs;
+    let mut next = None;
     'pages: for page in 0..MAX_SCAN_PAGES {
         let records = configs.history(key, page * SCAN_PAGE_SIZE, SCAN_PAGE_SIZE).await?.records;
         let is_last = records.len() < SCAN_PAGE_SIZE;

@@ -31,7 +31,9 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
 }
 
 async fn submit(call: &Call<'_>) -> Result<SubmittedChange, ApiError> {
-    let (request, configs, author) = (parse(call)?, &call.app.configs, common::author(call));
+    let request = parse(call)?;
+    let configs = &call.app.configs;
+    let author = common::author(call);
     let is_proposed = request.propose;
     let (edits, admitted) = admit(call, request, Run::Real).await?;
     let proposal = if is_proposed {
@@ -56,7 +58,8 @@ async fn admit(
     ChangeRequest { namespace_id, edits, comment, propose, replaces, .. }: ChangeRequest,
     run: Run,
 ) -> Result<(Vec<EditReview>, Result<Admitted, ApiError>), ApiError> {
-    let (configs, namespace) = (&call.app.configs, namespace_id.as_deref().unwrap_or_default().trim());
+    let configs = &call.app.configs;
+    let namespace = namespace_id.as_deref().unwrap_or_default().trim();
     validate::namespace(namespace)?;
     configs.read_barrier_before_write().await.map_err(PublishError::from)?;
     let comment = comment.as_deref().map(str::trim).filter(|text| !text.is_empty());
@@ -65,7 +68,8 @@ async fn admit(
         edits: edits.into_iter().map(|one| edit(call, namespace, one)).collect::<Result<_, _>>()?,
         replaces: replaces.into_iter().map(Into::into).collect(),
     };
-    let (author, purpose) = (common::author(call), if propose { Purpose::Propose } else { Purpose::Apply });
+    let author = common::author(call);
+    let purpose = if propose { Purpose::Propose } else { Purpose::Apply };
     let admission = Box::pin(configs.admit(change, &author, purpose, run)).await?;
     let reviews = review::edits(call, &admission.change, &admission.verdicts);
     let forbidden = admission.change.edits.iter().zip(&reviews).find(|(_, review)| !review.may_write);
@@ -93,7 +97,9 @@ fn parse(call: &Call<'_>) -> Result<ChangeRequest, ApiError> {
 
 /// Returns the number of commas outside the strings of a JSON text.
 fn count_values(json: &[u8]) -> usize {
-    let (mut bytes, mut is_in_string, mut count) = (json.iter(), false, 0);
+    let mut bytes = json.iter();
+    let mut is_in_string = false;
+    let mut count = 0;
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_string = !is_in_string,
@@ -121,7 +127,8 @@ fn gray_rule(BetaRule { kind, expression }: BetaRule) -> Result<GrayRule, ApiErr
 /// Converts one edit. Each action takes its fields, and any that is left is refused: to ignore `version` in a
 /// deletion would delete what all clients get.
 fn edit(call: &Call<'_>, namespace: &str, mut edit: ChangeEdit) -> Result<Edit, ApiError> {
-    let (group, data_id) = (std::mem::take(&mut edit.group_name), std::mem::take(&mut edit.data_id));
+    let group = std::mem::take(&mut edit.group_name);
+    let data_id = std::mem::take(&mut edit.data_id);
     if group.trim().is_empty() || data_id.trim().is_empty() {
         return Err(ApiError::illegal("each edit needs a groupName and a dataId"));
     }

@@ -116,7 +116,8 @@ pub(super) fn keep_notes(
     gray: Option<&GrayRule>,
     metadata: &mut PublishMetadata,
 ) {
-    let (config, version) = (call.app.configs.index().get(key), gray.map(GrayRule::name).unwrap_or_default());
+    let config = call.app.configs.index().get(key);
+    let version = gray.map(GrayRule::name).unwrap_or_default();
     if let Some(notes) =
         config.as_deref().and_then(|config| version_of(config, &version)?.annotations.clone())
     {
@@ -160,7 +161,8 @@ pub(crate) fn kind(name: Option<&str>, key: &ConfigKey) -> Option<ConfigType> {
 ///
 /// Deleting a version that does not exist succeeds, unless `mustExist=true`.
 pub(super) async fn remove(call: &Call<'_>) -> Result<(), ApiError> {
-    let (key, gray) = (key(call)?, guards(call)?.for_delete()?);
+    let key = key(call)?;
+    let gray = guards(call)?.for_delete()?;
     let configs = &call.app.configs;
     if call.params.flag("mustExist", BoolSyntax::Strict)? == Some(true) {
         configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
@@ -195,7 +197,8 @@ pub(super) async fn remove_by_ids(call: &Call<'_>) -> Result<(), ApiError> {
     let keys = call.app.configs.index().by_ids(&ids);
     keys.iter().try_for_each(|key| call.authorize(key))?;
     let edits = keys.into_iter().map(|key| Edit::new(key, ConfigOp::Remove { gray: None })).collect();
-    let (configs, author) = (&call.app.configs, author(call));
+    let configs = &call.app.configs;
+    let author = author(call);
     let admission =
         configs.admit(Change { edits, ..Change::default() }, &author, Purpose::ApplyEach, Run::Real).await?;
     let deletions: Vec<_> = admission.split().map(|(_, admitted)| admitted).collect::<Result<_, _>>()?;
@@ -233,7 +236,8 @@ pub(super) fn read_cached(call: &Call<'_>) -> Result<Option<Option<LoadedVersion
 /// Returns the version of the requested configuration that is visible to the client.
 pub(super) async fn read(call: &Call<'_>) -> Result<Option<LoadedVersion>, ApiError> {
     apply_consistency(call).await?;
-    let (key, ip) = (key(call)?, call.client());
+    let key = key(call)?;
+    let ip = call.client();
     Ok(call.app.configs.read(&key, reader(call, &ip)).await?)
 }
 

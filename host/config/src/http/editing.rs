@@ -99,7 +99,8 @@ async fn check_content(call: &Call<'_>) -> Result<ConfigCheck, ApiError> {
         PublishMetadata { kind: common::kind(call.params.get("type"), &key), ..PublishMetadata::default() };
     let edit =
         Edit::from(Publication { key, content: content.to_owned(), metadata, gray: None, cas_md5: None });
-    let (author, run) = (common::author(call), Run::Dry { reveal: false });
+    let author = common::author(call);
+    let run = Run::Dry { reveal: false };
     let mut admission = call.app.configs.admit(edit.into(), &author, Purpose::Apply, run).await?;
     let Verdict { approval, refusal, kind, syntax_error, validation, .. } =
         admission.verdicts.pop().unwrap_or_default();

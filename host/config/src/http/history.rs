@@ -162,7 +162,8 @@ fn render_v3(
 const MAX_PAGE_SIZE: usize = 500;
 
 async fn list(call: &Call<'_>, render: RenderRecord) -> Result<Page<Value>, ApiError> {
-    let (key, mut page) = (common::key(call)?, search::page(call)?);
+    let key = common::key(call)?;
+    let mut page = search::page(call)?;
     page.size = page.size.min(MAX_PAGE_SIZE);
     let skip = page.number.saturating_sub(1).saturating_mul(page.size);
     let history = call.app.configs.history(&key, skip, page.size).await?;
@@ -207,7 +208,8 @@ impl LoadedRecord {
 
 /// Returns the record with the id `nid`, if it exists.
 async fn find_record(call: &Call<'_>) -> Result<Option<LoadedRecord>, ApiError> {
-    let (key, number) = (common::key(call)?, call.params.required_number("nid")?);
+    let key = common::key(call)?;
+    let number = call.params.required_number("nid")?;
     if let Some(history) = call.app.configs.history_record(&key, number).await? {
         return Ok(Some(LoadedRecord::read(call, key, number, history).await?)
             .filter(|record| record.content.is_some()));
@@ -228,7 +230,8 @@ const MAX_SCANNED_RECORDS: usize = 100;
 
 /// Returns the newest record with earlier content of the configuration `id` (C049).
 async fn previous(call: &Call<'_>) -> Result<Option<LoadedRecord>, ApiError> {
-    let (key, id): (_, u64) = (common::key(call)?, call.params.required_number("id")?);
+    let key = common::key(call)?;
+    let id: u64 = call.params.required_number("id")?;
     let mut newest = call.app.configs.history(&key, 0, MAX_SCANNED_RECORDS).await?.records.into_iter();
     let changed = |history: &HistoryRecord| {
         history.id == id && history.gray.is_none() && history.operation != HistoryOp::Insert

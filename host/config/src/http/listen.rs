@@ -224,7 +224,8 @@ async fn listeners_by_client<T: serde::Serialize>(
     view: impl FnOnce(ListenerStatus) -> T + Send + 'static,
 ) -> HttpResult {
     let ip = call.params.required("ip")?;
-    let (all, namespace) = (common::is_set(call, "all"), common::namespace(call)?.to_owned());
+    let all = common::is_set(call, "all");
+    let namespace = common::namespace(call)?.to_owned();
     let status = move |reported: Vec<ListenerInfo>| {
         let found = reported.into_iter().filter(|reported| all || reported.key.namespace() == namespace);
         let group_key =

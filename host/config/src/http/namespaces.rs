@@ -173,7 +173,8 @@ fn uuid() -> String {
 }
 
 async fn declare(call: &Call<'_>) -> Result<(), ApiError> {
-    let (id, new) = (new_id(call)?, parse_namespace(call)?);
+    let id = new_id(call)?;
+    let new = parse_namespace(call)?;
     authorize(call, &id)?;
     if call.app.configs.change_namespace(id.clone(), NamespaceOp::Create(new)).await? {
         let text = format!("namespaceId [{id}] already exist.");

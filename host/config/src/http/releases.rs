@@ -36,8 +36,10 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, ConfigHttpState>) {
 
 /// Describes the rule for `key`, if there is one.
 pub(super) fn approval(call: &Call<'_>, key: &ConfigKey) -> Option<ConfigApproval> {
-    let (rules, caller) = (call.app.configs.rules(), &call.principal);
-    let (rule, may_write) = (rules.approval.resolve(key)?, caller.allows(Action::Write, &key.into()));
+    let rules = call.app.configs.rules();
+    let caller = &call.principal;
+    let rule = rules.approval.resolve(key)?;
+    let may_write = caller.allows(Action::Write, &key.into());
     Some(ConfigApproval {
         approvers: rule.approvers.clone(),
         may_publish: may_write && rule.may_publish(caller),
@@ -81,7 +83,8 @@ pub(super) fn describe(
     proposal: &ProposedChange,
     key: Option<&ConfigKey>,
 ) -> Option<ConfigRelease> {
-    let (configs, decision) = (&call.app.configs, proposal.decision.as_ref());
+    let configs = &call.app.configs;
+    let decision = proposal.decision.as_ref();
     let rules = configs.rules();
     let approval =
         rules.approval.admit_approval(proposal, &call.principal).ok().filter(|_| decision.is_none());
@@ -137,7 +140,8 @@ pub(super) fn describe(
 
 async fn propose(call: &Call<'_>) -> HttpResult {
     let name = call.principal.name().ok_or(AccessDenied::Unauthenticated)?;
-    let (configs, author) = (&call.app.configs, common::author(call));
+    let configs = &call.app.configs;
+    let author = common::author(call);
     configs.read_barrier_before_write().await.map_err(PublishError::from)?;
     let edit = Edit::from(common::publication(call)?);
     let is_replaced = |old: &Arc<ProposedChange>| {
@@ -211,10 +215,12 @@ pub(super) async fn find_by_id(call: &Call<'_>) -> Result<Arc<ProposedChange>, A
 }
 
 async fn show(call: &Call<'_>) -> HttpResult {
-    let (selection, configs) = (Selection::read(call)?, &call.app.configs);
+    let selection = Selection::read(call)?;
+    let configs = &call.app.configs;
     let reveal = call.params.flag("reveal", BoolSyntax::Strict)? == Some(true);
     configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
-    let (proposal, key) = (selection.find(call).ok_or_else(missing)?, selection.key.as_ref());
+    let proposal = selection.find(call).ok_or_else(missing)?;
+    let key = selection.key.as_ref();
     let release = describe(call, &proposal, key).ok_or_else(missing)?;
     let slot = slot_for(call, compared_bytes(call, &proposal)).await?;
     let review = Box::pin(review_of(call, &proposal, reveal)).await?;
@@ -233,12 +239,14 @@ async fn review_of(
     proposal: &ProposedChange,
     reveal: bool,
 ) -> Result<ChangeReview, ApiError> {
-    let (configs, is_waiting) = (&call.app.configs, proposal.decision.is_none());
+    let configs = &call.app.configs;
+    let is_waiting = proposal.decision.is_none();
     let (change, unreadable) = configs.proposed_change(proposal).await;
     let (mut edits, refusal) = match unreadable {
         Some(error @ PublishError::Read(ReadError::Get(_) | ReadError::Busy)) => return Err(error.into()),
         None if is_waiting => {
-            let (author, run) = (common::author(call), Run::Dry { reveal });
+            let author = common::author(call);
+            let run = Run::Dry { reveal };
             let admission = configs.admit(change.clone(), &author, Purpose::Approve, run).await?;
             (review::edits(call, &change, &admission.verdicts), admission.accept().err())
         }
@@ -294,11 +302,13 @@ pub(super) async fn published(
 
 /// Returns the waiting proposal of a decision, whether the caller means all of it, and the reason.
 async fn decision(call: &Call<'_>) -> Result<(Arc<ProposedChange>, bool, Option<Box<str>>), ApiError> {
-    let (selection, configs) = (Selection::read(call)?, &call.app.configs);
+    let selection = Selection::read(call)?;
+    let configs = &call.app.configs;
     common::guards(call)?.reject_remaining("a decision on a proposal")?;
     selection.id.ok_or_else(|| ApiError::missing("id"))?;
     configs.read_barrier_before_write().await.map_err(PublishError::from)?;
-    let (proposal, rules) = (selection.find(call).ok_or(PublishError::ProposalUnknown)?, configs.rules());
+    let proposal = selection.find(call).ok_or(PublishError::ProposalUnknown)?;
+    let rules = configs.rules();
     if proposal.decision.is_some() {
         return Err(PublishError::ProposalOutdated.into());
     }

@@ -27,7 +27,8 @@ pub(super) fn syntax_error(error: ContentSyntaxError) -> ConfigSyntaxError {
 }
 
 pub(super) fn refusal(error: &ApiError) -> ChangeRefusal {
-    let (status, code) = (error.status().as_u16(), error.code().map(|code| code.number));
+    let status = error.status().as_u16();
+    let code = error.code().map(|code| code.number);
     ChangeRefusal { status, code, message: error.text().into_owned() }
 }
 
@@ -92,7 +93,8 @@ pub(super) fn written(config: Option<&Config>, op: &ConfigOp) -> Option<Reviewed
             })
         }
         ConfigOp::Promote { gray } => {
-            let (beta, kind) = (current?, version_of(config?, gray)?.promoted_kind(config?.formal.as_ref()));
+            let beta = current?;
+            let kind = version_of(config?, gray)?.promoted_kind(config?.formal.as_ref());
             let md5 = beta.md5.clone();
             Some(ReviewedVersion { md5, rule: None, kind: kind.into(), ..stored(config, "").unwrap_or(beta) })
         }

@@ -77,8 +77,9 @@ pub(super) async fn find_readable(
     search: &ConfigSearch,
     range: Range<usize>,
 ) -> Result<(usize, Matches), ApiError> {
-    let (index, search, principal) =
-        (Arc::clone(call.app.configs.index()), search.clone(), call.principal.clone());
+    let index = Arc::clone(call.app.configs.index());
+    let search = search.clone();
+    let principal = call.principal.clone();
     let everything =
         ResourceRef { kind: ResourceKind::Configs, namespace: &search.namespace, group: "*", name: "*" };
     let matches_all = search.is_unfiltered() && call.may_read(everything);
@@ -140,8 +141,10 @@ async fn gather(
     requested_page: Option<PageRequest>,
     with_content: bool,
 ) -> Result<ConfigList, ApiError> {
-    let (configs, permits) = (&call.app.configs, &call.app.large_lists);
-    let (page, mut permit) = (requested_page.unwrap_or(PageRequest { number: 1, size: usize::MAX }), None);
+    let configs = &call.app.configs;
+    let permits = &call.app.large_lists;
+    let page = requested_page.unwrap_or(PageRequest { number: 1, size: usize::MAX });
+    let mut permit = None;
     let start = page.number.saturating_sub(1).saturating_mul(page.size);
     let range = start..start.saturating_add(page.size);
     let mut listed = loop {
@@ -157,7 +160,8 @@ async fn gather(
                 )
             }
         };
-        let (count, bytes) = (page_items.len(), if with_content { content_bytes(&page_items) } else { 0 });
+        let count = page_items.len();
+        let bytes = if with_content { content_bytes(&page_items) } else { 0 };
         if requested_page.is_some() {
             check_page_size(count, bytes)?;
         }

@@ -74,7 +74,8 @@ async fn write(call: &Call<'_>) -> HttpResult {
 }
 
 async fn remove(call: &Call<'_>) -> Result<bool, ApiError> {
-    let (key, gray) = (common::key(call)?, common::guards(call)?.for_delete()?);
+    let key = common::key(call)?;
+    let gray = common::guards(call)?.for_delete()?;
     let change = on_terms(call, Edit::new(key, ConfigOp::Remove { gray }))?;
     call.app.configs.apply(change, common::author(call)).await?;
     Ok(true)
@@ -93,7 +94,8 @@ async fn promote(call: &Call<'_>) -> Result<bool, ApiError> {
 
 /// Reads from the history what the formal version was when the beta release was created.
 async fn promotion(call: &Call<'_>) -> Result<ConfigPromotion, ApiError> {
-    let (key, configs) = (common::key(call)?, &call.app.configs);
+    let key = common::key(call)?;
+    let configs = &call.app.configs;
     let GetPromotion { gray_name: gray, .. } = call.parse()?;
     configs.read_barrier().await.map_err(|error| ApiError::unavailable(&error))?;
     let config = configs.index().get(&key).filter(|config| version_of(config, &gray).is_some());

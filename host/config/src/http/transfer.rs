@@ -215,7 +215,8 @@ async fn import_archive(call: &Call<'_>) -> Result<HttpResponse, ImportRejection
     let archive =
         call.file.clone().ok_or_else(|| ImportRejection::Coded(codes::DATA_EMPTY, missing.into()))?;
     // The unpacked size is not known in advance, so a small archive is tried without a slot first.
-    let (packed, small) = (archive.len() as u64, archive.clone());
+    let packed = archive.len() as u64;
+    let small = archive.clone();
     let limit = SMALL_TRANSFER_BYTES.min(packed * archive::MAX_EXPANSION);
     let read = match packed {
         ..=SMALL_TRANSFER_BYTES => offload_if(true, move || archive::read_within(&small, limit)).await?,
@@ -288,7 +289,9 @@ async fn clone_selected(call: &Call<'_>) -> Result<HttpResponse, ImportRejection
         keys_by_id.filter_map(|key| Some((configs.index().get(&key)?.id.to_string(), key))).collect();
     let sources = selection.iter().filter_map(|selection| keys_by_id.get(selection.cfg_id.trim()));
     let _slot = slot_for(call, sources.filter(|key| call.may_read(*key)))?;
-    let (mut items, mut unrecognised, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut unrecognised = Vec::new();
+    let mut bytes = 0;
     for CloneSelection { cfg_id, data_id, group } in selection {
         let item = match keys_by_id.get(cfg_id.trim()) {
             Some(key) if call.may_read(key) => configs.item(key).await?,

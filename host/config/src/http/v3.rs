@@ -116,8 +116,8 @@ async fn beta(call: &Call<'_>) -> HttpResult {
 async fn update_metadata(call: &Call<'_>) -> Result<bool, ApiError> {
     let key = common::key(call)?;
     common::guards(call)?.reject_remaining("a change of metadata")?;
-    let (description, tags) =
-        (call.params.raw("desc").map(Into::into), call.params.raw("configTags").map(parse_tags));
+    let description = call.params.raw("desc").map(Into::into);
+    let tags = call.params.raw("configTags").map(parse_tags);
     let edit = Edit::new(key, ConfigOp::Annotate { description, tags });
     call.app.configs.apply(edit.into(), common::author(call)).await?;
     Ok(true)

@@ -149,7 +149,8 @@ impl ConfigService {
             Some((md5_of(&text), text, seal))
         });
         let (md5, text, seal) = stored.await.ok().flatten().ok_or(PublishError::TaskFailed)?;
-        (metadata.seal, metadata.is_from_secret) = (seal.map(Box::new), false);
+        metadata.seal = seal.map(Box::new);
+        metadata.is_from_secret = false;
         Ok((text, md5))
     }
 
@@ -167,7 +168,8 @@ impl ConfigService {
 
     /// Returns the error for a content that could not be decrypted.
     pub(crate) fn unreadable(&self, key: &ConfigKey, seal: &Seal) -> ReadError {
-        let (config, fingerprint) = (key.clone(), seal.key.clone());
+        let config = key.clone();
+        let fingerprint = seal.key.clone();
         match self.index.keyring().key(&seal.key) {
             Some(_) => ReadError::NotAuthentic { config, fingerprint },
             None => ReadError::KeyMissing { config, fingerprint },
@@ -190,7 +192,8 @@ impl ConfigService {
         let stored = self.index.stored(key);
         let served = stored.as_ref().map(|stored| self.index.keyring().open_config(key, stored));
         let translate = |name: &str, expected: Option<Md5>| {
-            let (stored, served) = (version_of(stored.as_ref()?, name)?, version_of(served.as_ref()?, name)?);
+            let stored = version_of(stored.as_ref()?, name)?;
+            let served = version_of(served.as_ref()?, name)?;
             (Some(served.md5) == expected).then_some(stored.md5)
         };
         if let Some((name, expected)) = op.cas_mut() {

@@ -43,7 +43,9 @@ fn fill_placeholders(text: &str) -> Cow<'_, str> {
     if !text.contains("${") && !text.contains('@') {
         return Cow::Borrowed(text);
     }
-    let (mut output, mut rest, mut count) = (String::with_capacity(text.len()), text, 0_u32);
+    let mut output = String::with_capacity(text.len());
+    let mut rest = text;
+    let mut count = 0_u32;
     while !rest.is_empty() {
         let length = match next_segment(rest) {
             Segment::Placeholder(length) => {

@@ -64,7 +64,8 @@ impl<'a> XmlParser<'a> {
     }
 
     fn doctype(&mut self) -> ParseResult {
-        let (start, mut is_in_subset) = (self.offset, false);
+        let start = self.offset;
+        let mut is_in_subset = false;
         self.eat("<!DOCTYPE");
         loop {
             self.skip_misc()?;

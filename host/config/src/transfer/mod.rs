@@ -121,9 +121,11 @@ fn display_name(key: &ConfigKey) -> String {
 
 /// Adds the warnings of `admission` to `summary`, and fails with all of its refusals.
 fn report(admission: &Admission, is_direct: bool, summary: &mut ImportSummary) -> Result<(), ImportError> {
-    let (mut problems, mut needs_approval) = (Vec::new(), false);
+    let mut problems = Vec::new();
+    let mut needs_approval = false;
     for (edit, verdict) in admission.change.edits.iter().zip(&admission.verdicts) {
-        let (key, PublishWarnings { syntax_error, findings }) = (&edit.key, verdict.warnings());
+        let key = &edit.key;
+        let PublishWarnings { syntax_error, findings } = verdict.warnings();
         summary.planned.push(key.clone());
         summary.syntax_errors.extend(syntax_error.map(|error| (key.clone(), error)));
         summary.findings.extend((!findings.is_empty()).then(|| (key.clone(), summarise_findings(&findings))));
@@ -175,7 +177,8 @@ impl ConfigService {
         ImportOptions { policy, dry_run, propose }: ImportOptions,
         author: &Author,
     ) -> Result<ImportSummary, ImportError> {
-        let (mut outcome, mut edits) = (ImportSummary::default(), Vec::new());
+        let mut outcome = ImportSummary::default();
+        let mut edits = Vec::new();
         // No content has this MD5, so a concurrently created configuration is not overwritten.
         let cas_md5 = (policy != ConflictPolicy::Overwrite).then(|| "0".to_owned());
         for ArchiveItem { group, data_id, content, metadata } in items {
@@ -240,7 +243,8 @@ impl ConfigService {
     pub async fn item(&self, key: &ConfigKey) -> Result<Option<ArchiveItem>, ReadError> {
         let Some(found) = self.version(key, "").await? else { return Ok(None) };
         let metadata = found.version().map(metadata_of).unwrap_or_default();
-        let (group, data_id) = (key.group().to_owned(), key.data_id().to_owned());
+        let group = key.group().to_owned();
+        let data_id = key.data_id().to_owned();
         Ok(Some(ArchiveItem { group, data_id, content: found.content().to_string(), metadata }))
     }
 

@@ -17,14 +17,16 @@ pub struct Transfer {
 ///
 /// The plan is empty if every count is within `tolerance` of the average, where 0.1 means 10 %.
 pub fn plan(counts: &[usize], tolerance: f64) -> Vec<Transfer> {
-    let (total, members) = (counts.iter().sum::<usize>(), counts.len().max(1));
+    let total = counts.iter().sum::<usize>();
+    let members = counts.len().max(1);
     let average = total as f64 / members as f64;
     if counts.iter().all(|count| (*count as f64 - average).abs() <= average * tolerance) {
         return Vec::new();
     }
     let mut busiest_first: Vec<(usize, usize)> = counts.iter().copied().enumerate().collect();
     busiest_first.sort_by_key(|(_, count)| Reverse(*count));
-    let (mut surpluses, mut deficits) = (Vec::new(), Vec::new());
+    let mut surpluses = Vec::new();
+    let mut deficits = Vec::new();
     for (rank, (member, count)) in busiest_first.into_iter().enumerate() {
         // The busiest members keep the remainder of the division.
         let target = total / members + usize::from(rank < total % members);

@@ -45,7 +45,8 @@ impl GrayRule {
     pub fn labels(list: &str) -> Option<Self> {
         let pair = |label: &str| {
             let (name, value) = label.split_once('=')?;
-            let (name, value) = (name.trim(), value.trim());
+            let name = name.trim();
+            let value = value.trim();
             (!name.is_empty() && !value.is_empty()).then(|| (name.into(), value.into()))
         };
         let labels: BTreeMap<_, _> = list.split(SEPARATORS).map(pair).collect::<Option<_>>()?;
@@ -93,7 +94,8 @@ impl GrayRule {
             Self::Tag(_) => "tag",
             Self::Labels(_) => "labels",
         };
-        let (expression, priority) = (self.expression(), self.priority());
+        let expression = self.expression();
+        let priority = self.priority();
         serde_json::json!({"type": kind, "version": "1.0.0", "expr": expression, "priority": priority})
             .to_string()
     }

@@ -34,7 +34,8 @@ impl HistoryUsage {
     pub fn plan(self, target: u64) -> TrimPlan {
         let mut sizes: Vec<_> = self.0.into_iter().collect();
         sizes.sort_by_key(|(_, bytes)| *bytes);
-        let (mut budget, mut excess) = (target, BTreeMap::new());
+        let mut budget = target;
+        let mut excess = BTreeMap::new();
         for (remaining, (namespace, bytes)) in (1..=sizes.len() as u64).rev().zip(sizes) {
             let share = bytes.min(budget / remaining);
             budget -= share;

@@ -116,7 +116,8 @@ impl ConfigKey {
     pub fn from_group_key(text: &str) -> Option<Self> {
         let unescape = |part: &str| part.replace("%2B", "+").replace("%25", "%");
         let mut parts = text.split(GROUP_KEY_SEPARATOR).map(unescape);
-        let (data_id, group) = (parts.next()?, parts.next()?);
+        let data_id = parts.next()?;
+        let group = parts.next()?;
         let namespace = parts.next().unwrap_or_default();
         parts.next().is_none().then(|| Self::new(&namespace, &group, &data_id))
     }

@@ -113,7 +113,8 @@ impl ProposedChange {
     /// Converts the slot of `key`.
     pub fn from_slot(key: ConfigKey, slot: Proposal) -> Self {
         let Proposal { id, author, ip, at, comment, md5, size, metadata, decision } = slot;
-        let (content, metadata) = (String::new(), Box::new(metadata));
+        let content = String::new();
+        let metadata = Box::new(metadata);
         let op = ConfigOp::Publish { content, md5, metadata, gray: None, expected_md5: None };
         let edits = vec![ProposedEdit { key, op, size, watched: vec![String::new()], has_base: false }];
         Self {

@@ -22,7 +22,8 @@ pub fn config_events(
     after: Option<&Config>,
 ) -> Vec<Event> {
     let id = after.or(before).map(|config| config.id);
-    let (before, after) = (versions(before), versions(after));
+    let before = versions(before);
+    let after = versions(after);
     let names: BTreeSet<_> = before.keys().chain(after.keys()).collect();
     let changed = names.into_iter().filter(|name| match (before.get(name), after.get(name)) {
         (Some(before), Some(after)) => before != after && !after.is_reencryption_of(before),

@@ -179,7 +179,8 @@ impl Event {
             return Vec::new();
         };
         let change = |key: &str, read: &dyn Fn(&Instance) -> Option<String>| {
-            let (before, after) = (read(old), read(new));
+            let before = read(old);
+            let after = read(new);
             (before != after).then(|| ValueChange { key: key.to_owned(), before, after })
         };
         if self.kind == EventKind::InstanceMetadata {

@@ -48,7 +48,8 @@ fn naming_subject(kind: EventKind) -> Subject {
         EventKind::InstanceRemoved => (2, Some(Cause::Request)),
         _ => (2, None),
     };
-    let (service, counts) = (ServiceKey::new(PUBLIC, DEFAULT_GROUP, NAME), Counts { healthy, total: 2 });
+    let service = ServiceKey::new(PUBLIC, DEFAULT_GROUP, NAME);
+    let counts = Counts { healthy, total: 2 };
     let has_reason = cause == Some(Cause::Check) || kind == EventKind::ServiceUnchecked;
     let reason = has_reason.then(|| Reason::new("http.status", MESSAGE));
     if kind.as_str().starts_with("service") {
@@ -73,7 +74,8 @@ fn config_subject(kind: EventKind) -> Subject {
         EventKind::ReleaseAborted => Some("rejected"),
         _ => None,
     };
-    let (message, location) = (Some(MESSAGE.into()), ProposalLocation::default());
+    let message = Some(MESSAGE.into());
+    let location = ProposalLocation::default();
     let release = ReleaseNote { id: "1".into(), message, outcome, edits: 1, location };
     Subject::Config {
         key: ConfigKey::new(PUBLIC, DEFAULT_GROUP, "example.yaml"),

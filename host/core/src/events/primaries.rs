@@ -40,7 +40,8 @@ impl PrimaryTracker {
         (kind != before).then(|| {
             let named: Vec<String> = primaries.iter().take(MAX_NAMED).map(|one| one.address()).collect();
             let reason = (!named.is_empty()).then(|| Reason::new("", &named.join(", ")));
-            let (service, counts) = (service.clone(), Counts::of(&snapshot.instances));
+            let service = service.clone();
+            let counts = Counts::of(&snapshot.instances);
             Event { at, kind, subject: Subject::Service { service, counts, cause: None, reason } }
         })
     }

@@ -32,7 +32,9 @@ pub fn release_event(at: Millis, proposal: &ProposedChange, location: ProposalLo
             (kind, Some(outcome), decision.user.clone(), message)
         }
     };
-    let (key, id, edits) = (proposal.keys().next()?.clone(), proposal.id.clone(), proposal.edits.len());
+    let key = proposal.keys().next()?.clone();
+    let id = proposal.id.clone();
+    let edits = proposal.edits.len();
     let change = hash(format!("{key} {id} {}", kind.as_str()).as_bytes());
     let release = Some(Box::new(ReleaseNote { id, message, outcome, edits, location }));
     let text = proposal.texts().next().filter(|(position, .., seal)| *position == 0 && seal.is_none());

@@ -56,7 +56,8 @@ impl ServiceTracker {
         history: &mut HealthHistory,
     ) -> Vec<Event> {
         let (old, before) = self.services.remove(service).unzip();
-        let (old, new) = (old.as_deref(), update.snapshot.as_deref());
+        let old = old.as_deref();
+        let new = update.snapshot.as_deref();
         let (before, since) = before.unwrap_or((Counts::default(), now));
         let empty = InstanceList::default();
         let [old_list, new_list] = [old, new].map(|side| side.map_or(&empty, |snapshot| &snapshot.instances));
@@ -188,7 +189,8 @@ impl Pass<'_> {
     }
 
     fn update_service(&mut self, before: Counts) {
-        let (at, counts) = (self.now, self.counts);
+        let at = self.now;
+        let counts = self.counts;
         let [failure, recovery] = std::mem::take(&mut self.last);
         let state =
             if counts.total == 0 && self.lost.is_some() { HealthState::Unhealthy } else { counts.state() };
@@ -215,12 +217,16 @@ impl Pass<'_> {
     }
 
     fn log(&mut self, instance: Option<&Instance>, state: HealthState, cause: Cause, reason: Option<Reason>) {
-        let (at, counts, before, instance) = (self.now, self.counts, self.before, instance.map(Into::into));
+        let at = self.now;
+        let counts = self.counts;
+        let before = self.before;
+        let instance = instance.map(Into::into);
         self.history.log(self.service, Transition { at, instance, state, cause, reason, counts, before });
     }
 
     fn subject(&self, instance: &Arc<Instance>) -> InstanceEvent {
-        let (service, instance) = (self.service.clone(), instance.clone());
+        let service = self.service.clone();
+        let instance = instance.clone();
         InstanceEvent { service, instance, previous: None, counts: self.counts, cause: None, reason: None }
     }
 

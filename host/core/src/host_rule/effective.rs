@@ -15,7 +15,8 @@ pub fn effective_hosts(requested: &[HostRule], granted: &[HostRule]) -> Vec<Stri
 }
 
 fn intersect(left: &HostRule, right: &HostRule) -> Option<String> {
-    let (low, high) = (left.low.max(right.low), left.high.min(right.high));
+    let low = left.low.max(right.low);
+    let high = left.high.min(right.high);
     if low > high {
         return None;
     }

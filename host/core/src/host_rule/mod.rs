@@ -81,7 +81,8 @@ fn parse_ports(text: &str) -> Option<RangeInclusive<u16>> {
     }
     let (low, high) = text.split_once('-').unwrap_or((text, text));
     let number = |text: &str| text.parse::<u16>().ok().filter(|port| *port > 0);
-    let (low, high) = (number(low)?, number(high)?);
+    let low = number(low)?;
+    let high = number(high)?;
     (low <= high).then_some(low..=high)
 }
 

@@ -126,7 +126,8 @@ impl Naming {
         }
         let Some(publication) = self.registry.publication(client, service) else { return };
         let Some(instance) = publication.instances.first().cloned() else { return };
-        let (last, is_exclusive) = (publication.beat.at(), publication.beat.is_exclusive());
+        let last = publication.beat.at();
+        let is_exclusive = publication.beat.is_exclusive();
         if !is_exclusive && self.keeps_clients_of_others(now) {
             self.assume_heartbeat(now, client, service);
             return self.wait_for_beat(now, client, service);
@@ -191,7 +192,8 @@ impl Naming {
             return self.reconnect_grace_due(now, id, client.last_contact.at());
         }
         let silent = now.since(client.last_contact.at());
-        let (last_seen, publishes) = (client.last_contact.at(), !client.services.is_empty());
+        let last_seen = client.last_contact.at();
+        let publishes = !client.services.is_empty();
         let limit = if publishes { PUBLISHER_IDLE_TIMEOUT } else { SUBSCRIBER_IDLE_TIMEOUT };
         if publishes && (!self.owns(id) || self.keeps_clients_of_others(now)) {
             self.schedule_idle_check(now + limit, id);

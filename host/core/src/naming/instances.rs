@@ -138,7 +138,8 @@ impl InstanceList {
     /// Returns the instances that differ from those in `newer`, as (old, new) in key order. Shared nodes are
     /// skipped, so the cost depends on the number of changes.
     pub fn diff<'a>(&'a self, newer: &'a Self) -> Vec<InstanceDiff<'a>> {
-        let (mut old, mut new) = (Cursor::new(self), Cursor::new(newer));
+        let mut old = Cursor::new(self);
+        let mut new = Cursor::new(newer);
         let mut differences = Vec::new();
         loop {
             let order = match (old.key(), new.key()) {

@@ -206,7 +206,8 @@ impl SavedLists {
     /// Returns the instances of one message that follow `after`, and the key of the last one if there may be more.
     fn page(&self, after: Option<&LastKnownKey>) -> (Lists, Option<LastKnownKey>) {
         let start = after.map_or(Bound::Unbounded, |(service, _)| Bound::Included(service));
-        let (mut lists, mut room) = (Lists::new(), MAX_INSTANCES);
+        let mut lists = Lists::new();
+        let mut room = MAX_INSTANCES;
         for (service, all) in self.services.range::<ServiceKey, _>((start, Bound::Unbounded)) {
             let start = after
                 .filter(|(last, _)| last == service)
@@ -225,7 +226,8 @@ impl SavedLists {
 
     /// Removes and returns as many services as one step handles.
     fn take_batch(&mut self) -> Lists {
-        let (mut batch, mut count) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut count = 0;
         while count < MAX_STEP_ITEMS
             && let Some((service, instances)) = self.services.pop_first()
         {
@@ -333,14 +335,16 @@ impl Naming {
     /// Returns the page that another member has requested.
     pub(super) fn last_known_page(&self, now: Millis, request: LastKnownRequest) -> LastKnownPage {
         let LastKnownInstances { own, is_restored, .. } = &self.registry.last_known;
-        let (age, is_offered) = (now.since(own.saved_at), self.offers_last_known(now));
+        let age = now.since(own.saved_at);
+        let is_offered = self.offers_last_known(now);
         let is_wanted = request.after.is_some() || age <= request.max_age;
         let (lists, next) = if is_offered && *is_restored && is_wanted {
             own.page(request.after.as_ref())
         } else {
             Default::default()
         };
-        let (is_pending, remaining) = (is_offered && !is_restored, self.hold_end.since(now));
+        let is_pending = is_offered && !is_restored;
+        let remaining = self.hold_end.since(now);
         LastKnownPage { after: request.after, is_pending, lists, next, age, remaining }
     }
 
@@ -351,9 +355,11 @@ impl Naming {
             return;
         }
         let last_known = &mut self.registry.last_known;
-        let (saved_at, until) = (now - page.age, now + page.remaining.min(self.options.restart_hold));
+        let saved_at = now - page.age;
+        let until = now + page.remaining.min(self.options.restart_hold);
         if last_known.borrowed.services.is_empty() {
-            (last_known.borrowed_until, last_known.borrowed_all_at) = (until, Millis(0));
+            last_known.borrowed_until = until;
+            last_known.borrowed_all_at = Millis(0);
         }
         last_known.borrowed_until = last_known.borrowed_until.min(until);
         last_known.borrowed.saved_at = saved_at;

@@ -199,10 +199,12 @@ impl Naming {
 
     /// Returns when [`Naming::tick`] is next due.
     pub fn next_deadline(&self) -> Option<Millis> {
-        let (timer, push) = (self.wheel.next_deadline(), self.pushes.next_deadline());
+        let timer = self.wheel.next_deadline();
+        let push = self.pushes.next_deadline();
         let seeds = self.registry.last_known.seeds.next_expiry();
         let clean_at = if self.to_clean.is_empty() { self.clean_at } else { Some(JOB_IN_PROGRESS) };
-        let (checks, distro) = (self.checks.next_deadline(), self.distro_deadline());
+        let checks = self.checks.next_deadline();
+        let distro = self.distro_deadline();
         let suspects = self.retention.replacements.inquire_at;
         let all = [timer, push, seeds, suspects, clean_at, checks, distro, self.sweep_at, self.release_at()];
         all.iter().flatten().copied().min()

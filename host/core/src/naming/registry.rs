@@ -125,7 +125,8 @@ pub(super) struct HeartbeatState {
 
 impl Publication {
     pub(super) fn new(now: Millis, instances: Vec<Arc<Instance>>) -> Self {
-        let (instances, beat) = (instances.into(), LastContact::new(now, ContactSource::Direct));
+        let instances = instances.into();
+        let beat = LastContact::new(now, ContactSource::Direct);
         Self {
             instances,
             beat,
@@ -335,7 +336,8 @@ fn replace_publication(
     client: &ClientId,
     mut new: Publication,
 ) -> Option<Publication> {
-    let (previous, mut charged) = (all.get_mut(client), 0);
+    let previous = all.get_mut(client);
+    let mut charged = 0;
     if let Some(previous) = &previous
         && let Some(usage) = &previous.usage
     {
@@ -441,7 +443,8 @@ impl Registry {
             let unshared = publication.instances.iter_mut().filter_map(Arc::get_mut);
             unshared.for_each(|new| new.share_allocations(other));
         }
-        let (new, heartbeat_state) = (publication.instances.clone(), publication.heartbeat_state());
+        let new = publication.instances.clone();
+        let heartbeat_state = publication.heartbeat_state();
         let previous = replace_publication(&mut service.publications, id, publication);
         if was_empty {
             self.empty.remove(key);
@@ -549,7 +552,8 @@ impl Registry {
 
     /// Builds the list of a service, with overlays, then masks, and last-known instances.
     pub(super) fn list(&mut self, key: &ServiceKey, masks: Option<&FactMasks>) -> Option<InstanceList> {
-        let (last_known, overlays) = (self.last_known.instances(key), self.overlays.get(key));
+        let last_known = self.last_known.instances(key);
+        let overlays = self.overlays.get(key);
         let Some(service) = self.services.get_mut(key) else {
             return self
                 .last_known

@@ -284,11 +284,13 @@ impl Seeds {
             seed.expires = seed.expires.min(now + lifetime.grace);
             seed.omitted.get_or_insert(now);
             if seed.standing == SeedStanding::Shared {
-                (seed.standing, seed.moved) = (SeedStanding::Moved, now);
+                seed.standing = SeedStanding::Moved;
+                seed.moved = now;
             }
         }
         for instance in instances {
-            let (key, instance) = (instance_key(&instance), Instance { ephemeral: true, ..instance });
+            let key = instance_key(&instance);
+            let instance = Instance { ephemeral: true, ..instance };
             let is_registered = registered.contains(&(instance.ip.as_str(), instance.port));
             let known = previous.and_then(|previous| previous.seeds.get(&key));
             let seed = Seed::refreshed(known, instance, is_registered, lifetime, now);
@@ -322,7 +324,8 @@ impl Seeds {
         for (_, seed) in at_address {
             match seed.standing {
                 SeedStanding::Remote | SeedStanding::Departed => {
-                    (seed.standing, seed.moved) = (SeedStanding::Moved, now);
+                    seed.standing = SeedStanding::Moved;
+                    seed.moved = now;
                     hidden.push(seed.instance.clone());
                 }
                 SeedStanding::Expired => (seed.standing, seed.moved) = (SeedStanding::Moved, now),
@@ -343,7 +346,8 @@ impl Seeds {
     pub(super) fn mark_departed(&mut self, now: Millis, key: &ServiceKey, instance: Arc<Instance>) {
         let Some(service) = self.services.get_mut(key) else { return };
         let Some(link) = service.link else { return };
-        let (id, expires) = (instance_key(&instance), now + link.grace);
+        let id = instance_key(&instance);
+        let expires = now + link.grace;
         let seed = Seed { omitted: Some(now), ..Seed::new(instance, expires, SeedStanding::Departed, now) };
         let hidden = service.seeds.get(&id);
         let added = seed_size(&seed);
@@ -363,7 +367,8 @@ impl Seeds {
     pub(super) fn page(&self, now: Millis, after: Option<&ServiceKey>) -> Option<SeedPage> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rest = self.services.range::<ServiceKey, _>((start, Bound::Unbounded)).peekable();
-        let (mut services, mut weight) = (Vec::new(), 0);
+        let mut services = Vec::new();
+        let mut weight = 0;
         while let Some((key, SeededService { seeds, link, .. })) = rest.next_if(|_| weight < MAX_INSTANCES) {
             weight += 1 + seeds.len();
             let record = |seed: &Seed| SeedRecord {
@@ -423,7 +428,8 @@ impl Seeds {
                     link.expires = link.expires.max(renewed_until);
                 }
                 if seed.expires <= now && seed.standing == SeedStanding::Remote {
-                    (seed.standing, seed.expires) = (SeedStanding::Expired, seed.expires + retention);
+                    seed.standing = SeedStanding::Expired;
+                    seed.expires = seed.expires + retention;
                 }
                 seed.expires > now
             });
@@ -444,7 +450,8 @@ impl Seeds {
     fn insert(&mut self, key: &ServiceKey, seeds: SeedMap, link: Option<Link>) {
         let expiries = seeds.values().map(|seed| seed.expires).chain(link.map(|link| link.expires));
         let Some(next_expiry) = expiries.min() else { return };
-        let (listed, bytes) = (listed(&seeds).count(), size(key, &seeds));
+        let listed = listed(&seeds).count();
+        let bytes = size(key, &seeds);
         self.bytes += bytes;
         self.expiries.insert((next_expiry, key.clone()));
         self.services.insert(key.clone(), SeededService { seeds, link, listed, bytes, next_expiry });

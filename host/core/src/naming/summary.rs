@@ -56,7 +56,9 @@ impl HealthSummary {
 impl ServiceSnapshot {
     /// Counts the instances as a client that asks for all service clusters sees them.
     pub fn summary(&self, protection: Protection) -> HealthSummary {
-        let (mut enabled, mut healthy, mut protectable) = (0, 0, 0);
+        let mut enabled = 0;
+        let mut healthy = 0;
+        let mut protectable = 0;
         for instance in self.instances.iter().filter(|instance| instance.enabled) {
             enabled += 1;
             healthy += usize::from(instance.healthy);

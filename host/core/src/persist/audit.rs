@@ -285,7 +285,8 @@ fn access_list(row: Option<&Row>, name: &str) -> BTreeSet<String> {
 fn itemized(field: FieldChange, before: Option<&Row>, after: Option<&Row>) -> Vec<FieldChange> {
     let is_truncated =
         [&field.before, &field.after].iter().any(|value| value.chars().count() >= MAX_VALUE_CHARS);
-    let (before, after) = (access_list(before, &field.name), access_list(after, &field.name));
+    let before = access_list(before, &field.name);
+    let after = access_list(after, &field.name);
     if !is_truncated || before == after {
         return vec![field];
     }

@@ -123,7 +123,8 @@ pub(super) fn import<R: Rows>(rows: &R, import: &ConfigImport) -> Result<ApplyOu
             edit(rows, change, Origin::Import { created: *created, overwrite: *overwrite })
         }
         ConfigImport::History { key, record, content } => {
-            let (mut config, mut record) = (read_config(rows, key)?, record.clone());
+            let mut config = read_config(rows, key)?;
+            let mut record = record.clone();
             record.id = config.as_ref().map_or(0, |config| config.id);
             let mut history = HistoryWriter::read(rows)?;
             history.note_version(&record.version);
@@ -225,8 +226,8 @@ fn shared(content: &Row) -> Row {
 fn promote<R: Rows>(rows: &R, edit: &ConfigEdit, name: &str) -> Result<ApplyOutput, R::Error> {
     let Some(mut config) = read_config(rows, &edit.key)? else { return Ok((Reply::Conflict, Vec::new())) };
     let Some(gray) = config.gray.remove(name) else { return Ok((Reply::Conflict, Vec::new())) };
-    let (content, kept) =
-        (read_content(rows, &edit.key, name)?, config.formal.as_ref().unwrap_or(&gray.version));
+    let content = read_content(rows, &edit.key, name)?;
+    let kept = config.formal.as_ref().unwrap_or(&gray.version);
     let new = ConfigVersion {
         kind: gray.version.promoted_kind(config.formal.as_ref()),
         app: kept.app.clone(),

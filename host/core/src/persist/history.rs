@@ -80,10 +80,13 @@ impl HistoryWriter {
         (version, rule): (ConfigVersion, Option<GrayRule>),
         content: Row,
     ) {
-        let (key, at) = (edit.key.clone(), edit.at);
+        let key = edit.key.clone();
+        let at = edit.at;
         let gray = rule.map(|rule| (rule.name().into(), rule));
-        let (user, ip) = (edit.user.clone(), edit.ip.clone());
-        let (comment, approver) = (edit.terms.comment.clone(), edit.terms.approver.clone());
+        let user = edit.user.clone();
+        let ip = edit.ip.clone();
+        let comment = edit.terms.comment.clone();
+        let approver = edit.terms.approver.clone();
         let record = HistoryRecord {
             id: config.id,
             operation,
@@ -108,7 +111,9 @@ impl HistoryWriter {
         mut appended: Option<&mut Vec<u64>>,
         content: Row,
     ) {
-        let (number, at, size) = (self.next_id(), record.at, record.version.size);
+        let number = self.next_id();
+        let at = record.at;
+        let size = record.version.size;
         let can_append = self.counters.append_enabled && record.operation != HistoryOp::Delete;
         let list = appended.take_if(|list| can_append && list.len() < MAX_APPENDED);
         let (bytes, locator) = if let Some(list) = list {

@@ -13,7 +13,8 @@ pub(super) fn set<R: Rows>(
     is_import: bool,
 ) -> Result<Vec<RowChange>, R::Error> {
     let mark = RowKey::ImportMark(service.clone(), address.clone());
-    let (key, mut changes) = (RowKey::Instance(service.clone(), address), Vec::with_capacity(1));
+    let key = RowKey::Instance(service.clone(), address);
+    let mut changes = Vec::with_capacity(1);
     if instance.is_some() || rows.get(&key)?.is_some() {
         changes.push(RowChange { key, row: instance.cloned().map(Row::Instance) });
     }

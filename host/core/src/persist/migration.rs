@@ -44,19 +44,23 @@ pub(super) fn run<R: Rows>(rows: &R, change: &Change, at: Millis) -> Result<Appl
         Change::Acquire { holder, namespaces, .. } => {
             migration.report.lag_millis = migration.lag(at).0;
             migration.findings = None;
-            (migration.holder, migration.namespaces) = (Some(holder.clone()), namespaces.clone());
-            (migration.renewals, migration.reported) = (migration.renewals + 1, at);
+            migration.holder = Some(holder.clone());
+            migration.namespaces = namespaces.clone();
+            migration.renewals = migration.renewals + 1;
+            migration.reported = at;
         }
         Change::Renew { report, .. } => {
             migration.report = report.clone();
-            (migration.renewals, migration.reported) = (migration.renewals + 1, at);
+            migration.renewals = migration.renewals + 1;
+            migration.reported = at;
         }
         Change::Release { .. } => migration.holder = None,
         Change::Record { bases, .. } | Change::Overwrite { conflicts: bases } => {
             return Ok((Reply::Done, set_bases(rows, bases)?));
         }
         Change::Settle { side, refusal, .. } if migration.switching && *side != migration.writable => {
-            (migration.switching, migration.refusal) = (false, refusal.clone());
+            migration.switching = false;
+            migration.refusal = refusal.clone();
             if refusal.is_none() {
                 migration.writable = *side;
             }
@@ -67,7 +71,8 @@ pub(super) fn run<R: Rows>(rows: &R, change: &Change, at: Millis) -> Result<Appl
             if *force {
                 migration.writable = *side;
             }
-            (migration.switching, migration.refusal) = (*side != migration.writable, None);
+            migration.switching = *side != migration.writable;
+            migration.refusal = None;
         }
         Change::End {} => return Ok((Reply::Done, vec![remove(RowKey::Migration)])),
     }
@@ -99,7 +104,8 @@ pub(super) fn record_items<R: Rows>(rows: &R, record: &ItemRecord) -> Result<App
         (None, None) => {}
     }
     for (name, base) in &record.bases {
-        let (key, row) = (RowKey::ItemBase(name.clone()), base.clone().map(Row::ItemBase));
+        let key = RowKey::ItemBase(name.clone());
+        let row = base.clone().map(Row::ItemBase);
         if rows.get(&key)? != row {
             changes.push(RowChange { key, row });
         }
@@ -111,7 +117,8 @@ fn set_bases<R: Rows>(rows: &R, bases: &[KeyedMd5]) -> Result<Vec<RowChange>, R:
     let distinct: BTreeMap<_, _> = bases.iter().map(|base| (&base.key, base.md5)).collect();
     let mut changes = Vec::new();
     for (key, md5) in distinct {
-        let (key, row) = (RowKey::MigrationBase(key.clone()), md5.map(Row::MigrationBase));
+        let key = RowKey::MigrationBase(key.clone());
+        let row = md5.map(Row::MigrationBase);
         if rows.get(&key)? != row {
             changes.push(RowChange { key, row });
         }

@@ -15,7 +15,8 @@ impl StagedPieces {
 
     /// Returns the content, or `None` if a piece is missing or was overwritten.
     pub(crate) fn join<R: Rows>(&self, rows: &R) -> Result<Option<String>, R::Error> {
-        let (nonce_prefix, mut text) = (format!("{:016x}", self.nonce), String::new());
+        let nonce_prefix = format!("{:016x}", self.nonce);
+        let mut text = String::new();
         for key in self.keys() {
             match rows.get(&key)? {
                 Some(Row::Text(piece)) if piece.starts_with(&nonce_prefix) => {

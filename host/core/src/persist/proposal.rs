@@ -127,7 +127,8 @@ pub(super) fn supersede<R: Rows>(
     edit: &ConfigEdit,
     changes: &[RowChange],
 ) -> Result<Vec<RowChange>, R::Error> {
-    let (ids, key) = (waiting_ids(rows, &edit.key)?, RowKey::Config(edit.key.clone()));
+    let ids = waiting_ids(rows, &edit.key)?;
+    let key = RowKey::Config(edit.key.clone());
     let Some(after) = changes.iter().find(|change| !ids.is_empty() && change.key == key) else {
         return Ok(Vec::new());
     };

@@ -70,9 +70,12 @@ fn history_record<R: Rows>(
     sealed: &SealedText,
     counters: &mut ConfigCounters,
 ) -> Result<Vec<RowChange>, R::Error> {
-    let (locator_key, size) = (RowKey::HistoryLocator(number), sealed.text.len() as u64);
+    let locator_key = RowKey::HistoryLocator(number);
+    let size = sealed.text.len() as u64;
     let seal = |version: &mut ConfigVersion| {
-        (version.md5, version.size, version.seal) = (sealed.md5, size, Some(sealed.seal.clone()));
+        version.md5 = sealed.md5;
+        version.size = size;
+        version.seal = Some(sealed.seal.clone());
     };
     let (old_size, mut changes) = match rows.get(&locator_key)? {
         Some(Row::Appended(mut appended)) => {
@@ -102,10 +105,12 @@ fn proposed_text<R: Rows>(
     position: usize,
     sealed: &SealedText,
 ) -> Result<Vec<RowChange>, R::Error> {
-    let (size, seal) = (sealed.text.len() as u64, Some(sealed.seal.clone()));
+    let size = sealed.text.len() as u64;
+    let seal = Some(sealed.seal.clone());
     let (row, text_key, old_size) = match (key, rows.get(key)?) {
         (RowKey::Proposal(config), Some(Row::Proposal(mut slot))) if *slot.id == *id => {
-            (slot.md5, slot.metadata.seal) = (sealed.md5, seal);
+            slot.md5 = sealed.md5;
+            slot.metadata.seal = seal;
             let old_size = std::mem::replace(&mut slot.size, size);
             // An ended slot has only the digest.
             let text_key = slot.decision.is_none().then(|| super::slot::content_key(config));
@@ -182,7 +187,8 @@ fn hide_plain_digests(change: &mut ResourceChange) -> bool {
         let is_sealed = seal.map_or([false; 2], |seal| [!seal.before.is_empty(), !seal.after.is_empty()]);
         for (value, is_sealed) in [&mut field.before, &mut field.after].into_iter().zip(is_sealed) {
             if !is_sealed && value.parse::<Md5>().is_ok() {
-                (*value, is_changed) = (super::audit::REDACTED.into(), true);
+                *value = super::audit::REDACTED.into();
+                is_changed = true;
             }
         }
     }

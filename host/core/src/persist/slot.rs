@@ -30,7 +30,8 @@ pub(super) fn store<R: Rows>(
     (md5, size, metadata): (Md5, u64, &PublishMetadata),
     content: Row,
 ) -> Result<(Reply, Vec<RowChange>), R::Error> {
-    let (author, content_key) = (edit.user.clone().unwrap_or_default(), content_key(&edit.key));
+    let author = edit.user.clone().unwrap_or_default();
+    let content_key = content_key(&edit.key);
     let mut changes = match waiting(rows, &edit.key)? {
         Some(other) if other.author != author => return Ok((Reply::Exists, Vec::new())),
         Some(own) => upload::remove_content(rows, content_key.clone(), own.size)?,
@@ -60,7 +61,8 @@ pub(super) fn store<R: Rows>(
 
 /// Returns the change that records `edit` as the end of `proposal`.
 pub(super) fn decide(edit: &ConfigEdit, mut proposal: Box<Proposal>, outcome: ProposalOutcome) -> RowChange {
-    let (user, reason) = (edit.user.clone(), edit.terms.comment.clone());
+    let user = edit.user.clone();
+    let reason = edit.terms.comment.clone();
     proposal.decision = Some(ProposalDecision { outcome, user, at: edit.at, reason });
     put(RowKey::Proposal(edit.key.clone()), Row::Proposal(proposal))
 }

@@ -334,7 +334,9 @@ impl DesiredPlugin {
                     if *serial == self.serial {
                         self.review = Review::default();
                     }
-                    let (serial, by, reason) = (*serial, *by, reason.clone());
+                    let serial = *serial;
+                    let by = *by;
+                    let reason = reason.clone();
                     self.rolled_back = Some(RolledBackVersion { serial, version, by, reason, was_active });
                 }
             }
@@ -389,7 +391,8 @@ impl DesiredPlugin {
         self.review.differences.clear();
         self.has_previous = self.active.is_some() || candidate.replaces;
         self.previous = self.active.replace(candidate.version);
-        (self.active_serial, self.disabled) = (serial, false);
+        self.active_serial = serial;
+        self.disabled = false;
     }
 
     /// Returns the removed version and whether it was active.
@@ -401,7 +404,9 @@ impl DesiredPlugin {
             return None;
         }
         let version = std::mem::replace(&mut self.active, self.previous.take())?;
-        (self.active_serial, self.has_previous, self.disabled) = (0, false, false);
+        self.active_serial = 0;
+        self.has_previous = false;
+        self.disabled = false;
         Some((version, true))
     }
 }

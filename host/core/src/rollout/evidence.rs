@@ -132,7 +132,9 @@ impl Evidence {
 
     /// Resets the counts that measure progress.
     pub const fn begin_probation(&mut self) {
-        (self.counts.responses, self.counts.agreed, self.counts.disagreed) = (0, 0, 0);
+        self.counts.responses = 0;
+        self.counts.agreed = 0;
+        self.counts.disagreed = 0;
     }
 
     /// Returns whether `target` was never compared, or has an unconfirmed anomaly.
@@ -248,7 +250,8 @@ impl Evidence {
         let count =
             streak.filter(|(earlier, _)| *earlier == anomaly).map_or(1, |(_, count)| count.saturating_add(1));
         record.streak = Some((anomaly, count));
-        let (tally, is_confirmed) = (&mut self.tallies[anomaly as usize], count >= record.confirmations());
+        let tally = &mut self.tallies[anomaly as usize];
+        let is_confirmed = count >= record.confirmations();
         *(if is_confirmed { &mut tally.confirmed } else { &mut tally.unconfirmed }) += 1;
         if anomaly == Anomaly::Difference {
             let all = if is_confirmed { &mut self.confirmed } else { &mut self.unconfirmed };

@@ -53,8 +53,8 @@ impl RolloutLimits {
 
     /// Returns the reason for rolling the candidate back without asking, if there is one.
     pub(super) fn malfunction(&self, stats: &RolloutStats) -> Option<RollbackReason> {
-        let (RolloutStats { traps, timeouts, faults, p99_us, active_p99_us, .. }, runs) =
-            (*stats, stats.runs());
+        let RolloutStats { traps, timeouts, faults, p99_us, active_p99_us, .. } = *stats;
+        let runs = stats.runs();
         match (stats.fails, traps, faults) {
             (Certainty::Proven, 0, 0) => Some(RollbackReason::Timeouts { timeouts, runs }),
             (Certainty::Proven, 0, _) => Some(RollbackReason::Faults { faults, runs }),

@@ -265,7 +265,8 @@ impl Rollout {
         if self.stage != RolloutStage::Shadow {
             return 0;
         }
-        let (runs, time) = (self.limits.requirements(self.stage).0, self.min_duration(decisions));
+        let runs = self.limits.requirements(self.stage).0;
+        let time = self.min_duration(decisions);
         let due = runs.saturating_mul(now.since(self.entered_at).0).saturating_mul(4) / time.0.max(1) / 3;
         let missing = due.min(runs).saturating_sub(self.progress(stats));
         if self.has_suspicion(stats, decisions) { missing.max(MAX_REPETITIONS.into()) } else { missing }
@@ -324,7 +325,10 @@ impl Rollout {
     }
 
     const fn enter(&mut self, now: Millis, stage: RolloutStage) {
-        (self.stage, self.entered_at, self.last_progress, self.is_idle) = (stage, now, (now, 0), false);
+        self.stage = stage;
+        self.entered_at = now;
+        self.last_progress = (now, 0);
+        self.is_idle = false;
     }
 }
 

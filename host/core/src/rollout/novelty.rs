@@ -33,7 +33,8 @@ impl Novelty {
         }
         self.idle = self.idle.saturating_add(1);
         if self.effect.is_some_and(|effect| self.has_seen(&effect)) {
-            (self.effect, self.count) = (None, 0);
+            self.effect = None;
+            self.count = 0;
         }
         if candidate.main().is_none() || baseline.main().is_none() || self.has_seen(&candidate) {
             return Certainty::No;
@@ -42,7 +43,8 @@ impl Novelty {
             if self.is_pending() {
                 return Certainty::No;
             }
-            (self.effect, self.count) = (Some(candidate), 0);
+            self.effect = Some(candidate);
+            self.count = 0;
         }
         self.idle = 0;
         // If only details are novel, a pair with different outcomes shows the flapping instead.

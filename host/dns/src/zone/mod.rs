@@ -185,7 +185,8 @@ impl Zone {
         response: &mut Response<'_>,
     ) -> Outcome {
         let mut search = AddressSearch::new(&sources, &self.domain);
-        let (mut records, mut has_address) = (Vec::new(), false);
+        let mut records = Vec::new();
+        let mut has_address = false;
         for instance in instances {
             let mut addresses = Host::of(instance).map(|host| search.addresses(host)).unwrap_or_default();
             has_address |= !addresses.is_empty();
@@ -226,7 +227,8 @@ impl Zone {
     }
 
     fn start_of_authority<'a>(&self, apex: &[Label<'a>]) -> ResourceRecord<'a> {
-        let (name, ttl) = (Name::new_with_labels(apex), self.ttl.min(MAX_NEGATIVE_TTL));
+        let name = Name::new_with_labels(apex);
+        let ttl = self.ttl.min(MAX_NEGATIVE_TTL);
         let mailbox = [&[Label::new_unchecked(&b"hostmaster"[..])], apex].concat();
         // There are no secondary servers, so nothing reads the serial and the timers.
         let soa = SOA {

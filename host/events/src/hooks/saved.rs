@@ -88,7 +88,8 @@ async fn blocking<T: Send + 'static>(
 
 /// Returns the events by hook.
 fn read(path: &Path) -> io::Result<BTreeMap<String, Vec<Arc<HookEvent>>>> {
-    let (mut saved, mut damaged) = (BTreeMap::<_, Vec<_>>::new(), 0_usize);
+    let mut saved = BTreeMap::<_, Vec<_>>::new();
+    let mut damaged = 0_usize;
     for line in BufReader::new(File::open(path)?).split(b'\n') {
         match serde_json::from_slice(&line?) {
             Ok(Line { hook, event }) => saved.entry(hook).or_default().push(event),

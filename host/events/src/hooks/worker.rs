@@ -117,8 +117,11 @@ impl Worker {
     }
 
     async fn attempt(&self, attempt: &Attempt) {
-        let (settings, batch) = (self.queue.settings(), attempt.events());
-        let (hook, events, subject) = (self.queue.name.as_str(), batch.len(), failure_subject(&settings));
+        let settings = self.queue.settings();
+        let batch = attempt.events();
+        let hook = self.queue.name.as_str();
+        let events = batch.len();
+        let subject = failure_subject(&settings);
         let result = self.call(&settings, batch).await;
         let outcome = result.as_ref().map_or_else(|failure| failure.outcome, |()| Outcome::Delivered);
         let dropped = self.queue.lock().finish(self.clock.now(), attempt, outcome);

@@ -61,14 +61,16 @@ pub(super) fn instances(call: &Call<'_>, request: GetInstanceHistory) -> Result<
     call.authorize(&service)?;
     let offset = request.offset.unwrap_or(0);
     let limit = bounded("limit", request.limit.unwrap_or(1_000), 0..=MAX_INSTANCES)?;
-    let (wanted_ip, wanted_port) = (request.ip.as_deref(), request.port);
+    let wanted_ip = request.ip.as_deref();
+    let wanted_port = request.port;
     let is_wanted = |ip: &str, port: u16| {
         wanted_ip.is_none_or(|wanted| wanted == ip) && wanted_port.is_none_or(|wanted| wanted == port)
     };
     let snapshot = call.app.services.get(&service);
     let all = snapshot.iter().flat_map(|snapshot| &snapshot.instances);
     let matching: Vec<_> = all.filter(|instance| is_wanted(&instance.ip, instance.port)).collect();
-    let (now, history) = (call.app.clock.date(), call.app.events.history());
+    let now = call.app.clock.date();
+    let history = call.app.events.history();
     let instances = matching.iter().skip(offset).take(limit).map(|instance| InstanceStrip {
         instance: instance_view(&InstanceAddress::from(&***instance)),
         strip: history.instance(&service, instance).strip(now),
@@ -87,7 +89,8 @@ pub(super) fn instances(call: &Call<'_>, request: GetInstanceHistory) -> Result<
 }
 
 pub(super) fn services(call: &Call<'_>, request: GetServiceHistory) -> Result<ServiceHistories, ApiError> {
-    let (now, mut services) = (call.app.clock.date(), named_services(call)?);
+    let now = call.app.clock.date();
+    let mut services = named_services(call)?;
     let max_transitions =
         bounded("transitions", request.transitions.unwrap_or(10), 0..=MAX_TRANSITIONS_IN_LIST)?;
     if services.is_empty() {
@@ -144,7 +147,8 @@ fn changed_services(call: &Call<'_>, namespace: Option<&str>, now: Millis, limit
 }
 
 pub(super) fn members(call: &Call<'_>, _: GetMemberHistory) -> Result<MemberHistories, ApiError> {
-    let (now, members) = (call.app.clock.date(), call.app.members.members(|_| true));
+    let now = call.app.clock.date();
+    let members = call.app.members.members(|_| true);
     let history = call.app.events.history();
     let items = members.iter().map(|member| {
         let transitions =

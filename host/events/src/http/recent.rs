@@ -8,7 +8,8 @@ use muster_protocols::http::ApiError;
 
 pub(super) fn list(call: &Call<'_>, request: ListRecentEvents) -> Result<RecentEvents, ApiError> {
     let limit = bounded("limit", request.limit.unwrap_or(50), 1..=MAX_RECENT)?;
-    let (viewer, namespace) = (Viewer::new(call), request.namespace_id.as_deref());
+    let viewer = Viewer::new(call);
+    let namespace = request.namespace_id.as_deref();
     let mut items = call.app.events.recent();
     items.retain(|item| {
         item.first.is_visible_to(&viewer.principal)

@@ -40,7 +40,8 @@ pub fn stream_slots() -> RequestSlots {
 }
 
 pub(super) fn open(call: &Call<'_>) -> Result<LongPollFuture, ApiError> {
-    let (events, viewer) = (call.app.events.clone(), Viewer::new(call));
+    let events = call.app.events.clone();
+    let viewer = Viewer::new(call);
     let slot = call.app.streams.try_acquire(SlotOwner(viewer.address.to_string())).ok_or_else(|| {
         let limits = format!("{MAX_STREAMS} per node and {MAX_STREAMS_PER_ADDRESS} per address");
         ApiError::unavailable(&format!(

@@ -25,7 +25,8 @@ pub(super) enum Access {
 
 impl Viewer {
     pub(super) fn new(call: &Call<'_>) -> Self {
-        let (authenticator, is_local) = (call.app.authenticator.clone(), call.is_local());
+        let authenticator = call.app.authenticator.clone();
+        let is_local = call.is_local();
         // The route's own permission may have been granted without what a local caller may do in addition.
         let principal =
             Principal { anonymous: authenticator.anonymous_access(is_local), ..call.principal.clone() };
@@ -64,7 +65,8 @@ impl Viewer {
         let anonymous = self.authenticator.anonymous_access(self.is_local);
         let is_same = anonymous == self.principal.anonymous
             && account.as_ref().map(Arc::as_ptr) == self.principal.account.as_ref().map(Arc::as_ptr);
-        (self.principal.account, self.principal.anonymous) = (account, anonymous);
+        self.principal.account = account;
+        self.principal.anonymous = anonymous;
         match (self.principal.satisfies(self.requirement), is_same) {
             (false, _) => Access::Ended,
             (true, true) => Access::Same,

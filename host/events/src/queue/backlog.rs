@@ -234,7 +234,8 @@ impl Backlog {
         outcome: Outcome,
         settings: &HookSettings,
     ) -> u64 {
-        let (count, rejected) = (attempt.entries.len() as u64, self.stats.rejected);
+        let count = attempt.entries.len() as u64;
+        let rejected = self.stats.rejected;
         // A probe does not wait, so that the receiver has no time to recover in between. The pause follows it.
         let pause = settings.min_interval * if attempt.lane == Lane::Probe { 2 } else { 1 };
         let requested = if let Outcome::Unavailable(delay) = outcome { delay } else { Duration::ZERO };
@@ -341,7 +342,8 @@ impl Backlog {
     fn isolate(&mut self) {
         let Some(SetAside { mut entries, refusals, delivered }) = self.set_aside.pop_front() else { return };
         let is_refusal = entries.len() == 1 && self.stats.delivered > delivered;
-        let (refusals, delivered) = (refusals + u32::from(is_refusal), self.stats.delivered);
+        let refusals = refusals + u32::from(is_refusal);
+        let delivered = self.stats.delivered;
         if refusals >= MAX_REFUSALS {
             self.stats.rejected += 1;
             return;

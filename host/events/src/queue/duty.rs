@@ -29,7 +29,8 @@ impl Deliverers {
         let candidates = members.iter().enumerate().filter(|(index, member)| *index == 0 || has_hook(member));
         let mut by_id: BTreeMap<_, _> = candidates
             .filter_map(|(index, member)| {
-                let (id, address) = (member.id?, member.address.clone());
+                let id = member.id?;
+                let address = member.address.clone();
                 let is_suspicious = member.state == MemberState::Suspicious;
                 Some((id, Deliverer { id, address, is_local: index == 0, is_suspicious }))
             })

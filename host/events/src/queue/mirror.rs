@@ -74,7 +74,8 @@ impl UpdateContent {
         let runs = all.chunk_by(|a, b| a.number + 1 == b.number);
         let held = runs.filter_map(|run| Some(run.first()?.number..run.last()?.number + 1)).collect();
         all.retain(|entry| numbers.contains(&entry.number));
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         for entry in all {
             if bytes >= MAX_UPDATE_BYTES {
                 numbers.end = entry.number;
@@ -128,7 +129,8 @@ impl Mirror {
 
     /// Applies an update with its [`news`](Self::news), and keeps at most `limit` events.
     pub(super) fn apply(&mut self, update: &QueueUpdate, news: &[Entry], limit: usize) {
-        (self.serial, self.next) = (update.serial, self.next.max(update.content.numbers.end));
+        self.serial = update.serial;
+        self.next = self.next.max(update.content.numbers.end);
         self.events.extend(news.iter().map(|entry| (entry.number, entry.event.clone())));
         self.events.retain(|number, _| update.content.holds(*number));
         while self.events.len() > limit {

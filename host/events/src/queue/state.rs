@@ -406,7 +406,8 @@ impl QueueState {
         if self.is_silent() {
             return None;
         }
-        let (from, cursor) = (self.own_id?, self.cursors.get(&member)?);
+        let from = self.own_id?;
+        let cursor = self.cursors.get(&member)?;
         let content = UpdateContent::new(&self.backlog, cursor.next..end.max(cursor.next));
         self.announced = self.announced.max(content.numbers.end);
         self.serial += 1;
@@ -415,7 +416,8 @@ impl QueueState {
             _ if is_hand_over => Intent::HandOver,
             _ => Intent::Mirror,
         };
-        let (hook, version) = (self.settings.name.clone(), self.backlog.version());
+        let hook = self.settings.name.clone();
+        let version = self.backlog.version();
         Some(QueueUpdate { hook, from, run: self.run, serial: self.serial, intent, version, content })
     }
 
@@ -439,7 +441,8 @@ impl QueueState {
         if reply.is_adopted || !duplicates.is_empty() {
             let is_taken = |number| duplicates.contains(&number) || (reply.is_adopted && number < reply.next);
             for entry in self.backlog.entries().filter(|entry| is_taken(entry.number)) {
-                let (backlog_end, event) = (reply.backlog_end, entry.event.clone());
+                let backlog_end = reply.backlog_end;
+                let event = entry.event.clone();
                 self.transferred.push_back(Transferred { to: member, backlog_end, event });
             }
             self.backlog.remove(is_taken);
@@ -466,7 +469,8 @@ impl QueueState {
 
     /// Applies an update from another member.
     pub(crate) fn receive(&mut self, date: Millis, update: &QueueUpdate) -> UpdateReply {
-        let (from, is_live) = (update.from, matches!(self.phase, Phase::Live(_)));
+        let from = update.from;
+        let is_live = matches!(self.phase, Phase::Live(_));
         let known_run = self.mirrors.get(&from).map(|mirror| mirror.run);
         if known_run != Some(update.run) {
             if is_live && known_run.is_some() {
@@ -497,7 +501,8 @@ impl QueueState {
         if update.intent == Intent::Leave {
             self.left.insert(from);
         }
-        (reply.next, reply.backlog_end) = (mirror.next(), self.backlog.next_number());
+        reply.next = mirror.next();
+        reply.backlog_end = self.backlog.next_number();
         self.mirrors.insert(from, mirror);
         self.trim_transferred(from);
         reply
@@ -526,7 +531,8 @@ impl QueueState {
                 own.push(&entry.event, entry, usize::MAX);
             }
         }
-        let (mut duplicates, mut withdrawn) = (Vec::new(), BTreeSet::new());
+        let mut duplicates = Vec::new();
+        let mut withdrawn = BTreeSet::new();
         for theirs in unpaired {
             match own.take(&theirs.event) {
                 // If both were announced, both members keep the one with the higher event id, then member id.

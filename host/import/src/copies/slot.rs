@@ -84,7 +84,8 @@ pub(crate) struct Inspection {
 
 /// Returns the copy of `instance` for the cluster with the id `owner`.
 pub(super) fn copy_of(instance: &Instance, owner: &str) -> Instance {
-    let (mut copy, ttl) = (instance.clone(), COPY_TTL.0.to_string());
+    let mut copy = instance.clone();
+    let ttl = COPY_TTL.0.to_string();
     // Nacos refuses an interval above the timeouts.
     copy.metadata.remove(KEY_BEAT_INTERVAL);
     let marks = [(KEY_COPY, owner), (KEY_BEAT_TIMEOUT, &ttl), (KEY_DELETE_TIMEOUT, &ttl)];
@@ -149,14 +150,16 @@ impl Slot {
             }
             _ => self.arrived = now,
         }
-        (self.presence, self.waiting_since) = (presence, None);
+        self.presence = presence;
+        self.waiting_since = None;
     }
 
     /// Takes a reading of Nacos that began at `started`.
     pub(super) fn set_listed(&mut self, listed: Listed, started: Millis) {
         if started >= self.settles {
             self.written.take_if(|_| listed.copy.is_none());
-            (self.listed, self.settles) = (listed, started);
+            self.listed = listed;
+            self.settles = started;
             self.learn_values();
         }
     }
@@ -353,21 +356,24 @@ impl Slot {
             }
             Write::Beat(_) if exists => return,
             Write::Copy(copy) => {
-                (self.read_back_at, self.repaired) =
-                    (if self.has_overrides { now } else { now + READ_BACK_DELAY }, None);
+                self.read_back_at = if self.has_overrides { now } else { now + READ_BACK_DELAY };
+                self.repaired = None;
                 self.listed = Listed { copy: Some(copy.clone()), real: None };
-                (self.written, self.has_only_connection) = (Some(copy), false);
+                self.written = Some(copy);
+                self.has_only_connection = false;
             }
             Write::Release(real) => {
                 (self.listed, self.written) = (Listed { copy: None, real: Some(real) }, None)
             }
             Write::Remove(_) | Write::Beat(_) => (self.listed.copy, self.written) = (None, None),
         }
-        (self.settles, self.waiting_since) = (now + LIST_LAG, None);
+        self.settles = now + LIST_LAG;
+        self.waiting_since = None;
     }
 
     pub(super) fn record_failure(&mut self, reason: String, now: Millis) {
-        (self.inspect_at, self.renew_at) = (now + RETRY_DELAY, now + RETRY_DELAY);
+        self.inspect_at = now + RETRY_DELAY;
+        self.renew_at = now + RETRY_DELAY;
         self.failure = Some(reason);
     }
 }

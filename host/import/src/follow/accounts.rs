@@ -80,7 +80,8 @@ impl Follower<'_> {
         // Without bases, whatever Muster lacks may have been removed there.
         let missing = compared.iter().filter(|(_, result)| result.status == ImportStatus::New);
         let bases = bases.get_or_insert_with(|| missing.map(|(entry, _)| entry.id.clone()).collect());
-        let (mut found, mut equal) = (Found { left_out, differences: Vec::new() }, BTreeMap::new());
+        let mut found = Found { left_out, differences: Vec::new() };
+        let mut equal = BTreeMap::new();
         for (entry, result) in compared {
             // On Muster, a role loses its permissions with its last holder. They are copied anew if Nacos assigns it
             // again, except for those that were revoked on Muster.
@@ -157,7 +158,8 @@ impl Follower<'_> {
         let selection =
             Selection { configs: false, naming: false, history_since: None, ..self.selection.clone() };
         let mut records = Source::Server(self.source.clone()).read(selection);
-        let (mut listed, mut losses) = (BTreeMap::new(), Vec::new());
+        let mut listed = BTreeMap::new();
+        let mut losses = Vec::new();
         while let Some(record) = records.next().await? {
             match record {
                 Record::Notice(notice) => losses.extend(notice.kind.is_loss().then(|| notice.to_string())),

@@ -75,7 +75,8 @@ impl Follower<'_> {
         }
         let is_following = link.as_ref().is_none_or(|link| link.writable == MigrationSide::Nacos);
         self.copy_accounts(&mut lane.accounts, is_following).await?;
-        let (started, none) = (Instant::now(), TargetDigests::default());
+        let started = Instant::now();
+        let none = TargetDigests::default();
         let listing =
             list_source(self.source, &self.selection, link.as_ref().map_or(&none, |link| &link.target)).await;
         lane.listing_time = if listing.is_ok() { started.elapsed() } else { Duration::ZERO };
@@ -147,8 +148,8 @@ impl Follower<'_> {
     ) -> Result<Changes, Error> {
         let mut changes = Changes::default();
         for key in keys {
-            let (formal, beta) =
-                (EntryId::Version(key.clone(), String::new()), EntryId::Version(key.clone(), BETA.into()));
+            let formal = EntryId::Version(key.clone(), String::new());
+            let beta = EntryId::Version(key.clone(), BETA.into());
             let read = self.source.beta(key).await.map(|beta| beta.map(Record::Gray));
             if link.is_some_and(|link| link.writable == MigrationSide::Muster) {
                 lane.losses.remove(&beta);
@@ -232,8 +233,8 @@ impl ConfigLane {
 
     /// Returns the configurations that are read in this round although the listing shows no change.
     fn routine_reads(&self, listing: &Listing) -> Vec<ConfigKey> {
-        let (count, betas) =
-            (listing.len().div_ceil(DETAIL_CYCLE).min(MAX_ROUTINE_READS), Vec::from_iter(self.betas()));
+        let count = listing.len().div_ceil(DETAIL_CYCLE).min(MAX_ROUTINE_READS);
+        let betas = Vec::from_iter(self.betas());
         let betas = in_turn(betas.iter().copied(), MAX_ROUTINE_READS, self.round);
         in_turn(listing.keys(), count, self.round).chain(betas).cloned().collect()
     }

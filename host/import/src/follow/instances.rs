@@ -113,7 +113,9 @@ impl Follower<'_> {
     }
 
     async fn write_copies(&self, link: &InstanceLink) -> Result<(), Stop> {
-        let (mut inspections, mut count, mut writes) = (BTreeMap::<_, Vec<_>>::new(), 0, Vec::new());
+        let mut inspections = BTreeMap::<_, Vec<_>>::new();
+        let mut count = 0;
+        let mut writes = Vec::new();
         for (service, address, need) in link.copies.borrow().needs(link.now()) {
             match need {
                 Need::Inspection if count < MAX_INSPECTIONS => {

@@ -36,7 +36,8 @@ impl Refill {
 
     /// Records that Nacos cannot be read. It may come back empty.
     pub(super) fn lose_sight(&mut self) {
-        (self.unseen, self.until) = (self.last.clone(), None);
+        self.unseen = self.last.clone();
+        self.until = None;
     }
 
     /// Forgets the providers that have moved, so that they do not reappear when they stop.

@@ -125,7 +125,8 @@ impl FollowStatus {
     }
 
     pub(super) fn end_round(&mut self, lane: Lane, failure: Option<String>) {
-        let (status, now) = (&mut self.lanes[lane as usize], self.clock.now());
+        let status = &mut self.lanes[lane as usize];
+        let now = self.clock.now();
         let gathered = std::mem::take(&mut status.gathered);
         match &failure {
             None => (status.found, status.completed) = (gathered, Some(status.started)),
@@ -187,7 +188,8 @@ impl FollowStatus {
             return None;
         }
         let changes = std::mem::take(&mut self.changes);
-        (self.announced, self.has_finished_round) = (verdict, true);
+        self.announced = verdict;
+        self.has_finished_round = true;
         Some(match (shortfall, is_text) {
             (None, true) => format!("caught up; changes copied: {changes}"),
             (Some(items), true) => format!("incomplete; changes copied: {changes}; left out: {items}"),

@@ -78,7 +78,8 @@ impl<'a> ConfigLink<'a> {
 
     async fn save_bases(&mut self) -> Result<(), Failure> {
         while let Some(bases) = self.unsaved.rchunks(MAX_UNSAVED_BASES).next().map(<[_]>::to_vec) {
-            let (holder, rest) = (self.lease.holder.clone(), self.unsaved.len() - bases.len());
+            let holder = self.lease.holder.clone();
+            let rest = self.unsaved.len() - bases.len();
             self.lease.change(MigrationChange::Record { holder, bases }).await?;
             self.unsaved.truncate(rest);
         }
@@ -101,7 +102,8 @@ impl<'a> ConfigLink<'a> {
             (None, Some(key)) => Some(format!("{key} has a beta release. Finish it, or pass --force")),
             (None, None) => None,
         };
-        let (holder, side) = (self.lease.holder.clone(), self.writable.other());
+        let holder = self.lease.holder.clone();
+        let side = self.writable.other();
         self.lease.change(MigrationChange::Settle { holder, side, refusal }).await
     }
 }
@@ -114,7 +116,8 @@ impl Follower<'_> {
         if migration.switching || migration.writable != link.writable {
             link.differences.clear();
         }
-        (link.writable, link.is_switching) = (migration.writable, migration.switching);
+        link.writable = migration.writable;
+        link.is_switching = migration.switching;
         link.target.refresh(self.server, &self.selection).await
     }
 
@@ -159,7 +162,9 @@ impl Follower<'_> {
     }
 
     fn report_differences(&self, link: &ConfigLink<'_>) {
-        let (writable, following, mut conflicts) = (link.writable, link.writable.other(), Vec::new());
+        let writable = link.writable;
+        let following = link.writable.other();
+        let mut conflicts = Vec::new();
         for (key, (_, outcome)) in &link.differences {
             match outcome {
                 Outcome::Equal(_) => {}

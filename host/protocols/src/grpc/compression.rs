@@ -43,7 +43,8 @@ pub(super) async fn gunzip(
     limit: usize,
     reservation: &BufferReservation,
 ) -> Result<Bytes, Status> {
-    let (mut decoder, mut message) = (MultiGzDecoder::new(compressed), Vec::new());
+    let mut decoder = MultiGzDecoder::new(compressed);
+    let mut message = Vec::new();
     loop {
         let read = decoder.by_ref().take(STEP_BYTES).read_to_end(&mut message);
         let read =

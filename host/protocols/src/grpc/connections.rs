@@ -30,7 +30,8 @@ impl ConnectionRegistry {
         connection: &Arc<Connection>,
         options: &GrpcOptions,
     ) -> Option<ConnectionTicket> {
-        let (mut by_ip, address) = (self.by_ip.lock(), connection.remote.ip());
+        let mut by_ip = self.by_ip.lock();
+        let address = connection.remote.ip();
         if by_ip.count(address) >= options.max_connections_per_client {
             return None;
         }

@@ -32,7 +32,8 @@ impl<I: AsyncWrite + Unpin> CorkedInner<I> {
                 sent => self.sent += sent,
             }
         }
-        (self.buffer, self.sent) = (Vec::new(), 0);
+        self.buffer = Vec::new();
+        self.sent = 0;
         Pin::new(&mut self.socket).poll_flush(context)
     }
 }
@@ -93,7 +94,8 @@ impl<I: AsyncWrite + Unpin> AsyncWrite for &CorkedSocket<I> {
             return Poll::Pending;
         }
         let buffer = &mut inner.buffer;
-        let (before, bytes) = (buffer.len(), slices.iter().map(|piece| piece.len()).sum::<usize>());
+        let before = buffer.len();
+        let bytes = slices.iter().map(|piece| piece.len()).sum::<usize>();
         buffer.reserve_exact((before + bytes).next_power_of_two().min(MAX_BUFFERED_BYTES) - before);
         for piece in slices {
             buffer.extend_from_slice(&piece[..piece.len().min(MAX_BUFFERED_BYTES - buffer.len())]);

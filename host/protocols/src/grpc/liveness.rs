@@ -38,7 +38,8 @@ impl GrpcServer {
                 () = tokio::time::sleep(SWEEP_INTERVAL) => {}
                 () = stop.cancelled() => return Ok(()),
             }
-            let (now, is_withdrawn) = (self.clock.now(), self.status.fitness().is_withdrawn);
+            let now = self.clock.now();
+            let is_withdrawn = self.status.fitness().is_withdrawn;
             if is_withdrawn && withdrawn_at.is_none() {
                 // Some SDKs would not notice a close, and a client keeps its instances here while it moves.
                 let clients = self.reload(0, None);

@@ -155,7 +155,8 @@ impl GrpcServer {
         let listeners = [(ConnectionSource::Sdk, Some(clients)), (ConnectionSource::Cluster, members)];
         for (source, listener) in listeners {
             let Some(listener) = listener else { continue };
-            let (server, connections) = (self.clone(), tasks.clone());
+            let server = self.clone();
+            let connections = tasks.clone();
             tasks.spawn("grpc-accept", move |stop| server.accept(listener, source, connections, stop));
         }
         let server = self.clone();

@@ -114,7 +114,8 @@ pub fn encode_server_request(kind: &str, module: &str, id: u64, rest: &impl Seri
 /// `extra_capacity` further bytes.
 pub fn encode_prefix(kind: &str, length: usize, extra_capacity: usize) -> Vec<u8> {
     let field = |length: usize| 1 + encoded_len_varint(length as u64) + length;
-    let (metadata, body) = (field(kind.len()), field(length));
+    let metadata = field(kind.len());
+    let body = field(length);
     let total = field(metadata) + field(body);
     let mut out = Vec::with_capacity(5 + total - length + extra_capacity);
     out.push(0);

@@ -105,7 +105,8 @@ pub(super) async fn handle_unary(
 }
 
 fn log_failure(connection: &Connection, route: Option<&GrpcRoute>, failure: &GrpcFailure) {
-    let (id, code) = (RequestId::current(), failure.error_code);
+    let id = RequestId::current();
+    let code = failure.error_code;
     tracing::debug!(
         id = id.as_ref().map(RequestId::as_str),
         client = %connection.remote.ip().to_canonical(),

@@ -103,8 +103,9 @@ impl GrpcServer {
         if payload.kind() != SETUP {
             return self.handle_message(connection, &payload).await;
         }
-        let (server, connection, (done, completed)) =
-            (self.clone(), connection.clone(), oneshot::channel::<()>());
+        let server = self.clone();
+        let connection = connection.clone();
+        let (done, completed) = oneshot::channel::<()>();
         tasks.spawn("grpc-setup", |_| async move {
             server.handle_message(&connection, &payload).await;
             drop(done);

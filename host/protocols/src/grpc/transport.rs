@@ -123,7 +123,8 @@ impl<'a> GrpcTransport<'a> {
         http2: &mut Http2<&CorkedSocket<I>>,
     ) -> Result<(), TaskError> {
         http2.graceful_shutdown();
-        let (mut linger, mut was_busy) = (pin!(tokio::time::sleep(LINGER)), true);
+        let mut linger = pin!(tokio::time::sleep(LINGER));
+        let mut was_busy = true;
         let draining = socket.drive(|context| {
             if self.poll_serve(http2, context)?.is_ready() {
                 return Poll::Ready(Ok(()));
@@ -185,8 +186,8 @@ impl<'a> GrpcTransport<'a> {
         mut respond: SendResponse<Bytes>,
         context: &mut Context<'_>,
     ) {
-        let (reservation, limit) =
-            (BufferReservation::new(&self.server.budget), self.server.options.max_message_bytes);
+        let reservation = BufferReservation::new(&self.server.budget);
+        let limit = self.server.options.max_message_bytes;
         let reader = |request: Request<_>| {
             MessageReader::new(
                 request.map(|body| MeteredBody::new(body, reservation.clone())),

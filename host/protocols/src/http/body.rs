@@ -89,7 +89,8 @@ pub(crate) struct MultipartForm {
 
 async fn fields(body: Bytes, boundary: &str, accepts_file: bool) -> Result<MultipartForm, ApiError> {
     let mut parts = Multipart::new(stream::iter([Ok::<_, Infallible>(body)]), boundary);
-    let (mut fields, mut file) = (Vec::new(), None);
+    let mut fields = Vec::new();
+    let mut file = None;
     while let Some(part) = parts.next_field().await.map_err(malformed)? {
         let name = part.name().ok_or_else(|| malformed("a field has no name in UTF-8"))?.to_owned();
         if part.file_name().is_some() && accepts_file && file.is_none() {

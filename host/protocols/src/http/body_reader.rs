@@ -80,7 +80,8 @@ impl BodyReader {
         B: http_body::Body<Data = Bytes> + Unpin,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let (mut buffer, mut reservation) = (Vec::new(), None);
+        let mut buffer = Vec::new();
+        let mut reservation = None;
         loop {
             let data = match body.frame().await {
                 Some(Ok(frame)) => frame.into_data().unwrap_or_default(),

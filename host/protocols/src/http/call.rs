@@ -200,8 +200,9 @@ impl HttpRequest<'_> {
     /// Returns a predicate that checks whether the caller may still be notified about a resource, for long
     /// polls.
     pub fn notification_check(&self) -> impl Fn(&ResourceRef<'_>) -> bool + Send + use<> {
-        let (authenticator, login, address) =
-            (self.authenticator.clone(), self.principal.login.clone(), self.client_ip());
+        let authenticator = self.authenticator.clone();
+        let login = self.principal.login.clone();
+        let address = self.client_ip();
         move |resource| authenticator.may_receive(login.as_deref(), address, resource)
     }
 

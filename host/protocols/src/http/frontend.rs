@@ -171,7 +171,8 @@ impl HttpFrontend {
         B: http_body::Body<Data = Bytes> + Unpin,
         B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
-        let (route, started) = (pending.route.clone(), pending.started);
+        let route = pending.route.clone();
+        let started = pending.started;
         let is_read = pending.head.method == Method::GET;
         let record = |reply: HttpResponse| {
             let reply = staleness::mark(&self.status, &route, is_read, reply);
@@ -353,7 +354,9 @@ impl HttpFrontend {
     /// Logs `error`, and renders it for the client.
     fn error_response(&self, routed: RoutedRequest<'_>, error: &ApiError) -> HttpResponse {
         let RoutedRequest { route, head, .. } = routed;
-        let (id, method, path) = (RequestId::current(), &head.method, head.uri.path());
+        let id = RequestId::current();
+        let method = &head.method;
+        let path = head.uri.path();
         let id = id.as_ref().map(RequestId::as_str);
         if error.status() == StatusCode::INTERNAL_SERVER_ERROR && error.is_server_error() {
             tracing::warn!(id, client = %self.client_ip(routed), %method, path, error = %error.text(), "request failed");
@@ -369,8 +372,10 @@ impl HttpFrontend {
         (params, body, file): (Params<'a>, &'a [u8], Option<Bytes>),
         principal: Principal,
     ) -> HttpRequest<'a> {
-        let (proxies, router) = (&self.settings.proxies, &self.router);
-        let (version, requirement) = (route.family.version, route.requirement);
+        let proxies = &self.settings.proxies;
+        let router = &self.router;
+        let version = route.family.version;
+        let requirement = route.requirement;
         HttpRequest {
             authenticator: &self.authenticator,
             proxies,

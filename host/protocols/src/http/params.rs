@@ -154,7 +154,8 @@ pub fn check_charset(name: &str, value: &str, charset: Option<&str>) -> Result<(
 fn split<'a>(text: &'a str, pairs: &mut Vec<(Cow<'a, str>, Cow<'a, str>)>) -> Result<(), ApiError> {
     // One search skips all pairs without escapes, which are the majority.
     let next_encoded = |from: usize| memchr2(b'%', b'+', &text.as_bytes()[from..]).map(|at| from + at);
-    let (mut start, mut encoded) = (0, next_encoded(0));
+    let mut start = 0;
+    let mut encoded = next_encoded(0);
     for end in memchr_iter(b'&', text.as_bytes()).chain([text.len()]) {
         let piece = &text[start..end];
         start = end + 1;
@@ -198,7 +199,8 @@ fn not_utf8(text: &[u8]) -> ApiError {
 /// runs between escapes: every grouped name has two escapes, and content can have 100,000 characters.
 fn decode(text: &str) -> Option<Cow<'_, str>> {
     let digit = |byte: &u8| u8::try_from(char::from(*byte).to_digit(16)?).ok();
-    let (mut rest, mut decoded) = (text.as_bytes(), Vec::with_capacity(text.len()));
+    let mut rest = text.as_bytes();
+    let mut decoded = Vec::with_capacity(text.len());
     while let Some((first, after)) = rest.split_first() {
         let length = match (first, after) {
             (b'+', _) => {

@@ -250,7 +250,8 @@ pub(super) fn spring_error(denial: &ApiError, message: &str, path: &str, is_v3: 
     let reason = denial.denied().filter(|_| is_v3).map(|denied| denied.code().to_owned());
     let permission = denial.required_permission().filter(|_| is_v3).cloned();
     let error = status.canonical_reason().unwrap_or_default().to_owned();
-    let (message, path) = (message.to_owned(), path.to_owned());
+    let message = message.to_owned();
+    let path = path.to_owned();
     let body = AccessDenial { status: status.as_u16(), error, message, path, reason, permission };
     json_with(status, &body).unwrap_or_else(|_| empty(status))
 }

@@ -160,7 +160,8 @@ struct IdleTimeouts {
 
 /// Completes on shutdown, or when the connection has been idle for longer than `timeouts` allows.
 async fn wait_until_idle(activity: Arc<ConnectionActivity>, stop: CancellationToken, timeouts: IdleTimeouts) {
-    let (mut before, mut period) = (Some(0), timeouts.head);
+    let mut before = Some(0);
+    let mut period = timeouts.head;
     loop {
         tokio::select! {
             () = stop.cancelled() => return,
@@ -204,8 +205,9 @@ fn respond(
             ApiError::unavailable(&text).render(ErrorFormat::Text)
         }
         Err(pending) => {
-            let (shared, inflight, owed) =
-                (shared.clone(), InflightGuard::new(&context.activity), OwedResponse::new(&context.owed));
+            let shared = shared.clone();
+            let inflight = InflightGuard::new(&context.activity);
+            let owed = OwedResponse::new(&context.owed);
             return Either::Right(Box::pin(async move {
                 let mut reply = trace.scope(shared.0.finish(pending, &owed)).await;
                 finish_trace(trace, &mut reply);
@@ -254,7 +256,8 @@ async fn connection(
     };
     let is_from_self = self_connections::take(peer);
     if has_data {
-        let (activity, is_reserve) = (permit.activity.clone(), permit.is_reserve);
+        let activity = permit.activity.clone();
+        let is_reserve = permit.is_reserve;
         let context = ConnectionContext {
             peer,
             activity,
@@ -300,11 +303,13 @@ async fn serve_requests<I>(shared: ServerShared, io: I, context: ConnectionConte
 where
     I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
-    let (peer, activity) = (context.peer, context.activity.clone());
+    let peer = context.peer;
+    let activity = context.activity.clone();
     let limits = shared.0.settings.limits;
     let timeouts =
         IdleTimeouts { head: limits.head_timeout, idle: limits.head_timeout.max(MIN_IDLE_TIMEOUT) };
-    let (service_shared, io) = (shared.clone(), HalfCloseSocket::new(io, context.owed.clone()));
+    let service_shared = shared.clone();
+    let io = HalfCloseSocket::new(io, context.owed.clone());
     let service = service_fn(move |request| respond(&service_shared, &context, request));
     let mut serving = std::pin::pin!(shared.1.serve_connection(TokioIo::new(io), service));
     let served = tokio::select! {

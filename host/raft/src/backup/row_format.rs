@@ -183,14 +183,14 @@ impl ParsedLine<'_> {
     }
 
     fn service(&self) -> Result<ServiceKey, String> {
-        let (namespace, group) =
-            (self.required(&self.namespace, "namespace")?, self.required(&self.group, "group")?);
+        let namespace = self.required(&self.namespace, "namespace")?;
+        let group = self.required(&self.group, "group")?;
         Ok(ServiceKey::new(&namespace, &group, &self.required(&self.service, "service")?))
     }
 
     fn config(&self) -> Result<ConfigKey, String> {
-        let (namespace, group) =
-            (self.required(&self.namespace, "namespace")?, self.required(&self.group, "group")?);
+        let namespace = self.required(&self.namespace, "namespace")?;
+        let group = self.required(&self.group, "group")?;
         Ok(ConfigKey::new(&namespace, &group, &self.required(&self.data_id, "dataId")?))
     }
 

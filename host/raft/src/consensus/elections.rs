@@ -67,7 +67,8 @@ impl ElectionDriver {
         // The previous task may have been aborted during a pre-vote or an election.
         *self.node_state.candidacy() = Candidacy::default();
         let mut heartbeats = JoinSet::new();
-        let (mut last_heartbeat, mut last_tick) = (None::<Instant>, Instant::now());
+        let mut last_heartbeat = None::<Instant>;
+        let mut last_tick = Instant::now();
         let mut timeout = self.random_timeout();
         let mut next_attempt = Instant::now();
         loop {
@@ -145,7 +146,8 @@ impl ElectionDriver {
             if heartbeats.len() >= MAX_INFLIGHT_HEARTBEATS {
                 return;
             }
-            let (network, node_state) = (self.network.clone(), self.node_state.clone());
+            let network = self.network.clone();
+            let node_state = self.node_state.clone();
             heartbeats.spawn(async move {
                 if let Ok(RaftResponse::Heartbeat(report)) = network
                     .request(id, RaftRequest::Heartbeat { term, progress: None }, ELECTION_TIMEOUT)
@@ -174,7 +176,8 @@ impl ElectionDriver {
         let mut requests = JoinSet::new();
         let others: BTreeSet<NodeId> = voters.iter().flatten().copied().collect();
         for id in others.into_iter().filter(|id| *id != self.identity.node()) {
-            let (network, request) = (self.network.clone(), request());
+            let network = self.network.clone();
+            let request = request();
             requests.spawn(async move {
                 let response = network.request(id, request, RPC_TIMEOUT).await;
                 matches!(response, Ok(RaftResponse::PreVote(true))).then_some(id)

@@ -70,7 +70,8 @@ impl RaftEngine {
     pub(crate) async fn start(context: &EngineContext) -> Result<Self, OpenError> {
         watch_panics();
         let EngineContext { options, db, network, identity, node_state, publisher } = context;
-        let (node, path) = (identity.node(), options.path.clone());
+        let node = identity.node();
+        let path = options.path.clone();
         let raft_error = |reason: String| OpenError::Raft { path: path.clone(), reason };
         let config = options.config().validate().map_err(|error| raft_error(error.to_string()))?;
         let (state_machine, state_machine_alive) =

@@ -61,7 +61,9 @@ impl PeerClient {
         request: AppendEntriesRequest<TypeConfig>,
         timeout: Duration,
     ) -> Result<AppendResult<TypeConfig>, PeerCallError> {
-        let (target, previous, last) = (self.target, request.prev_log_id, request.last_log_id());
+        let target = self.target;
+        let previous = request.prev_log_id;
+        let last = request.last_log_id();
         match (self.network.request(target, RaftRequest::Append(request), timeout).await?, previous) {
             (RaftResponse::Append(Ok(AppendResponse::Success)), _) => Ok(Ok(last)),
             // A member stores all entries of a request, or none.
@@ -101,7 +103,8 @@ impl PeerClient {
         };
         let mut file = tokio::fs::File::from_std(snapshot.file);
         let total = file.metadata().await.map_err(unreadable)?.len();
-        let (mut offset, mut transfer) = (0, TransferLog::default());
+        let mut offset = 0;
+        let mut transfer = TransferLog::default();
         loop {
             let end = total.min(offset + CHUNK_BYTES);
             let mut data = vec![0; usize::try_from(end - offset).unwrap_or_default()];

@@ -53,11 +53,12 @@ pub(crate) async fn run(
     mut metrics: MetricsWatch,
     mut queue: mpsc::Receiver<Proposal>,
 ) {
-    let (mut pending, mut window) =
-        (Vec::with_capacity(MAX_BATCH_COMMANDS), BatchWindow::new(0, Duration::ZERO));
+    let mut pending = Vec::with_capacity(MAX_BATCH_COMMANDS);
+    let mut window = BatchWindow::new(0, Duration::ZERO);
     while queue.recv_many(&mut pending, MAX_BATCH_COMMANDS).await > 0 {
         window.gather(&mut queue, &mut pending).await;
-        let (started_at, size) = (Instant::now(), pending.len());
+        let started_at = Instant::now();
+        let size = pending.len();
         // Cancelled proposals must not be written.
         pending.retain(|proposal| !proposal.reply.is_closed());
         while !pending.is_empty() {

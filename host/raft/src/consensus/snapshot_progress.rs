@@ -35,7 +35,8 @@ impl TransferLog {
         if !self.is_due(chunk, Instant::now()) {
             return;
         }
-        let (bytes, total) = (chunk.end(), chunk.total);
+        let bytes = chunk.end();
+        let total = chunk.total;
         if chunk.is_last {
             tracing::info!(member, bytes, "snapshot sent and installed");
         } else {
@@ -48,7 +49,8 @@ impl TransferLog {
         if !self.is_due(chunk, Instant::now()) {
             return;
         }
-        let (bytes, total) = (chunk.end(), chunk.total);
+        let bytes = chunk.end();
+        let total = chunk.total;
         if chunk.is_last {
             tracing::info!(bytes, "snapshot received; installing it");
         } else {

@@ -28,7 +28,8 @@ impl SnapshotReceiver {
         if chunk.vote < vote {
             return Ok(ChunkResponse { vote });
         }
-        let (receiver, leader_vote) = (self.clone(), chunk.vote);
+        let receiver = self.clone();
+        let leader_vote = chunk.vote;
         let stored = blocking(db, move |db| receiver.store(db, chunk)).await.map_err(|error| {
             tracing::error!(%error, "failed to store the leader's snapshot");
             RemoteError::stopped()

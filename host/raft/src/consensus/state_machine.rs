@@ -91,7 +91,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, snapshot: SnapshotFile) -> io::Result<()> {
         let SnapshotFile { id, file: mut received } = snapshot;
-        let (covers, feed) = (AppliedRecord::from(meta), self.publisher.feed().clone());
+        let covers = AppliedRecord::from(meta);
+        let feed = self.publisher.feed().clone();
         let installed = blocking(&self.db, move |db| {
             let (record, changes) = db.write(Durability::Immediate, |txn| {
                 let (changes, digest) = replace(txn, &feed, &mut received)?;

@@ -316,12 +316,16 @@ fn prefix_range(prefix: Vec<u8>) -> Range<Vec<u8>> {
 }
 
 fn take_service(rest: &mut &[u8]) -> Option<ServiceKey> {
-    let (namespace, group, name) = (borrow_part(rest)?, borrow_part(rest)?, borrow_part(rest)?);
+    let namespace = borrow_part(rest)?;
+    let group = borrow_part(rest)?;
+    let name = borrow_part(rest)?;
     Some(ServiceKey::new(&namespace, &group, &name))
 }
 
 fn take_config(rest: &mut &[u8]) -> Option<ConfigKey> {
-    let (namespace, group, data_id) = (borrow_part(rest)?, borrow_part(rest)?, borrow_part(rest)?);
+    let namespace = borrow_part(rest)?;
+    let group = borrow_part(rest)?;
+    let data_id = borrow_part(rest)?;
     Some(ConfigKey::new(&namespace, &group, &data_id))
 }
 

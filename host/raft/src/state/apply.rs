@@ -51,7 +51,8 @@ struct StagedApply {
 
 impl StagedApply {
     fn new(latest: &LatestRows<'_>, entries: Vec<Entry>, filter: RowFilter<'_>) -> Result<Self, TxnError> {
-        let (mut outcome, mut memberships) = (ApplyOutcome::default(), Vec::new());
+        let mut outcome = ApplyOutcome::default();
+        let mut memberships = Vec::new();
         let mut state = latest.applied()?;
         let mut rows = StagedRows::new(latest);
         for entry in entries {

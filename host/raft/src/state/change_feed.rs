@@ -82,7 +82,8 @@ impl ChangeFeed {
     ) -> Result<(), TxnError> {
         let rows = txn.open_table(ROWS)?;
         let instances = instances();
-        let (start, end) = (instances.start.as_slice(), instances.end.as_slice());
+        let start = instances.start.as_slice();
+        let end = instances.end.as_slice();
         let before = rows.range::<&[u8]>(..start)?;
         // Reverse order makes insertion into a B-tree cheap, since nodes are searched from their start.
         let instances = rows.range::<&[u8]>(start..end)?.rev();

@@ -22,7 +22,8 @@ pub struct InitialRows {
 
 impl InitialRows {
     pub(crate) fn read(db: &Arc<Db>, feed: &ChangeFeed) -> Result<Self, DbError> {
-        let (view, feed) = (db.view()?, feed.clone());
+        let view = db.view()?;
+        let feed = feed.clone();
         Ok(Self::from_reader(db.path().to_owned(), move |send_batch| {
             Ok(view.read(|txn| feed.read_naming_rows(txn, send_batch))?)
         }))

@@ -54,7 +54,8 @@ impl LogCache {
     pub(crate) fn get(&self, range: (Bound<u64>, Bound<u64>), limit: usize) -> Option<Vec<Entry>> {
         let (Bound::Included(start), Bound::Excluded(end)) = range else { return None };
         let entries = self.entries();
-        let (first, last) = (entries.queue.front()?.0.log_id.index, entries.queue.back()?.0.log_id.index);
+        let first = entries.queue.front()?.0.log_id.index;
+        let last = entries.queue.back()?.0.log_id.index;
         if start < first || end <= start || end > last + 1 {
             return None;
         }

@@ -39,7 +39,8 @@ impl Db {
 
     /// Returns whether the whole table was migrated.
     fn migrate_table<K: Key + 'static>(&self, table: ValueTable<K>) -> Result<bool, DbError> {
-        let (mut after, mut batches) = (None, 0_u64);
+        let mut after = None;
+        let mut batches = 0_u64;
         while !DiskSpace::measure(self.path()).is_ok_and(DiskSpace::is_low) {
             after = self.write(Durability::Immediate, |txn| migrate_batch(txn, table, after.as_deref()))?;
             if after.is_none() {
@@ -62,10 +63,13 @@ pub(crate) fn migrate_batch<K: Key + 'static>(
 ) -> Result<Option<Vec<u8>>, TxnError> {
     let mut table = txn.open_table(table)?;
     let start = after.map_or(Bound::Unbounded, |after| Bound::Excluded(K::from_bytes(after)));
-    let (mut migrated, mut bytes, mut last) = (Vec::new(), 0, None);
+    let mut migrated = Vec::new();
+    let mut bytes = 0;
+    let mut last = None;
     for entry in table.range::<K::SelfType<'_>>((start, Bound::Unbounded))? {
         let (key, value) = entry?;
-        let (key, value) = (K::as_bytes(&key.value()).as_ref().to_vec(), value.value());
+        let key = K::as_bytes(&key.value()).as_ref().to_vec();
+        let value = value.value();
         if !checksum::is_attached(value) {
             migrated.push((key.clone(), checksum::attach(&key, value)));
         }

@@ -91,7 +91,8 @@ fn merge_keys(
     upper: impl Iterator<Item = (Vec<u8>, bool)>,
     lower: impl Iterator<Item = KeyPresence>,
 ) -> impl Iterator<Item = KeyPresence> {
-    let (mut upper, mut lower) = (upper.peekable(), lower.peekable());
+    let mut upper = upper.peekable();
+    let mut lower = lower.peekable();
     std::iter::from_fn(move || match (upper.peek(), lower.peek()) {
         (Some((above, _)), Some(Ok((below, _)))) if below < above => lower.next(),
         (Some((above, _)), Some(Ok((below, _)))) => {

@@ -56,7 +56,8 @@ pub(crate) struct SnapshotReader<R> {
 impl<R: Read> SnapshotReader<R> {
     pub(crate) fn new(input: R) -> Result<Self, TxnError> {
         let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
-        let (magic, rows) = (read_array(&mut input)?, read_array(&mut input)?);
+        let magic = read_array(&mut input)?;
+        let rows = read_array(&mut input)?;
         if magic != *MAGIC {
             return Err(incomplete("wrong magic number"));
         }

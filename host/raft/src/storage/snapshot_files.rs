@@ -67,7 +67,8 @@ impl SnapshotFiles {
 
     /// Makes `received` the durable snapshot after generation `current`, and returns its generation.
     pub(crate) fn adopt(&self, current: u64, mut received: &File) -> Result<u64, TxnError> {
-        let (incoming, opened) = (self.incoming_path(), received.metadata().map_err(io_error)?);
+        let incoming = self.incoming_path();
+        let opened = received.metadata().map_err(io_error)?;
         if !fs::metadata(&incoming)
             .is_ok_and(|at_path| (at_path.dev(), at_path.ino()) == (opened.dev(), opened.ino()))
         {

@@ -31,7 +31,8 @@ impl Store {
         };
         let (purpose, bytes) = self.cost_of(command).await?;
         node_state.check_disk_space();
-        let (reservations, spare) = (node_state.reservations(), self.spare());
+        let reservations = node_state.reservations();
+        let spare = self.spare();
         let is_full = can_grow.is_err() || reservations.has_unmet_demand(spare);
         let disk_full = |reason: String| ProposeError::DiskFull { reason };
         match purpose {

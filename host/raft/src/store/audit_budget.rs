@@ -41,7 +41,8 @@ impl Store {
         if range.next - range.first <= budget {
             return Ok(());
         }
-        let (mut usage, mut before) = (AuditUsage::new(log_kind), range.next);
+        let mut usage = AuditUsage::new(log_kind);
+        let mut before = range.next;
         loop {
             let page = self.audit_entries_before(log_kind, before, PAGE_ENTRIES).await?;
             let Some((oldest, _)) = page.last() else { break };

@@ -22,7 +22,9 @@ const PURGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs until the store is shut down.
 pub(super) async fn run(inner: Weak<StoreInner>) {
-    let (mut cleaned_index, mut delay, mut fragmented) = (None, INTERVAL_BOUNDS.0, 0);
+    let mut cleaned_index = None;
+    let mut delay = INTERVAL_BOUNDS.0;
+    let mut fragmented = 0;
     loop {
         sleep(delay).await;
         delay = INTERVAL_BOUNDS.0;

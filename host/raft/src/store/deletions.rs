@@ -47,8 +47,9 @@ fn deletions(
     filter: &DeletionFilter,
     limit: usize,
 ) -> Result<Deletions, TxnError> {
-    let (rows, mut range, mut found) =
-        (txn.open_table(ROWS)?, namespace_history_range(namespace), Deletions::default());
+    let rows = txn.open_table(ROWS)?;
+    let mut range = namespace_history_range(namespace);
+    let mut found = Deletions::default();
     loop {
         let last = rows.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.next_back();
         let Some((raw_key, value)) = last.transpose()? else { return Ok(found) };

@@ -420,7 +420,8 @@ impl Store {
 
     /// Queries Raft directly: its metrics lag.
     async fn is_only_voter(&self) -> Result<bool, OpenError> {
-        let (node_id, path) = (self.node_id(), self.0.context.options.path.clone());
+        let node_id = self.node_id();
+        let path = self.0.context.options.path.clone();
         let is_only_voter = move |state: &State| state.membership_state.effective().voter_ids().eq([node_id]);
         let response = self.0.engine.load().raft.with_raft_state(is_only_voter).await;
         response.map_err(|error| OpenError::Raft { path, reason: error.to_string() })
@@ -473,7 +474,8 @@ async fn open_file(options: &RaftOptions, feed: &ChangeFeed) -> Result<OpenedFil
         let db = Arc::new(db);
         close_gap(&db, node)?;
         let rows = recover(&db, node, &feed)?;
-        let (applied, quarantined) = (applied_index(&db)?, db.count_quarantined()?);
+        let applied = applied_index(&db)?;
+        let quarantined = db.count_quarantined()?;
         if quarantined > 0 {
             tracing::error!(
                 quarantined,

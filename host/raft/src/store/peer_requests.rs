@@ -85,7 +85,8 @@ impl Store {
         snapshot_bytes: Option<u64>,
     ) -> RaftResponse {
         let engine = self.0.engine.load_full();
-        let (raft, node_state) = (&engine.raft, &self.0.context.node_state);
+        let raft = &engine.raft;
+        let node_state = &self.0.context.node_state;
         if node_state.rejection().is_some() || self.ensure_intact().is_err() {
             return RaftResponse::WrongGroup;
         }
@@ -115,7 +116,8 @@ impl Store {
                 if !node_state.accept_data_if(fits) {
                     return RaftResponse::DiskFull;
                 }
-                let (offset, len) = (request.offset, request.data.len());
+                let offset = request.offset;
+                let len = request.data.len();
                 let chunk = Chunk { offset, len, is_last: request.done, total: snapshot_bytes };
                 node_state.snapshot_transfer().received(chunk);
                 RaftResponse::Snapshot(engine.snapshots.receive(raft, &self.0.context.db, request).await)
@@ -164,7 +166,8 @@ impl Store {
         mut request: AppendEntriesRequest<TypeConfig>,
         size: usize,
     ) -> RaftResponse {
-        let (node_state, log) = (&self.0.context.node_state, &engine.elections.log);
+        let node_state = &self.0.context.node_state;
+        let log = &engine.elections.log;
         // Raft would acknowledge heartbeats while the disk hangs, and count towards the leader's quorum.
         if log.is_stalled() && log.wait_until_idle().await.is_err() {
             return RaftResponse::Append(Err(RemoteError::stopped()));

@@ -65,7 +65,8 @@ impl Store {
     }
 
     pub(super) fn progress_report(&self) -> ProgressReport {
-        let (applied, fitness) = (self.status().last_applied.unwrap_or(0), self.fitness());
+        let applied = self.status().last_applied.unwrap_or(0);
+        let fitness = self.fitness();
         ProgressReport {
             applied,
             is_fit: fitness.is_fit(),
@@ -76,7 +77,8 @@ impl Store {
     /// Exchanges progress with all other members now.
     pub fn exchange_progress(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let (status, context) = (self.status(), &self.0.context);
+            let status = self.status();
+            let context = &self.0.context;
             let progress = Some(self.progress_report());
             let exchange = |id| async move {
                 let request = RaftRequest::Heartbeat { term: 0, progress };

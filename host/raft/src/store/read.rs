@@ -93,7 +93,8 @@ impl Store {
         skip: usize,
         take: usize,
     ) -> BoxFuture<'_, Result<HistoryPage, GetError>> {
-        let (config, positions) = (config.clone(), skip..skip.saturating_add(take));
+        let config = config.clone();
+        let positions = skip..skip.saturating_add(take);
         self.with_db(move |db| db.read(|txn| page(txn, &config, positions)))
     }
 
@@ -110,7 +111,8 @@ impl Store {
 type HistorySizes = Vec<(u64, ConfigKey, u64)>;
 
 fn history_sizes(txn: &ReadTransaction, from: u64, count: usize) -> Result<HistorySizes, TxnError> {
-    let (range, mut sizes) = (history_index_range(from), Vec::new());
+    let range = history_index_range(from);
+    let mut sizes = Vec::new();
     for entry in
         txn.open_table(ROWS)?.range::<&[u8]>(range.start.as_slice()..range.end.as_slice())?.take(count)
     {

@@ -35,7 +35,8 @@ pub(crate) async fn supervise(inner: Weak<StoreInner>) {
     let mut failures: Vec<Instant> = Vec::new();
     loop {
         let Some(current) = inner.upgrade() else { return };
-        let (engine, corruption) = (current.engine.load_full(), current.context.db.corruption().clone());
+        let engine = current.engine.load_full();
+        let corruption = current.context.db.corruption().clone();
         drop(current);
         let reason = tokio::select! {
             reason = engine.wait_for_failure() => reason,
@@ -106,7 +107,8 @@ async fn reopen(inner: &Arc<StoreInner>) -> Result<(), String> {
 
 async fn try_open(inner: &Arc<StoreInner>) -> Result<(), OpenError> {
     let context = &inner.context;
-    let (db, published) = (context.db.clone(), context.publisher.last());
+    let db = context.db.clone();
+    let published = context.publisher.last();
     let reopened = tokio::task::spawn_blocking(move || {
         db.reopen()?;
         // Published entries are committed, but the failure may have dropped them from the rows.
@@ -134,7 +136,8 @@ pub(crate) async fn maintain(inner: Weak<StoreInner>) {
         sleep(if is_joined { MAINTENANCE_INTERVAL } else { JOINING_INTERVAL }).await;
         let Some(inner) = inner.upgrade() else { return };
         let store = Store(inner);
-        let (context, engine) = (&store.0.context, store.0.engine.load_full());
+        let context = &store.0.context;
+        let engine = store.0.engine.load_full();
         if !context.db.is_in_place() {
             let error = OpenError::FileDeleted { path: context.options.path.clone() };
             store.0.failed.send_replace(Some(StoreFailure { reason: error.to_string() }));

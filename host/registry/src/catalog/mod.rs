@@ -109,8 +109,9 @@ impl ServiceCatalog {
         if let Some(found) = search.run_inline(&self.published, &caller.principal, page_range.clone()) {
             return found;
         }
-        let (published, principal, cancel) =
-            (self.published.clone(), caller.principal.clone(), CancellationToken::new());
+        let published = self.published.clone();
+        let principal = caller.principal.clone();
+        let cancel = CancellationToken::new();
         let _stop_with_request = cancel.clone().drop_guard();
         self.offload(caller, move || {
             search.scan(&published, &principal, page_range, || cancel.is_cancelled())
@@ -175,7 +176,8 @@ impl ServiceSearch {
         page_range: Range<usize>,
         is_cancelled: impl Fn() -> bool,
     ) -> Result<ServicePage, SearchError> {
-        let (group, name) = (self.group_pattern.compile()?, self.name_pattern.compile()?);
+        let group = self.group_pattern.compile()?;
+        let name = self.name_pattern.compile()?;
         let mut page = ServicePage::default();
         for namespace in self.namespace.clone().map_or_else(|| published.namespaces(), |item| [item].into()) {
             let (keys, positions) = self.candidates(published, &namespace);

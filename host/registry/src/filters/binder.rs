@@ -117,7 +117,8 @@ impl FilterBinder {
         if *kind != PluginKind::PushFilter {
             return;
         }
-        let (filters, name) = (self.filters.clone(), name.clone());
+        let filters = self.filters.clone();
+        let name = name.clone();
         self.push(move |service| filters.binding(service).is_some_and(|binding| binding.plugin == name))
             .await;
     }

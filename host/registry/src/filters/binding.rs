@@ -153,7 +153,8 @@ pub(super) fn bind(
     secrets: &SecretStore,
     filter: &settings::FilterSettings,
 ) -> Result<ActiveBinding, FilterError> {
-    let (plugin, push_filter) = (filter.plugin.clone(), find_plugin(host, filter)?);
+    let plugin = filter.plugin.clone();
+    let push_filter = find_plugin(host, filter)?;
     let descriptor = push_filter.descriptor();
     let settings = match secrets.resolve(&descriptor, &filter.settings) {
         Ok(settings) => ArcSwap::from_pointee(settings),

@@ -87,8 +87,10 @@ impl PushFilters {
         if let Some(all) = cached {
             return all;
         }
-        let (filters, bound, shared_snapshot, batch) =
-            (self.clone(), binding.clone(), snapshot.clone(), recipients.clone());
+        let filters = self.clone();
+        let bound = binding.clone();
+        let shared_snapshot = snapshot.clone();
+        let batch = recipients.clone();
         let evaluation = async move {
             let mut all = Vec::with_capacity(batch.len());
             // The threads are shared: a guest yields every millisecond.
@@ -170,7 +172,8 @@ impl PushFilters {
             let subject = failure_subject(binding, &key.0, &recipient.subscriber.address);
             failures.record_failure(clock.date(), &subject, error.code(), error);
         }
-        let (policy, instances) = (binding.policy(), list.candidates.instances());
+        let policy = binding.policy();
+        let instances = list.candidates.instances();
         let last = match policy {
             FilterPolicy::All | FilterPolicy::None => None,
             FilterPolicy::Last => lock(&self.0.last_results).find(key, &recipient.subscriber, instances),

@@ -48,7 +48,8 @@ impl PushFilters {
         let binding = self.binding(&snapshot.key)?;
         let recipient = self.recipient(query.clusters, client);
         let labels = recipient.subscriber.labels.clone();
-        let (network, mut connection_labels) = (self.network(client.ip), client.connection_labels());
+        let network = self.network(client.ip);
+        let mut connection_labels = client.connection_labels();
         connection_labels
             .retain(|name, _| network.as_ref().is_none_or(|network| !network.labels.contains_key(name)));
         Some(FilterExplanation {

@@ -58,7 +58,8 @@ impl FilterRetries {
                 return false; // No failure since the retry.
             }
             due.insert(service.clone());
-            (state.remaining, state.retried) = (state.next_backoff, true);
+            state.remaining = state.next_backoff;
+            state.retried = true;
             true
         });
         due

@@ -30,7 +30,8 @@ impl PushFilters {
         call: FilterCall,
         instances: &[Arc<Instance>],
     ) -> Result<Selected, PluginError> {
-        let (kind, name) = (PluginKind::PushFilter, &binding.plugin);
+        let kind = PluginKind::PushFilter;
+        let name = &binding.plugin;
         let observed = self.0.trials.get().and_then(|trials| Some((trials, trials.calls(kind, name)?)));
         let Some((trials, calls)) = observed else { return binding.filter.select_inline(call).await };
         let call = &call;
@@ -92,7 +93,8 @@ pub async fn current_calls(
         let possible = addresses
             .iter()
             .map(|ip| filters.recipient("", &SubscriberInfo { ip, ..SubscriberInfo::default() }));
-        let (mut classes, mut lists) = (BTreeSet::new(), BTreeMap::<String, Arc<[_]>>::new());
+        let mut classes = BTreeSet::new();
+        let mut lists = BTreeMap::<String, Arc<[_]>>::new();
         let rank = |one: ListRecipient| {
             let ListRecipient { clusters, subscriber } = one.clone();
             (!classes.insert((clusters, subscriber.app, subscriber.agent, subscriber.labels)), one)
@@ -104,7 +106,8 @@ pub async fn current_calls(
                 let query = InstanceQuery { clusters, enabled_only: true, ..InstanceQuery::default() };
                 snapshot.select(&query).instances.into()
             });
-            let (service, instances) = (snapshot.key.clone(), instances.clone());
+            let service = snapshot.key.clone();
+            let instances = instances.clone();
             let input = CallInput::Filter { service, subscriber, instances };
             calls.push((is_repeated, (binding.configured_settings.clone(), input)));
         }

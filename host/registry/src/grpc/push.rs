@@ -51,7 +51,8 @@ impl ServerRequest for EncodedPush {
     fn on_failure<'a>(self: Arc<Self>, connection: &'a Arc<Connection>) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             self.grpc_naming.server.push_metrics().failed();
-            let (client, service) = (client(connection), self.service.clone());
+            let client = client(connection);
+            let service = self.service.clone();
             let retry =
                 self.grpc_naming.naming.step(move |naming, now| naming.push_failed(now, &client, &service));
             if retry.await.is_err() {

@@ -76,7 +76,9 @@ async fn instance(
     request: &InstanceRequest,
     persistent: bool,
 ) -> Result<&'static str, HandlerError> {
-    let (grpc_naming, connection, key) = (call.app, call.connection, request.key());
+    let grpc_naming = call.app;
+    let connection = call.connection;
+    let key = request.key();
     call.authorize(&key)?;
     let limits = grpc_naming.options.limits;
     let limits = if request.kind == DEREGISTER { limits.relaxed() } else { limits };
@@ -151,7 +153,8 @@ async fn publish(
     key: ServiceKey,
     instances: Vec<Instance>,
 ) -> Result<(), HandlerError> {
-    let (client, address) = (client(connection), connection.ip.clone());
+    let client = client(connection);
+    let address = connection.ip.clone();
     let result = grpc_naming.naming.step(move |naming, now| {
         naming.last_seen(&client).map(|_| naming.register_from(now, Some(&address), &client, &key, instances))
     });
@@ -188,7 +191,8 @@ fn disconnected(connection: &Connection, operation: &str) -> GrpcFailure {
 
 /// `SubscribeServiceRequest`.
 pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: SubscribeRequest) -> GrpcResult {
-    let (grpc_naming, connection) = (call.app, call.connection);
+    let grpc_naming = call.app;
+    let connection = call.connection;
     let app = call.request.header("app").filter(|app| !app.is_empty()).map(validate::truncate_label);
     let app = app.map_or_else(|| connection.setup().map(|s| s.app.clone()).unwrap_or_default(), Into::into);
     let key = validate_service(&grpc_naming.options.limits.relaxed(), request.key())?;
@@ -209,7 +213,8 @@ pub(super) async fn subscribe(call: &GrpcContext<'_, GrpcNaming>, request: Subsc
         app,
     };
     let service = key.clone();
-    let (is_subscribe, address) = (request.subscribe, connection.ip.clone());
+    let is_subscribe = request.subscribe;
+    let address = connection.ip.clone();
     let is_connected = grpc_naming.naming.step(move |naming, now| {
         let is_connected = naming.last_seen(&client).is_some();
         match (is_connected, is_subscribe) {
@@ -243,7 +248,8 @@ async fn service_info(
     clusters: &str,
     healthy_only: bool,
 ) -> GrpcResult {
-    let (grpc_naming, connection) = (call.app, call.connection);
+    let grpc_naming = call.app;
+    let connection = call.connection;
     grpc_naming.lists.ensure_current(key)?;
     let (hosts, protected) = grpc_naming
         .lists
@@ -261,7 +267,8 @@ pub(super) async fn list(call: &GrpcContext<'_, GrpcNaming>, request: ListReques
     call.app.options.limits.relaxed().check_service(&scope)?;
     let number = usize::try_from(request.page_no).unwrap_or(1);
     let size = usize::try_from(request.page_size).unwrap_or(0).min(MAX_PAGE_SIZE);
-    let (namespace, group) = (Some(scope.namespace().to_owned()), Some(scope.group().to_owned()));
+    let namespace = Some(scope.namespace().to_owned());
+    let group = Some(scope.group().to_owned());
     let search = ServiceSearch { namespace, group, ..ServiceSearch::default() };
     let caller = CatalogCaller { principal: call.principal.clone(), address: call.connection.ip.to_string() };
     let found = call.app.lists.catalog().find(&caller, search, PageRequest { number, size }).await?;

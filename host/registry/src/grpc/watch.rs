@@ -62,7 +62,8 @@ impl ServerRequest for WatchNotification {
 }
 
 pub(super) async fn watch(call: &GrpcContext<'_, GrpcNaming>, request: WatchRequest) -> GrpcResult {
-    let (grpc_naming, connection) = (call.app, call.connection);
+    let grpc_naming = call.app;
+    let connection = call.connection;
     if request.watch_type == "CANCEL_WATCH" {
         grpc_naming.watches().cancel(&connection.id, &request.group_key_pattern);
         return Ok(call.reply(EmptyBody {}));

@@ -131,7 +131,8 @@ pub(crate) fn metadata(text: Option<&str>) -> Result<Metadata, ApiError> {
     }
     fn pair(pair_text: &str) -> Option<(&str, &str)> {
         let (key, value) = pair_text.split_once('=')?;
-        let (key, value) = (key.trim(), value.trim());
+        let key = key.trim();
+        let value = value.trim();
         (!value.is_empty() && !value.contains('=')).then_some((key, value))
     }
     let pairs = text.trim_end_matches([',', ' ']);

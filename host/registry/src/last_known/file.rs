@@ -77,7 +77,8 @@ pub(super) fn read(path: &Path) -> Result<Option<LoadedLists>, ReadError> {
     if lines.next().transpose()?.is_none_or(|head| head != HEADER.as_bytes()) {
         return Err(ReadError::UnknownFormat);
     }
-    let (mut lists, mut damaged) = (HashMap::new(), 0);
+    let mut lists = HashMap::new();
+    let mut damaged = 0;
     for line in lines {
         match serde_json::from_slice(&line?) {
             Ok(OwnedLine { service, instances }) => drop(lists.insert(service, instances)),
@@ -131,7 +132,8 @@ impl ListFile {
     }
 
     fn rewrite(&mut self, services: &[Arc<PublishedService>]) -> io::Result<File> {
-        (self.bytes, self.live_bytes) = (0, 0);
+        self.bytes = 0;
+        self.live_bytes = 0;
         self.stored = ServiceMap::with_capacity_and_hasher(services.len(), Default::default());
         let mut out = BufWriter::new(AtomicFile::create(&self.path, DEFAULT_MODE)?);
         out.write_all(HEADER.as_bytes())?;

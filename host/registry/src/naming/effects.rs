@@ -78,7 +78,8 @@ impl EffectExecutors {
         for effect in effects {
             match effect {
                 Effect::Publish(snapshot) => {
-                    let (key, exists) = (snapshot.key.clone(), !snapshot.instances.is_empty());
+                    let key = snapshot.key.clone();
+                    let exists = !snapshot.instances.is_empty();
                     let existed = self.published.publish(snapshot.clone());
                     self.published.updates().record(
                         &key,

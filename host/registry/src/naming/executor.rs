@@ -140,7 +140,8 @@ impl NamingExecutor {
     pub(super) fn poll(&self, cx: &mut Context<'_>) -> Poll<Result<bool, TaskError>> {
         let mut state = self.lock()?;
         let Some(state) = &mut *state else { return Poll::Ready(Ok(false)) };
-        let (mut batch, started) = (Vec::new(), Instant::now());
+        let mut batch = Vec::new();
+        let started = Instant::now();
         if let Poll::Ready(Some(committed)) = state.committed.poll_recv(cx) {
             state.apply(committed);
         } else if ready!(state.requests.poll_recv_many(cx, &mut batch, MAX_BATCH_STEPS)) == 0 {

@@ -456,7 +456,9 @@ impl NamingHandle {
         let published = self.published.get(&service);
         let published = published.ok_or_else(|| DeleteServiceError::NotFound(service.grouped()))?;
         let ephemeral = published.snapshot.ephemeral;
-        let (key, name, new) = (service.clone(), cluster.clone(), settings.clone());
+        let key = service.clone();
+        let name = cluster.clone();
+        let new = settings.clone();
         let _lock = self.edit_locks.lock(&service).await;
         let check = move |naming: &mut Naming, _| -> Result<(), RegisterError> {
             naming.check_cluster_quota(&key, &name)?;
@@ -545,7 +547,8 @@ impl NamingHandle {
     ) -> Result<(), WriteError> {
         let _lock = self.edit_locks.lock(&service).await;
         self.store.read_barrier().await?;
-        let (key, id) = (service.clone(), metadata_id.clone());
+        let key = service.clone();
+        let id = metadata_id.clone();
         match self.step(move |naming, _| naming.overlay_without(&key, &id, &fields)).await? {
             Some(overlay) => self.set_overlay(service, metadata_id, overlay).await,
             None => Ok(()),
@@ -565,7 +568,9 @@ impl NamingHandle {
     ) -> Result<(), WriteError> {
         let _lock = self.edit_locks.lock(&service).await;
         if let MetadataEdit::Put(pairs) = &edit {
-            let (key, ids, pairs) = (service.clone(), metadata_ids.clone(), pairs.clone());
+            let key = service.clone();
+            let ids = metadata_ids.clone();
+            let pairs = pairs.clone();
             self.step(move |naming, _| naming.check_overlay_growth(&key, &ids, &pairs, limit)).await??;
         }
         self.propose(Command::BatchMetadata { service, metadata_ids, edit }).await

@@ -122,7 +122,8 @@ impl PublishedServices {
 
     /// Returns whether the service had instances before.
     pub(crate) fn publish(&self, snapshot: Arc<ServiceSnapshot>) -> bool {
-        let (key, has_instances) = (snapshot.key.clone(), !snapshot.instances.is_empty());
+        let key = snapshot.key.clone();
+        let has_instances = !snapshot.instances.is_empty();
         let previous = self.services.insert(key.clone(), Arc::new(PublishedService::new(snapshot)));
         let had_instances = previous.map(|previous| !previous.snapshot.instances.is_empty());
         if had_instances != Some(has_instances) {

@@ -37,7 +37,8 @@ pub(super) struct ObservedProbe {
 impl ObservedProbe {
     /// Splits the probe into its report and the work that the report does not wait for.
     pub(super) fn start(self) -> PendingProbe {
-        let (probe, (sender, receiver)) = (Arc::new(self), oneshot::channel());
+        let probe = Arc::new(self);
+        let (sender, receiver) = oneshot::channel();
         let background = AssertUnwindSafe(probe.clone().observe(receiver)).catch_unwind().map(drop);
         let run = PendingProbe::new(probe.job.id, async move { probe.decide(sender).await.report() });
         PendingProbe { shadow: Some(Box::pin(background)), ..run }
@@ -83,8 +84,8 @@ impl ObservedProbe {
             return Finding::Other;
         };
         let describe = || {
-            let (baseline, candidate) =
-                (comparable_verdict(baseline?)?.ok()?, comparable_verdict(candidate?)?.ok()?);
+            let baseline = comparable_verdict(baseline?)?.ok()?;
+            let candidate = comparable_verdict(candidate?)?.ok()?;
             Some(Difference::health(
                 &self.job.target,
                 false,
@@ -133,7 +134,8 @@ impl ObservedProbe {
 
     /// Repeats the probe and records it, if this kind of result is new.
     async fn record(&self, attempt: &CheckAttempt) -> Option<()> {
-        let (job, check) = (&self.job, &self.active.check);
+        let job = &self.job;
+        let check = &self.active.check;
         let CheckAttempt::Called(result, ..) = attempt else { return None };
         let claim =
             check.is_replayable().then(|| self.calls.claim_probe(job, &check.descriptor(), result))??;

@@ -45,8 +45,8 @@ impl CallLog {
     ) -> Option<()> {
         let (result, recording) = version.check_recorded(call, None, 0).await?;
         let outcome = result.map_or(Outcome::Inconclusive, |verdict| verdict.outcome);
-        let (is_failure, is_confidential) =
-            (matches!(outcome, Outcome::Failed | Outcome::FailedNow), recording.is_confidential());
+        let is_failure = matches!(outcome, Outcome::Failed | Outcome::FailedNow);
+        let is_confidential = recording.is_confidential();
         let responses = Some(if is_failure { recording.into_lenient() } else { recording });
         let input = CallInput::Check { target: job.target.clone(), facts: job.facts.clone(), responses };
         (outcome == claim.outcome)
@@ -65,7 +65,8 @@ impl CallLog {
         let labels = result.as_ref().ok().map(|(_, reads)| &reads.labels);
         let shape = (instances.len().checked_ilog2(), instances.iter().all(|instance| instance.healthy));
         if let Some(claim) = self.claim(kind, &(settings, labels, shape), revision(version)) {
-            let (service, subscriber) = (call.service.clone(), call.subscriber.clone());
+            let service = call.service.clone();
+            let subscriber = call.subscriber.clone();
             let input = CallInput::Filter { service, subscriber, instances: instances.into() };
             self.keep(claim, settings.clone(), input, has_secret(version, settings));
         }

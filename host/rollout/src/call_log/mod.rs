@@ -80,7 +80,8 @@ impl CallLog {
             }
             Err(_) => return None,
         };
-        let (mut slots, now) = (self.slots.lock(), Instant::now());
+        let mut slots = self.slots.lock();
+        let now = Instant::now();
         let is_same =
             |kind: &CallClaim| (kind.variant, kind.outcome, &*kind.code) == (variant, outcome, code);
         if let Some(slot) = slots.iter_mut().find(|slot| is_same(&slot.kind)) {
@@ -89,12 +90,15 @@ impl CallLog {
                 Some(delay) if now >= slot.claimed_at + delay => (delay * 2).min(MIN_AGE),
                 _ => return None,
             };
-            (slot.revision, slot.claimed_at, slot.retry_after) = (revision, now, Some(retry_after));
+            slot.revision = revision;
+            slot.claimed_at = now;
+            slot.retry_after = Some(retry_after);
             return Some(slot.kind.clone());
         }
         let kind = CallClaim { outcome, code: code.to_owned(), variant };
         let variants = |of: &CallClaim| slots.iter().filter(|slot| slot.kind.has_class_of(of)).count();
-        let (own_variants, is_full) = (variants(&kind), slots.len() >= MAX_CALLS);
+        let own_variants = variants(&kind);
+        let is_full = slots.len() >= MAX_CALLS;
         if own_variants >= MAX_VARIANTS || is_full {
             // Replace the oldest call of the class with the most, so that rare failures stay.
             let replaceable = slots.iter().enumerate().filter(|(_, slot)| {

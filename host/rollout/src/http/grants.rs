@@ -50,8 +50,9 @@ fn grant_view(call: &HttpCall<'_, PluginApi>, name: &str) -> api::PluginGrants {
     let settings = descriptor.iter().flat_map(|descriptor| &descriptor.settings);
     let secret_settings: Vec<String> =
         settings.filter(|spec| spec.kind == SettingKind::Secret).map(|spec| spec.key.clone()).collect();
-    let (local, cluster_wide, effective) =
-        (grants.local(name), grants.cluster_wide(name), grants.effective(name));
+    let local = grants.local(name);
+    let cluster_wide = grants.cluster_wide(name);
+    let effective = grants.effective(name);
     let secrets = if secret_settings.is_empty() { BTreeSet::new() } else { effective.secrets };
     api::PluginGrants {
         name: name.to_owned(),

@@ -53,7 +53,8 @@ async fn cluster_versions(
     name: Option<String>,
     local: Vec<PluginVersions>,
 ) -> Vec<MemberPlugins> {
-    let (members, request) = (call.app.members.members(|_| true), VersionsRequest { name });
+    let members = call.app.members.members(|_| true);
+    let request = VersionsRequest { name };
     let requests = members.iter().skip(1).map(async |member| {
         let (plugins, skipped_files) = match call.app.context.links.as_ref().zip(member.id) {
             Some((links, id)) => {

@@ -63,8 +63,8 @@ impl PluginSelection {
     /// # Errors
     /// Returns the [`PluginsError`] that would stop a start.
     pub fn from_settings(settings: &Settings) -> Result<Self, PluginsError> {
-        let (store, trust) =
-            (PluginStore::load(&settings.node.data_dir)?, TrustPolicy::from_settings(settings));
+        let store = PluginStore::load(&settings.node.data_dir)?;
+        let trust = TrustPolicy::from_settings(settings);
         let mut selection = Self {
             components: Vec::new(),
             skipped: Vec::new(),
@@ -170,7 +170,8 @@ impl PluginSelection {
         });
         let mut files = BTreeMap::<PluginIdentity, PluginPackage>::new();
         for package in packages {
-            let (identity, path) = (package.component.identity(), package.component.origin.clone());
+            let identity = package.component.identity();
+            let path = package.component.origin.clone();
             let error = if plugins::is_reserved(&identity, settings) {
                 PluginsError::ReservedName { name: identity.1, path }
             } else if let Some(first) = files.get(&identity) {
@@ -249,7 +250,8 @@ impl PluginSelection {
             self.store.retain(|other, _| *other != identity);
             if !files.contains_key(&identity) {
                 let new_entry = self.store.entry(&identity, VersionOrigin::Directory);
-                (new_entry.directory_file, new_entry.retry) = (entry.directory_file, true);
+                new_entry.directory_file = entry.directory_file;
+                new_entry.retry = true;
                 self.skipped.push(SkippedFile::new(package, error));
             }
         }

@@ -45,7 +45,8 @@ impl RolloutTask {
         }
         let stored =
             logs.iter().map(|((kind, name), log)| (kind.world().to_owned(), name.clone(), log.storable()));
-        let (stored, directory): (StoredCalls, _) = (stored.collect(), self.history_directory.clone());
+        let stored: StoredCalls = stored.collect();
+        let directory = self.history_directory.clone();
         let write = move || {
             fs::create_dir_all(&directory)?;
             atomic_file::write(

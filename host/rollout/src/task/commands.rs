@@ -89,7 +89,8 @@ impl RolloutTask {
     }
 
     async fn store(&mut self, package: &PluginPackage) -> Result<PluginDigests, RolloutError> {
-        let (store, storing) = (self.store.clone(), package.clone());
+        let store = self.store.clone();
+        let storing = package.clone();
         let stored = tokio::task::spawn_blocking(move || store.store(&storing)).await;
         Ok(stored.map_err(|_| RolloutError::Stopping)??)
     }
@@ -128,7 +129,9 @@ impl RolloutTask {
         }
         let version = self.store(&package).await?;
         let entry = self.store.entry(identity, VersionOrigin::Directory);
-        (entry.candidate, entry.approved, entry.review) = (Some(version), approved, Review::default());
+        entry.candidate = Some(version);
+        entry.approved = approved;
+        entry.review = Review::default();
         self.save().await;
         self.begin_local(identity.clone(), package);
         Ok(())

@@ -48,7 +48,8 @@ impl RolloutTask {
 
     /// Handles a new or changed file in the plugin directory.
     async fn handle_file(&mut self, package: PluginPackage) {
-        let (identity, digests) = (package.component.identity(), package.digests());
+        let identity = package.component.identity();
+        let digests = package.digests();
         let last = self.store.get(&identity).and_then(|entry| entry.directory_file.clone());
         if last.as_ref() == Some(&digests) && !self.store.get(&identity).is_some_and(|entry| entry.retry) {
             return;
@@ -94,7 +95,8 @@ impl RolloutTask {
             }
         }
         let entry = self.store.entry(&identity, VersionOrigin::Directory);
-        (entry.directory_file, entry.retry) = (Some(digests), is_untrusted);
+        entry.directory_file = Some(digests);
+        entry.retry = is_untrusted;
         self.save().await;
     }
 }

@@ -119,9 +119,11 @@ impl RolloutHandle {
         };
         let RolloutInbox(mut commands) = inbox;
         tasks.spawn("plugin-versions", |stop| async move {
-            let (desired, registry) = (task.context.desired.clone(), task.context.registry.clone());
+            let desired = task.context.desired.clone();
+            let registry = task.context.registry.clone();
             let store = task.context.store.clone();
-            let (mut steps, mut finished_proposals) = (FuturesUnordered::new(), FuturesUnordered::new());
+            let mut steps = FuturesUnordered::new();
+            let mut finished_proposals = FuturesUnordered::new();
             let mut ticks = tokio::time::interval(SCAN_INTERVAL);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             task.restore_calls().await;
@@ -129,7 +131,8 @@ impl RolloutHandle {
             let mut observations = tokio::time::interval(OBSERVE_INTERVAL);
             observations.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
-                let (host, secrets) = (task.context.plugins.clone(), task.context.secrets.clone());
+                let host = task.context.plugins.clone();
+                let secrets = task.context.secrets.clone();
                 steps.extend(
                     task.pending_steps.drain(..).map(|step| step.run(host.clone(), secrets.clone(), &*registry)),
                 );
@@ -291,7 +294,8 @@ impl RolloutTask {
     /// Saves the index and the history. A failure is logged as an error, because a restart would use the old
     /// state.
     pub(crate) async fn save(&self) {
-        let (store, history) = (self.store.clone(), self.history_snapshot());
+        let store = self.store.clone();
+        let history = self.history_snapshot();
         let saved = tokio::task::spawn_blocking(move || store.save().map(|()| history.write())).await;
         if let Ok(Err(error)) = saved {
             tracing::error!(%error, "failed to save the installed plugin versions");

@@ -48,7 +48,8 @@ impl RolloutTask {
         let arrival = self.arrival_event(identity, &candidate.digests, scope);
         let plugin = self.plugins.entry(identity.clone()).or_default();
         // After a restart, or a pause in probation, the history goes on.
-        let (history, digests) = (&plugin.history, &candidate.digests);
+        let history = &plugin.history;
+        let digests = &candidate.digests;
         let is_resumed = history.is_unfinished(digests) || (!review.is_empty() && history.contains(digests));
         if !is_resumed || matches!(arrival, HistoryEvent::Installed(_) | HistoryEvent::CaughtUp) {
             plugin.history.begin(&candidate.digests, date, arrival);
@@ -85,7 +86,8 @@ impl RolloutTask {
     }
 
     pub(crate) fn fetch(&mut self, identity: &PluginIdentity) {
-        let (store, links) = (self.store.clone(), self.context.links.clone());
+        let store = self.store.clone();
+        let links = self.context.links.clone();
         if let Some(digests) = self.candidate(identity).map(|candidate| candidate.digests.clone()) {
             self.queue_step(identity.clone(), PreparationStep::Fetch(store, links, digests));
         }
@@ -122,7 +124,8 @@ impl RolloutTask {
             }
             Ok(StepOutput::Fetched(Some(package))) => {
                 candidate.files_missing = false;
-                let (trust, store) = (self.trust.clone(), self.store.clone());
+                let trust = self.trust.clone();
+                let store = self.store.clone();
                 Ok(Some(PreparationStep::Verify(package, trust, VersionOrigin::Installed, Some(store))))
             }
             Ok(StepOutput::Verified(package)) => {
@@ -132,7 +135,8 @@ impl RolloutTask {
             Ok(StepOutput::Compiled(version)) => {
                 candidate.rollout.prepared(now, RolloutStage::Compiled);
                 candidate.version = Some(version.clone());
-                let (digests, scope) = (candidate.digests.clone(), candidate.scope);
+                let digests = candidate.digests.clone();
+                let scope = candidate.scope;
                 let users = self.users(&identity);
                 if unreviewed.is_some() {
                     // It was approved at installation, but the other members do not have this one's calls.
@@ -180,7 +184,8 @@ impl RolloutTask {
     ) -> Result<(), NotApproved> {
         let Some(active) = self.incumbent(identity) else { return Ok(()) };
         let describe = |version: &PluginVersion| (version.manifest(), version.info());
-        let (old, new) = (describe(&active), describe(version));
+        let old = describe(&active);
+        let new = describe(version);
         let approved = self.store.get(identity).and_then(|entry| entry.approved.clone());
         let digest = signing_statement(digests).digest();
         trust::check_upgrade(&capabilities(&old), &capabilities(&new), &digest, approved.as_deref()).map(drop)

@@ -35,9 +35,11 @@ impl RolloutTask {
         let rollout = Rollout::in_probation(self.context.clock.now(), self.limits.clone());
         let mut candidate =
             LocalCandidate { rollout, ..self.new_candidate(identity, digests, entry.origin, scope) };
-        (candidate.version, candidate.decisions.accepted) = (self.active(identity), accepted);
+        candidate.version = self.active(identity);
+        candidate.decisions.accepted = accepted;
         let plugin = self.plugins.entry(identity.clone()).or_default();
-        (plugin.candidate, plugin.previous) = (Some(candidate), Some(previous.clone()));
+        plugin.candidate = Some(candidate);
+        plugin.previous = Some(previous.clone());
         self.start_trial(identity, true, Some(previous));
         self.watch_members(identity);
     }

@@ -27,7 +27,8 @@ impl RolloutTask {
     pub(crate) async fn advance(&mut self, identity: &PluginIdentity) {
         let now = self.context.clock.now();
         while let Some(candidate) = self.candidate(identity) {
-            let (stats, decisions) = (candidate.stats(), candidate.effective_decisions());
+            let stats = candidate.stats();
+            let decisions = candidate.effective_decisions();
             if let Some(trial) = &candidate.trial {
                 trial.collect_differences(&mut candidate.differences);
                 trial.update(
@@ -49,8 +50,9 @@ impl RolloutTask {
 
     async fn enter(&mut self, identity: &PluginIdentity, stage: RolloutStage) {
         let Some(candidate) = self.candidate(identity) else { return };
-        let (plugin, version, sha256) =
-            (&identity.1, candidate.version_name(), candidate.digests.component.clone());
+        let plugin = &identity.1;
+        let version = candidate.version_name();
+        let sha256 = candidate.digests.component.clone();
         let example = candidate.differences.first().map(ToString::to_string);
         // Shadow calls continue during a pause, to find the remaining differences and any malfunction.
         let has_shadow_calls = matches!(stage, RolloutStage::Shadow | RolloutStage::Paused);
@@ -125,7 +127,8 @@ impl RolloutTask {
         let incumbent = self.incumbent(identity);
         let Some(candidate) = self.candidate(identity) else { return };
         let Some(version) = candidate.version.clone() else { return };
-        let (digests, origin) = (candidate.digests.clone(), candidate.origin);
+        let digests = candidate.digests.clone();
+        let origin = candidate.origin;
         let is_accepted = candidate.effective_decisions().accepts_differences();
         candidate.decisions.passed_elsewhere = false;
         let previous = self.switch(identity, &version, incumbent.clone()).await;
@@ -142,7 +145,8 @@ impl RolloutTask {
         self.shared.0.counts.activated.fetch_add(1, Ordering::Relaxed);
         self.save().await;
         let info = version.info();
-        let (version, sha256) = (info.version, info.inspection.sha256);
+        let version = info.version;
+        let sha256 = info.inspection.sha256;
         tracing::info!(plugin = identity.1, version, sha256, "new version is active");
         match incumbent {
             Some(_) => self.watch_members(identity),

@@ -18,9 +18,12 @@ impl RolloutTask {
     /// Rolls back a candidate that has failed on this node, and arranges for the other members to follow. One
     /// that has only turned out to differ during probation becomes a paused candidate.
     pub(super) async fn fail(&mut self, identity: &PluginIdentity, reason: RollbackReason) {
-        let (now, node) = (self.context.clock.now(), self.context.store.status().node_id);
+        let now = self.context.clock.now();
+        let node = self.context.store.status().node_id;
         let Some(candidate) = self.candidate(identity) else { return };
-        let (scope, origin, digests) = (candidate.scope, candidate.origin, candidate.digests.clone());
+        let scope = candidate.scope;
+        let origin = candidate.origin;
+        let digests = candidate.digests.clone();
         let example = failure_record(candidate, reason.clone(), now).example;
         let differences = (reason == RollbackReason::Mismatch).then(|| candidate.differences.clone());
         if differences.is_some() {
@@ -61,7 +64,8 @@ impl RolloutTask {
         match package {
             Ok(package) => {
                 entry.approved = Some(signing_statement(&digests).digest());
-                (entry.candidate, entry.review) = (Some(digests), Review { differences, accepted: false });
+                entry.candidate = Some(digests);
+                entry.review = Review { differences, accepted: false };
                 self.begin_local(identity.clone(), package);
             }
             Err(error) => {
@@ -115,7 +119,8 @@ impl RolloutTask {
     ) -> Result<(), RolloutError> {
         let no_previous = || RolloutError::NoPrevious { name: identity.1.clone() };
         let entry = self.store.get(identity).filter(|entry| entry.has_previous).ok_or_else(no_previous)?;
-        let (previous_digests, replaced) = (entry.previous.clone(), entry.active.clone());
+        let previous_digests = entry.previous.clone();
+        let replaced = entry.active.clone();
         let version_name = self.active(identity).map(|version| version.info().version);
         let cached = self.plugins.get_mut(identity).and_then(|plugin| plugin.previous.take());
         let version = match cached {
@@ -134,7 +139,8 @@ impl RolloutTask {
         if entry.active.is_some() && entry.active == entry.directory_file {
             entry.origin = VersionOrigin::Directory;
         }
-        (entry.has_previous, entry.probation_accepted) = (false, None);
+        entry.has_previous = false;
+        entry.probation_accepted = None;
         self.save().await;
         Ok(())
     }
@@ -153,13 +159,15 @@ impl RolloutTask {
         else {
             return;
         };
-        let (stage, at) = (RolloutStage::Active, self.context.clock.now());
+        let stage = RolloutStage::Active;
+        let at = self.context.clock.now();
         self.record_rollback(identity, RollbackRecord { digests, version, stage, reason, example: None, at });
     }
 
     fn record_rollback(&mut self, identity: &PluginIdentity, record: RollbackRecord) {
-        let (version, sha256, reason) =
-            (record.version.as_deref(), &*record.digests.component, &record.reason);
+        let version = record.version.as_deref();
+        let sha256 = &*record.digests.component;
+        let reason = &record.reason;
         if let Some(example) = &record.example {
             tracing::warn!(plugin = identity.1, sha256, example, "offending call of the version");
         }
@@ -206,6 +214,7 @@ fn failure_record(candidate: &LocalCandidate, reason: RollbackReason, at: Millis
         }
         _ => None,
     };
-    let (digests, version) = (candidate.digests.clone(), candidate.version_name());
+    let digests = candidate.digests.clone();
+    let version = candidate.version_name();
     RollbackRecord { digests, version, stage: candidate.rollout.stage(), reason, example, at }
 }

@@ -33,8 +33,8 @@ impl VersionTrial {
             }
             let [baseline_call, candidate_call] = calls;
             let observed = |effect| ObservedCall { effect, start_us: 0, elapsed_us: 0 };
-            let (result, delivered) =
-                (self.candidate.deliver(candidate_call).await, observed(CallEffect::of(&())));
+            let result = self.candidate.deliver(candidate_call).await;
+            let delivered = observed(CallEffect::of(&()));
             let (failure, defect) = match &result {
                 Ok(Delivery::Delivered) => {
                     self.evidence().record(fingerprint(&name), delivered, None, || None);

@@ -52,7 +52,8 @@ impl ActiveTrials {
     /// Returns the real calls of a plugin, and starts keeping them if necessary.
     pub(crate) fn keep_calls(&self, identity: &PluginIdentity) -> Arc<CallLog> {
         self.calls(identity.0, &identity.1).unwrap_or_else(|| {
-            let (mut all, log) = (Vec::clone(&self.logs.load()), Arc::<CallLog>::default());
+            let mut all = Vec::clone(&self.logs.load());
+            let log = Arc::<CallLog>::default();
             all.push((identity.clone(), log.clone()));
             self.logs.store(Arc::new(all));
             log

@@ -39,10 +39,12 @@ impl VersionTrial {
         // Each fixed input is a target of its own, because another input is no change of the baseline.
         static INPUTS: AtomicU64 = AtomicU64::new(1);
         let target = if is_fixed { INPUTS.fetch_add(1, Ordering::Relaxed) } else { 0 };
-        let (call, effect) = (&call, &effect);
+        let call = &call;
+        let effect = &effect;
         let attempt = |version: PluginVersion| async move {
             let started = Instant::now();
-            let (result, elapsed) = (call(version).await, started.elapsed());
+            let result = call(version).await;
+            let elapsed = started.elapsed();
             Attempt { result: result.map(|output| (effect(&output), output)), elapsed }
         };
         let mut candidate = attempt(self.candidate.clone()).await;
@@ -57,7 +59,8 @@ impl VersionTrial {
         let mut baseline = attempt(self.baseline.clone()).await;
         for _ in 0..=MAX_REPETITIONS {
             let describe = || {
-                let (before, after) = (baseline.result.as_ref().ok()?, candidate.result.as_ref().ok()?);
+                let before = baseline.result.as_ref().ok()?;
+                let after = candidate.result.as_ref().ok()?;
                 before.0.difference(&after.0, &Origin::Current)
             };
             if self.record(target, candidate.call(), Some(baseline.call()), describe) != Finding::Unconfirmed

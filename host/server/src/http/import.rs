@@ -39,7 +39,8 @@ async fn import(call: &HttpCall<'_, ImportApi>) -> HttpResult {
     }
     // The parser's own message may quote a value, such as a password hash.
     let batch: ImportBatch<ConfigItem, AccessItem> = serde_json::from_slice(call.body).map_err(|error| {
-        let (line, column) = (error.line(), error.column());
+        let line = error.line();
+        let column = error.column();
         ApiError::illegal(format!("the body is not an import batch: see line {line}, column {column}"))
     })?;
     let ImportBatch { dry_run, overwrite, mut planned, configs, access } = batch;

@@ -228,7 +228,8 @@ async fn cluster(call: &HttpCall<'_, LoaderApi>) -> HttpResult {
         return reply::data(&totals);
     }
     let v2_detail = |MemberConnections { address, sdk_con_count, con_count, load, cpu }| {
-        let (sdk, total) = (sdk_con_count.to_string(), con_count.to_string());
+        let sdk = sdk_con_count.to_string();
+        let total = con_count.to_string();
         json!({ "address": address, "metric": { "sdkConCount": sdk, "conCount": total, "load": load, "cpu": cpu } })
     };
     let mut v2 = json!(totals);

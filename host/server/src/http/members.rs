@@ -15,7 +15,8 @@ pub(super) fn routes(table: &mut HttpRoutes<'_, Surveyor>) {
 
 async fn members(call: &HttpCall<'_, Surveyor>, _: GetMembers) -> Result<Members, ApiError> {
     let survey = call.app.survey(View::Members).await;
-    let (leader, own) = (survey.leader(), survey.members.first());
+    let leader = survey.leader();
+    let own = survey.members.first();
     let raft = survey.authority().map(|status| &status.raft);
     let term = raft.map_or(0, |raft| raft.term);
     let led = leader.and_then(|leader| leader.activity.as_ref()?.led).filter(|(led, _)| *led == term);

@@ -70,7 +70,8 @@ async fn digests(call: &Call<'_>, request: ListMigrationDigests) -> Result<Migra
         keys.sort_unstable();
         keys.dedup();
         let digest = |key| {
-            let (config, base) = (index.get(&key), index.migration().base(&key));
+            let config = index.get(&key);
+            let base = index.migration().base(&key);
             let md5 = config.as_ref().and_then(|config| Some(config.formal.as_ref()?.md5));
             let secret = config.as_ref().is_some_and(|config| config.is_secret());
             MigrationDigest {

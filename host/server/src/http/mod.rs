@@ -81,10 +81,12 @@ pub(crate) fn router(states: &RouteStates, rate_limits: &RateLimits) -> Router {
     // Every caller may list namespaces. The route filters each of its parts.
     overview::routes(&mut table.scope(&states.overview, ResourceKind::Namespaces));
     backup::routes(&mut table.scope(&states.backup, ResourceKind::Backups));
-    let (configs, access) = (states.configs.configs().clone(), (*states.access).clone());
+    let configs = states.configs.configs().clone();
+    let access = (*states.access).clone();
     let importer = Arc::new(import::ImportApi { configs, access, store: (*states.store).clone() });
     import::routes(&mut table.scope(&importer, ResourceKind::Migration));
-    let (configs, clock) = (importer.configs.clone(), states.services.clock.clone());
+    let configs = importer.configs.clone();
+    let clock = states.services.clock.clone();
     let migration = Arc::new(migration::MigrationApi { configs, store: importer.store.clone(), clock });
     migration::routes(&mut table.scope(&migration, ResourceKind::Migration));
     metrics::routes(&mut table.scope(&states.metrics, ResourceKind::Node), states.metrics.is_public);

@@ -108,7 +108,8 @@ pub(super) fn problems(
 
 /// Returns when this node saw the service get into its state; `None` if it found it so at startup.
 fn since(events: &Events, service: &ServiceSummary) -> Option<Millis> {
-    let (history, key) = (events.history(), &service.name.0);
+    let history = events.history();
+    let key = &service.name.0;
     let track = history.service(key);
     // The history lags behind the snapshots by a moment.
     let is_current = match service.health.status {

@@ -116,7 +116,8 @@ impl OpenedNode {
         let (requests, committed, inbox) = naming::queues();
         let options = setup::raft_options(settings, &data_dir, &host, http.1.port());
         let transport = cluster.as_ref().map(|(_, _, links)| Arc::new(links.clone()) as Arc<dyn Transport>);
-        let (configs, accounts) = (Arc::new(ConfigIndex::default()), Arc::new(AccountIndex::default()));
+        let configs = Arc::new(ConfigIndex::default());
+        let accounts = Arc::new(AccountIndex::default());
         configs.set_keyring(keyring);
         let events = Events::new(&settings.hooks);
         let console_url = (settings.http.console_url.clone())

@@ -20,8 +20,10 @@ const MAX_ROUND_TRIP: Duration = Duration::from_secs(1);
 pub(super) fn start_ticking(tasks: &Tasks, clock: Clock) {
     tasks.spawn("clock", |stop| async move {
         clock.tick(); // Startup time is not a stall.
-        let (mut offset, mut was_outvoted) = (clock.date_and_offset().1, false);
-        let (mut reported_pause, mut reported_stall) = (clock.paused_time(), clock.last_stall());
+        let mut offset = clock.date_and_offset().1;
+        let mut was_outvoted = false;
+        let mut reported_pause = clock.paused_time();
+        let mut reported_stall = clock.last_stall();
         while stop.run_until_cancelled(tokio::time::sleep(TICK_INTERVAL)).await.is_some() {
             let error = clock.tick();
             let is_outvoted = !date::agree(error, 0);

@@ -61,7 +61,8 @@ pub(super) async fn start_observer(context: &StartContext<'_>, registry: &Runnin
     };
     let observer = observer::start(&context.stages.last_known, context.events.clone(), sources).await;
     unchecked::start(&context.stages.front, registry.services.clone(), context.events.clone());
-    let (events, path) = (context.events.clone(), context.data_dir.file(SAVED_EVENTS));
+    let events = context.events.clone();
+    let path = context.data_dir.file(SAVED_EVENTS);
     context.stages.push.spawn("save events", |stop| async move {
         stop.cancelled().await;
         observer.finish().await;

@@ -65,7 +65,8 @@ impl FitnessMonitor {
         let lacks_key = self.configs.lacks_shared_key().await;
         // Read in this order, because current data is always loaded.
         let join_state = self.store.join_state().borrow().clone();
-        let (not_loaded, raft) = (self.store.check_loaded().err(), self.store.status());
+        let not_loaded = self.store.check_loaded().err();
+        let raft = self.store.status();
         let peers = self.store.take_peer_progress();
         let seen = Observation {
             data: data_state(not_loaded.as_ref(), &join_state),
@@ -78,7 +79,8 @@ impl FitnessMonitor {
             members: self.roster.len(),
             rejected_by: self.links.as_ref().map(MemberLinks::rejections).unwrap_or_default(),
         };
-        let (previous, fitness) = (self.status.fitness(), state.tracker.observe(self.clock.now(), &seen));
+        let previous = self.status.fitness();
+        let fitness = state.tracker.observe(self.clock.now(), &seen);
         if fitness.is_current() && !previous.is_current() {
             self.publish_lists().await;
         }
@@ -117,7 +119,8 @@ impl FitnessMonitor {
     fn defect_reason(&self, fitness: Fitness, seen: &Observation) -> Option<String> {
         match fitness.defect? {
             Defect::Stale => {
-                let (cause, committed) = (self.store.lag_cause(), seen.committed.max(seen.applied));
+                let cause = self.store.lag_cause();
+                let committed = seen.committed.max(seen.applied);
                 Some(format!("{cause}; it has applied the log up to entry {} of {committed}", seen.applied))
             }
             Defect::Refused if seen.data != DataState::Refused => Some(

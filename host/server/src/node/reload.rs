@@ -91,7 +91,8 @@ impl SettingsReloader {
     }
 
     async fn prepare(&self) -> Result<PreparedSettings, ReloadError> {
-        let (current, clock) = (self.current.load_full(), self.clock.clone());
+        let current = self.current.load_full();
+        let clock = self.clock.clone();
         let (settings, changes, secrets) = tokio::task::spawn_blocking(move || {
             let (newer, secrets) = read(&current, &clock)?;
             let changes = current.changes(&newer);

@@ -174,7 +174,8 @@ pub fn nacos_tokens(
     secrets: &SecretStore,
 ) -> Result<Option<muster_access::NacosTokens>, StartError> {
     let Some(secret) = &settings.access.nacos_token_secret else { return Ok(None) };
-    let (secret, window) = (secrets.resolve_reference(secret)?, settings.access.nacos_token_window);
+    let secret = secrets.resolve_reference(secret)?;
+    let window = settings.access.nacos_token_window;
     Ok(Some(muster_access::NacosTokens::load(&secret, window, &settings.node.data_dir)?))
 }
 
@@ -360,7 +361,8 @@ pub(super) async fn start_last_known(
 }
 
 pub(super) fn lookup_node(context: &StartContext<'_>, plugins: &PluginHost) -> LookupNode {
-    let (file, address) = (context.settings.file.clone(), context.host.clone());
+    let file = context.settings.file.clone();
+    let address = context.host.clone();
     LookupNode {
         host: plugins.clone(),
         file,
@@ -380,7 +382,8 @@ pub(super) async fn start_lookup(
     active: muster_lookup::ActiveLookup,
 ) -> Result<LookupHandle, StartError> {
     let StartContext { settings, stages, data_dir, secrets, host, port, links, .. } = context;
-    let (port, clustered) = (*port, links.is_some());
+    let port = *port;
+    let clustered = links.is_some();
     let source = PluginSource::new(plugins, secrets, settings, granted, host, port).await?;
     let factory = PluginSourceFactory::new(
         lookup_node(context, plugins),
@@ -389,8 +392,10 @@ pub(super) async fn start_lookup(
         &source,
         secrets.clone(),
     );
-    let (schedule, cache_path) = (LookupSchedule::from(&settings.lookup), data_dir.file("members.json"));
-    let (plugin_failures, clock) = (context.plugin_failures.clone(), context.clock.clone());
+    let schedule = LookupSchedule::from(&settings.lookup);
+    let cache_path = data_dir.file("members.json");
+    let plugin_failures = context.plugin_failures.clone();
+    let clock = context.clock.clone();
     let options = LookupOptions { schedule, cache_path, clustered, plugin_failures, clock };
     let store = context.store.clone();
     let voters =
@@ -415,7 +420,8 @@ pub(super) fn watch_store(tasks: &Tasks, store: Store) {
 }
 
 pub(super) fn http_settings(settings: &Settings) -> http::FrontendSettings {
-    let (front, compat) = (&settings.http, settings.compat);
+    let front = &settings.http;
+    let compat = settings.compat;
     http::FrontendSettings {
         context_path: front.context_path.clone(),
         // Nacos 3 serves its console, with these probes, without a context path.

@@ -68,7 +68,8 @@ impl ActivityMonitor {
         configs: Arc<ConfigIndex>,
         ports: MemberPorts,
     ) -> Arc<Self> {
-        let (started_at, stale) = (registry.clock.date(), StaleSearch::new(configs));
+        let started_at = registry.clock.date();
+        let stale = StaleSearch::new(configs);
         let monitor =
             Arc::new(Self { registry, store, lookup, ports, started_at, stale, timeline: Mutex::default() });
         let ticking = monitor.clone();
@@ -87,7 +88,8 @@ impl ActivityMonitor {
     }
 
     fn tick(&self) {
-        let (registry, raft) = (&self.registry, self.store.status());
+        let registry = &self.registry;
+        let raft = self.store.status();
         let tick = Tick {
             date: registry.clock.date(),
             pushes: registry.grpc.counters().acknowledged + registry.pushes.counters().total,
@@ -103,7 +105,9 @@ impl ActivityMonitor {
 
     /// Returns `None` if the node is shutting down.
     pub(super) async fn report(&self, view: View) -> Option<Activity> {
-        let (mut memory_bytes, mut checks, mut stale) = (None, None, StaleConfigs::default());
+        let mut memory_bytes = None;
+        let mut checks = None;
+        let mut stale = StaleConfigs::default();
         match view {
             View::Overview => stale = self.stale.run(self.registry.clock.date()).await?,
             View::Members => {
@@ -112,7 +116,9 @@ impl ActivityMonitor {
                 checks = timeout(NAMING_TIMEOUT, count).await.ok().and_then(Result::ok);
             }
         }
-        let (started_at, connections, ports) = (self.started_at.0, self.connections(), self.ports);
+        let started_at = self.started_at.0;
+        let connections = self.connections();
+        let ports = self.ports;
         let details =
             MemberDetails { started_at, memory_bytes, connections, checks, lookup: self.lookup(), ports };
         let timeline = self.timeline();

@@ -158,7 +158,8 @@ impl AgreementMonitor {
 
 /// Returns the members, this node first. One that is listed under several addresses is returned once.
 pub(super) fn distinct_members(roster: &MemberRoster) -> Vec<Member> {
-    let (mut members, mut seen) = (roster.members(|_| true), BTreeSet::new());
+    let mut members = roster.members(|_| true);
+    let mut seen = BTreeSet::new();
     members.retain(|member| member.id.is_none_or(|id| seen.insert(id)));
     members
 }

@@ -88,7 +88,8 @@ impl Problem {
 
     pub(crate) fn of_member(code: Code, member: &str, what: String, advice: impl Into<String>) -> Self {
         let finding = Finding::new(what, advice);
-        let (member, advice) = (member.to_owned(), finding.advice.clone());
+        let member = member.to_owned();
+        let advice = finding.advice.clone();
         Self::new(code, Subject::Member { member, value: None, detail: None, advice }, vec![finding])
     }
 

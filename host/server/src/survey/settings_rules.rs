@@ -25,7 +25,8 @@ impl RuleChecker {
     /// Returns the warnings, in time linear in the number of services and configurations.
     pub(crate) fn warnings(&self) -> Vec<CodedFinding> {
         let settings = self.settings.load_full();
-        let (mut warnings, mut scopes) = (Vec::new(), settings.scopes.clone());
+        let mut warnings = Vec::new();
+        let mut scopes = settings.scopes.clone();
         for (rule, position) in settings.config.approval.0.iter().zip(1..) {
             if !self.access.is_role_assigned(&rule.approvers) {
                 warnings.push(warning(

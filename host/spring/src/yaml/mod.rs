@@ -124,7 +124,8 @@ impl<'a> YamlParser<'a> {
     fn block_node(&mut self, indent: usize, after: BlockContext) -> ParseResult<Summary<'a>> {
         let mut properties = NodeProperties::default();
         loop {
-            let (start, height) = (self.scanner.mark, self.tree.height());
+            let start = self.scanner.mark;
+            let height = self.tree.height();
             let is_compact = matches!(after, BlockContext::Dash | BlockContext::ExplicitIndicator)
                 && properties.is_empty();
             let may_open = self.starts_line() || is_compact;
@@ -261,7 +262,8 @@ impl<'a> YamlParser<'a> {
     fn block_content(&mut self, indent: usize, properties: NodeProperties<'a>) -> ParseResult<Summary<'a>> {
         match self.scanner.peek() {
             Some('|' | '>') => {
-                let (offset, scalar) = (self.scanner.mark.offset, self.scanner.block_scalar(indent)?);
+                let offset = self.scanner.mark.offset;
+                let scalar = self.scanner.block_scalar(indent)?;
                 self.tree.push(offset, || Kind::Text(text::block(scalar)));
                 // It has consumed its last line break.
                 self.last_line = 0;
@@ -279,7 +281,8 @@ impl<'a> YamlParser<'a> {
         is_in_flow: bool,
         properties: NodeProperties<'a>,
     ) -> ParseResult<Summary<'a>> {
-        let (start, height) = (self.scanner.mark, self.tree.height());
+        let start = self.scanner.mark;
+        let height = self.tree.height();
         let node = match self.scanner.peek() {
             Some(open @ ('[' | '{')) => {
                 let (kind, close): (fn(_) -> _, _) =
@@ -311,7 +314,8 @@ impl<'a> YamlParser<'a> {
     }
 
     fn alias(&mut self) -> ParseResult<Summary<'a>> {
-        let (offset, name) = (self.scanner.mark.offset, self.anchor_name()?);
+        let offset = self.scanner.mark.offset;
+        let name = self.anchor_name()?;
         let untracked = (!self.has_room_for_anchor()).then_some((Summary::Other, None));
         let Some((node, item)) = self.anchors.get(name).copied().or(untracked) else {
             return fail(offset, "no anchor has this name; quote a value that starts with '*'");
@@ -334,7 +338,8 @@ impl<'a> YamlParser<'a> {
 
     /// Parses `[…]` or `{…}`, whose lines need no indentation.
     fn flow_collection(&mut self, close: char) -> ParseResult {
-        let (open, mut keys) = (self.scanner.mark, HashSet::new());
+        let open = self.scanner.mark;
+        let mut keys = HashSet::new();
         self.consume(1)?;
         while !self.scanner.eat(close) {
             if self.scanner.is_at_document_end() {
@@ -355,7 +360,8 @@ impl<'a> YamlParser<'a> {
     }
 
     fn flow_entry(&mut self, keys: &mut HashSet<Summary<'a>>, close: char) -> ParseResult {
-        let (start, height) = (self.scanner.mark, self.tree.height());
+        let start = self.scanner.mark;
+        let height = self.tree.height();
         let is_explicit = self.scanner.peek() == Some('?');
         if is_explicit {
             self.consume(1)?;

@@ -50,7 +50,8 @@ impl<'a> Scanner<'a> {
         let c = self.peek()?;
         self.mark.offset += c.len_utf8();
         if is_break(c) {
-            (self.mark.line, self.mark.column) = (self.mark.line + 1, 1);
+            self.mark.line = self.mark.line + 1;
+            self.mark.column = 1;
         } else if c != '\u{feff}' {
             self.mark.column += 1;
         }
@@ -106,7 +107,8 @@ impl<'a> Scanner<'a> {
     /// Scans a scalar without quotes, which continues on lines that are indented more than `indent`. Returns it without
     /// the white space that it has skipped after it.
     pub(super) fn plain_scalar(&mut self, indent: usize, is_in_flow: bool) -> &'a str {
-        let (start, mut end) = (self.mark.offset, self.mark.offset);
+        let start = self.mark.offset;
+        let mut end = self.mark.offset;
         loop {
             let word = self.mark.offset;
             while !self.ends_word(is_in_flow) {

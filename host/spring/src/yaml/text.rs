@@ -70,7 +70,9 @@ fn escape<'a>(escaped: &'a str, text: &mut String) -> &'a str {
 /// Decodes a scalar that starts with `|` or `>`.
 pub(super) fn block(BlockScalar { header, indentation, body }: BlockScalar<'_>) -> String {
     // The break of the last line with text, and those of the empty lines since.
-    let (mut text, mut line_break, mut empty_lines) = (String::new(), String::new(), String::new());
+    let mut text = String::new();
+    let mut line_break = String::new();
+    let mut empty_lines = String::new();
     let mut may_fold = false;
     for line in body.replace("\r\n", "\n").split_inclusive(is_break) {
         let line = &line[line.bytes().take(indentation).take_while(|byte| *byte == b' ').count()..];
@@ -86,7 +88,9 @@ pub(super) fn block(BlockScalar { header, indentation, body }: BlockScalar<'_>) 
             false => &line_break,
         };
         text.extend([separator, &empty_lines, content]);
-        (may_fold, line_break, empty_lines) = (is_foldable, breaks(end), String::new());
+        may_fold = is_foldable;
+        line_break = breaks(end);
+        empty_lines = String::new();
     }
     if !header.contains('-') {
         text += &line_break;

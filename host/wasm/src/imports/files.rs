@@ -25,7 +25,8 @@ impl Host for GuestState {
         };
         let result = match &self.call.scope {
             CallScope::Lookup(dir, ..) if dir.names.contains(&name) => {
-                let (dir, name) = (Arc::clone(dir), name.clone());
+                let dir = Arc::clone(dir);
+                let name = name.clone();
                 let reading = tokio::task::spawn_blocking(move || read_within(&dir.path, &name));
                 self.call.wait(reading).await.unwrap_or(Err(FileError::Unreadable))
             }

@@ -32,7 +32,8 @@ impl Host for GuestState {
             return Ok(());
         }
         self.call.log_lines -= 1;
-        let (plugin, message) = (&*self.plugin, sanitize::one_line(&message, MAX_LOG_LINE_BYTES));
+        let plugin = &*self.plugin;
+        let message = sanitize::one_line(&message, MAX_LOG_LINE_BYTES);
         match level {
             Level::Debug => tracing::debug!(plugin, message, "plugin log"),
             Level::Info => tracing::info!(plugin, message, "plugin log"),

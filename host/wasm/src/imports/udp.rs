@@ -47,7 +47,8 @@ impl Host for GuestState {
 impl HostSocket for GuestState {
     async fn send(&mut self, this: Resource<TargetSocket>, datagram: Vec<u8>) -> DialResult<()> {
         let started = Instant::now();
-        let (socket, call) = (self.table.get(&this)?, &mut self.call);
+        let socket = self.table.get(&this)?;
+        let call = &mut self.call;
         let pending =
             match call.begin_host_call("udp.send", |encoder| json!({"bytes": encoder.bytes(&datagram)}))? {
                 HostCallSource::Replayed(result) => return Ok(result),
@@ -71,7 +72,8 @@ impl HostSocket for GuestState {
         timeout_ms: Option<u32>,
     ) -> DialResult<Vec<u8>> {
         let started = Instant::now();
-        let (socket, call) = (self.table.get_mut(&this)?, &mut self.call);
+        let socket = self.table.get_mut(&this)?;
+        let call = &mut self.call;
         let source = call.begin_host_call::<Result<TraceBytes, DialError>>(
             "udp.receive",
             |_| json!({"timeout-ms": timeout_ms}),

@@ -138,8 +138,10 @@ impl HealthCheck {
     /// on first use that takes longer than the deadline.
     pub fn check(&self, call: CheckCall) -> BoxFuture<'_, CheckRun> {
         Box::pin(async move {
-            let (plugin, use_cache) = (self.version.current(), self.uses_replay_cache());
-            let (name, is_test) = (Arc::clone(&plugin.name), self.is_test);
+            let plugin = self.version.current();
+            let use_cache = self.uses_replay_cache();
+            let name = Arc::clone(&plugin.name);
+            let is_test = self.is_test;
             let state = call.state.clone();
             let run =
                 self.host.run(&name, async move { check(&plugin, call, use_cache, is_test).await }).await;
@@ -170,7 +172,8 @@ impl HealthCheck {
 
 async fn check(plugin: &LoadedPlugin, call: CheckCall, use_cache: bool, is_test: bool) -> CheckRun {
     if !plugin.code.is_compiled() && tokio::time::timeout(call.deadline, plugin.compile()).await.is_err() {
-        let (plugin, text) = (plugin.name.to_string(), "the plugin is still being compiled".to_owned());
+        let text = "the plugin is still being compiled".to_owned();
+        let plugin = plugin.name.to_string();
         let result = Err(PluginError::Overloaded { plugin, text, is_own_limit: false });
         return CheckRun { result, took: Duration::ZERO, trace: Vec::new(), state: call.state };
     }

@@ -167,7 +167,8 @@ impl GuestExport for SelectExport<'_> {
             name: self.service.name(),
         };
         // The handles carry no data; see `imports::candidates`.
-        let (subscriber, candidates) = (Resource::new_borrow(0), Resource::new_borrow(0));
+        let subscriber = Resource::new_borrow(0);
+        let candidates = Resource::new_borrow(0);
         let result = exports
             .muster_plugin_filter()
             .call_select(store, service, subscriber, candidates, &settings)

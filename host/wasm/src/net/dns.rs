@@ -131,7 +131,8 @@ async fn join_queries(
     second: impl Future<Output = Result<DnsRecords, DnsError>>,
     aaaa_timeout: Duration,
 ) -> (Result<DnsRecords, DnsError>, Result<DnsRecords, DnsError>) {
-    let (mut first, mut second) = (pin!(first), pin!(second));
+    let mut first = pin!(first);
+    let mut second = pin!(second);
     tokio::select! {
         first_result = &mut first => {
             let second_result = match &first_result {

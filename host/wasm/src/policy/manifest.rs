@@ -278,7 +278,8 @@ impl PluginManifest {
             ports,
         } = &self.grants;
         let kind = self.plugin.kind;
-        let (is_check, is_lookup) = (kind == PluginKind::HealthCheck, kind == PluginKind::MemberLookup);
+        let is_check = kind == PluginKind::HealthCheck;
+        let is_lookup = kind == PluginKind::MemberLookup;
         let unsupported = |key: &str| Err(format!("grants.{key}: not available to {}", kind.with_article()));
         match kind {
             PluginKind::HealthCheck if !fetch.is_empty() && !dial => {

@@ -105,7 +105,8 @@ impl EpochTicker {
     /// Starts the thread.
     pub(crate) fn start(engine: &Engine) -> Result<Self, HostError> {
         let shared = Arc::new(TickerState::default());
-        let (state, engine) = (Arc::clone(&shared), engine.weak());
+        let state = Arc::clone(&shared);
+        let engine = engine.weak();
         let thread = thread::Builder::new()
             .name("plugin-epochs".into())
             .spawn(move || state.run(&engine))

@@ -114,7 +114,8 @@ fn for_each_section(
     wasm: &[u8],
     mut visit: impl FnMut(Payload<'_>) -> Result<(), String>,
 ) -> Result<(), String> {
-    let (mut parser, mut rest) = (Parser::new(0), wasm);
+    let mut parser = Parser::new(0);
+    let mut rest = wasm;
     // The input is complete, so the parser cannot need more data.
     while let Chunk::Parsed { consumed, payload } =
         parser.parse(rest, true).map_err(|error| error.to_string())?

@@ -132,7 +132,8 @@ impl ProbeConnectionPool {
             return;
         }
         let Ok(permit) = FD_BUDGET.try_acquire() else { return };
-        let (target, settings) = (Arc::clone(&call.target), Arc::clone(&call.settings));
+        let target = Arc::clone(&call.target);
+        let settings = Arc::clone(&call.settings);
         self.count.fetch_add(1, Ordering::Relaxed);
         self.entries.lock().entry(call.address).or_default().push(PoolEntry {
             target,

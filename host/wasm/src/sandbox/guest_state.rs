@@ -74,7 +74,8 @@ impl GuestState {
     ) -> Self {
         let mut table = ResourceTable::new();
         table.set_max_capacity(MAX_HANDLES);
-        let (stderr, nondeterminism) = (StderrCapture::default(), NondeterminismFlag::default());
+        let stderr = StderrCapture::default();
+        let nondeterminism = NondeterminismFlag::default();
         let tape = tape.map(CurrentTape::new);
         let (wasi, sockets) =
             wasi::wasi(manifest, &egress.policy, stderr.clone(), tape.as_ref(), &nondeterminism);
@@ -123,9 +124,15 @@ impl GuestState {
         }
         self.http_queue.clear();
         let call = &mut self.call;
-        (call.settings, call.secrets, call.check_input) = (None, None, None);
-        (call.connections, call.traffic, call.log_lines, call.ticks) = (0, 0, 0, 0);
-        (call.tape, call.peer_certificate) = (None, None);
+        call.settings = None;
+        call.secrets = None;
+        call.check_input = None;
+        call.connections = 0;
+        call.traffic = 0;
+        call.log_lines = 0;
+        call.ticks = 0;
+        call.tape = None;
+        call.peer_certificate = None;
         call.handover = None;
         let mut trace = call.trace.take();
         let denial =
@@ -470,7 +477,8 @@ impl CallState {
     ) {
         const MAX_LOGGED_CALLS: usize = 1000;
         if self.trace.as_ref().is_some_and(|trace| trace.len() < MAX_LOGGED_CALLS) {
-            let (took, detail) = (started.elapsed(), self.redactor().redact_text(&detail()));
+            let took = started.elapsed();
+            let detail = self.redactor().redact_text(&detail());
             self.trace.get_or_insert_default().push(HostCall { call, detail, took, ..HostCall::default() });
         }
     }
@@ -479,7 +487,8 @@ impl CallState {
     pub(crate) fn log_data(&mut self, sent: &[u8], received: &[u8]) {
         let redactor = self.trace.is_some().then(|| self.redactor());
         if let Some((redactor, call)) = redactor.zip(self.trace.as_mut().and_then(|trace| trace.last_mut())) {
-            (call.sent, call.received) = (redactor.redact(sent), redactor.redact(received));
+            call.sent = redactor.redact(sent);
+            call.received = redactor.redact(received);
         }
     }
 

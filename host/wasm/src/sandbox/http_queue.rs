@@ -71,7 +71,8 @@ impl WasiHttpHooks for HttpQueue {
         let timeout = options.and_then(|options| {
             Some(options.first_byte_timeout?.saturating_add(options.connect_timeout.unwrap_or_default()))
         });
-        let ((head, rest), (reply, response)) = (request.into_parts(), oneshot::channel());
+        let (head, rest) = request.into_parts();
+        let (reply, response) = oneshot::channel();
         self.0.push((QueuedRequest { head, body: Vec::new(), timeout, reply }, rest));
         Box::new(async move {
             // The call ended before the request was sent.

@@ -40,8 +40,8 @@ impl StderrCapture {
         if text.len() <= 2 * EXCERPT_BYTES {
             return text;
         }
-        let (start, end) =
-            (text.floor_char_boundary(EXCERPT_BYTES), text.ceil_char_boundary(text.len() - EXCERPT_BYTES));
+        let start = text.floor_char_boundary(EXCERPT_BYTES);
+        let end = text.ceil_char_boundary(text.len() - EXCERPT_BYTES);
         format!("{} ... {}", &text[..start], &text[end..])
     }
 

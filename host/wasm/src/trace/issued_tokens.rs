@@ -33,7 +33,8 @@ pub(super) fn mask(sent: &SentData, steps: &mut [TraceStep], end: &mut TraceEnd)
     let is_sent_after = |step: usize, piece: &[u8]| first_sent.get(piece).is_some_and(|sent| *sent > step);
 
     // All responses as one text, because a token may span two reads.
-    let (mut text, mut origins) = (Vec::new(), Vec::new());
+    let mut text = Vec::new();
+    let mut origins = Vec::new();
     for_each_response(steps, *first_request, |step, continues, bytes| {
         text.extend((!continues).then_some(b':'));
         text.extend_from_slice(bytes);
@@ -41,7 +42,8 @@ pub(super) fn mask(sent: &SentData, steps: &mut [TraceStep], end: &mut TraceEnd)
     });
     let all = words(&text);
     let is_token = |index: &usize| {
-        let (word, step) = (&text[all[*index].clone()], origins[all[*index].start]);
+        let word = &text[all[*index].clone()];
+        let step = origins[all[*index].start];
         let returned = word.windows(PIECE).filter(|piece| is_sent_after(step, piece)).count();
         returned * 2 > word.windows(PIECE).len() || is_named(&text, &all[..=*index]) || looks_random(word)
     };

@@ -82,7 +82,8 @@ impl Evaluation<'_> {
 
     /// Returns whether `node` is valid, or `None` if that depends on an unknown value.
     fn is_valid(&mut self, id: SchemaId, node: &Node) -> Option<bool> {
-        let (findings, unknowns) = (self.findings.len(), self.unknowns);
+        let findings = self.findings.len();
+        let unknowns = self.unknowns;
         self.check(id, node);
         let is_valid = self.findings.drain(findings..).count() == 0;
         (!is_valid || self.unknowns == unknowns).then_some(is_valid)
@@ -90,7 +91,8 @@ impl Evaluation<'_> {
 
     fn check(&mut self, id: SchemaId, node: &Node) {
         self.has_cycle |= self.depth > MAX_NESTED_SCHEMAS;
-        let (subschema, shape) = (&self.schema.subschemas[id], self.schema.shapes[id]);
+        let subschema = &self.schema.subschemas[id];
+        let shape = self.schema.shapes[id];
         if self.has_cycle {
             return;
         } else if subschema.is_never() {

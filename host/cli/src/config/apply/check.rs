@@ -29,8 +29,11 @@ pub(super) fn request(arguments: &ConfigApplyArgs, changes: &[Change]) -> Change
 
 /// Prints the node's findings, and fails if it would refuse a change. Returns whether it takes them all at once.
 pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -> Result<bool, Failure> {
-    let (total, mut rest) = (changes.len(), changes);
-    let (mut refused, mut is_atomic, mut may_write) = (0, true, true);
+    let total = changes.len();
+    let mut rest = changes;
+    let mut refused = 0;
+    let mut is_atomic = true;
+    let mut may_write = true;
     let mut without_rules = 0;
     while !rest.is_empty() {
         let mut bytes = 0;
@@ -51,7 +54,8 @@ pub(super) async fn check(arguments: &ConfigApplyArgs, changes: &mut [Change]) -
             let skipped = edit.skipped.extract_if(.., |validator| validator.reason == SkipReason::NoRules);
             without_rules += usize::from(skipped.count() > 0);
             refused += usize::from(report(arguments, change, &edit));
-            (change.has_rules, may_write) = (edit.has_rules, may_write && edit.may_write);
+            change.has_rules = edit.has_rules;
+            may_write = may_write && edit.may_write;
         }
         if let Some(why) = review.refusal.filter(|_| arguments.propose.is_some() && refused == 0 && may_write)
         {

@@ -143,8 +143,9 @@ async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), 
     }
     let proposal = together.as_ref().and_then(|result| result.as_ref().ok()?.as_deref());
     let mut failure = together.as_ref().and_then(|result| Some(result.as_ref().err()?.to_string()));
-    let (mut reports, mut applied, success) =
-        (Vec::new(), 0, if propose.is_some() { "waiting" } else { "done" });
+    let mut reports = Vec::new();
+    let mut applied = 0;
+    let success = if propose.is_some() { "waiting" } else { "done" };
     for change in changes {
         let title = format!("{} {}", change.action(), change.name());
         let status = match () {
@@ -163,7 +164,8 @@ async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), 
                 }
             },
         };
-        let (details, diff) = (change.details(), dry_run.then(|| change.diff()).flatten());
+        let details = change.details();
+        let diff = dry_run.then(|| change.diff()).flatten();
         if is_text {
             let separator = if details.is_empty() { "" } else { ": " };
             print_line(&escape::line(&format!("{status:<7}  {title}{separator}{}", details.join("; "))));
@@ -181,7 +183,8 @@ async fn execute(arguments: &ConfigApplyArgs, plan: &CheckedPlan) -> Result<(), 
     }
     output
         .print(&json!({ "dryRun": dry_run, "changes": reports, "proposal": proposal, "error": failure }))?;
-    let (total, verb) = (count(changes.len(), "change"), if propose.is_some() { "proposed" } else { "made" });
+    let total = count(changes.len(), "change");
+    let verb = if propose.is_some() { "proposed" } else { "made" };
     if let Some(failure) = failure {
         let done = if together.is_some() {
             "the changes are made all or none".into()
@@ -208,7 +211,8 @@ async fn send(
     change: &Change,
     waiting: &[ConfigRelease],
 ) -> Result<(), Failure> {
-    let (server, config) = (&arguments.scope.server, change.config.clone());
+    let server = &arguments.scope.server;
+    let config = change.config.clone();
     let terms = ConfigTerms { expected_md5: Some(change.expected_md5()), ..arguments.comment.terms() };
     match (change.publication(), &arguments.propose) {
         (None, None) => write::remove(server, config, terms).await,

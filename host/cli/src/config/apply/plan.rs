@@ -170,7 +170,8 @@ impl Change {
 
     /// Returns the unified difference of an update, except of a secret.
     pub(super) fn diff(&self) -> Option<String> {
-        let ((old, new), (path, _)) = (self.contents().filter(|_| !self.state.secret)?, self.file.as_ref()?);
+        let (old, new) = self.contents().filter(|_| !self.state.secret)?;
+        let (path, _) = self.file.as_ref()?;
         let diff = TextDiff::configure().timeout(DIFF_TIMEOUT).diff_lines(old, new);
         Some(diff.unified_diff().header(&self.name(), &path.display().to_string()).to_string())
     }

@@ -70,7 +70,8 @@ fn voters(responders: &[Responder<'_>]) -> Vec<Observation> {
         return Vec::new();
     };
     let differing = joined.filter(|responder| responder.notes.voters != *usual).map(|responder| {
-        let (own, usual) = (names(&responder.notes.voters, responders), names(usual, responders));
+        let own = names(&responder.notes.voters, responders);
+        let usual = names(usual, responders);
         Observation::tentative(Topic::Voters, responder.member, format!("its voters are {own}, not {usual}"))
     });
     differing.collect()

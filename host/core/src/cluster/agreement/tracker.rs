@@ -57,7 +57,8 @@ impl AgreementTracker {
         let mut observations = rules::compare(samples, &responders);
         observations.extend(self.applied.observe(now, &responders));
         observations.extend(self.buckets.observe(now, &responders));
-        let (previous, mut differences) = (std::mem::take(&mut self.open), Vec::new());
+        let previous = std::mem::take(&mut self.open);
+        let mut differences = Vec::new();
         for seen in observations {
             let key = (seen.member.clone(), seen.topic);
             let since = previous.get(&key).copied().unwrap_or(now);

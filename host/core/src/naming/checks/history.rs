@@ -48,7 +48,8 @@ impl VerdictHistory {
             // Most targets only ever have one streak; avoid the default capacity of four.
             self.0.reserve_exact(1);
         }
-        let (outcome, code) = (verdict.outcome, verdict.code.as_str().into());
+        let outcome = verdict.outcome;
+        let code = verdict.code.as_str().into();
         self.0.push_back(VerdictStreak { outcome, code, count: 1, since: now, until: now });
     }
 }

@@ -130,7 +130,8 @@ impl HealthChecks {
         let majority = health::majority_health(outcomes);
         let Some(was_healthy) = self.probes.finish_opinions(id, majority == Some(false)) else { return };
         let Some(subject) = self.subject(registry, id) else { return };
-        let (service, address) = (subject.service.key, subject.instance.address());
+        let service = subject.service.key;
+        let address = subject.instance.address();
         let Some(healthy) = majority.filter(|healthy| *healthy != was_healthy) else {
             if was_healthy {
                 tracing::info!(%service, address, ?outcomes, "other members did not confirm the failure; instance stays healthy");

@@ -176,7 +176,8 @@ impl HealthChecks {
         let change = self.probes.get(id).and_then(|probe| probe.facts.as_ref()?.uncommitted.as_ref());
         let overdue = change.filter(|change| change.deadline <= now && !self.is_committed(subject, change));
         if let Some(mask) = overdue.map(|change| change.mask) {
-            let (service, address) = (subject.service.key, subject.instance.address());
+            let service = subject.service.key;
+            let address = subject.instance.address();
             tracing::warn!(%service, address, "failed to publish facts; marking them as stale");
             self.update_mask(subject, Some(mask));
         }

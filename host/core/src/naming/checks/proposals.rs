@@ -49,7 +49,8 @@ impl Proposals {
         reason: &str,
         stamp: Option<&str>,
     ) {
-        let (service, address) = (subject.service.key.clone(), subject.instance.address());
+        let service = subject.service.key.clone();
+        let address = subject.instance.address();
         let transition = audit::health_transition(&service, &address, healthy, reason);
         if !subject.instance.ephemeral {
             return self.transitions.push((HealthTransition { service, address, healthy }, transition));

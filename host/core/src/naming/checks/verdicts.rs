@@ -126,7 +126,8 @@ impl HealthChecks {
         mut report: ProbeReport,
     ) {
         let Some(subject) = self.subject(registry, id) else { return };
-        let (check, service) = (self.resolve(subject), subject.service.key);
+        let check = self.resolve(subject);
+        let service = subject.service.key;
         // The verdict of a check that was removed or changed meanwhile says nothing about the current one.
         let is_obsolete = check.checker.is_none() || self.has_changed(id, subject, &check);
         if is_obsolete {

@@ -40,7 +40,8 @@ impl HealthChecks {
         check: &ResolvedCheck,
     ) {
         let Verdict { outcome, code, message, .. } = verdict;
-        let (service, address) = (subject.service.key, || subject.instance.address());
+        let service = subject.service.key;
+        let address = || subject.instance.address();
         match self.probes.update_warning(id, *outcome, check.profile.rise) {
             Some(true) => {
                 tracing::warn!(%service, address = address(), code, reason = message, "health check passed with a warning");
@@ -61,7 +62,8 @@ impl HealthChecks {
     /// Publishes or clears a warning's code. A second code does not replace the first.
     pub(super) fn show_warning(&mut self, subject: Subject<'_>, code: Option<&str>) {
         let setting = || subject.service.metadata?.metadata.get(KEY_WARNINGS);
-        let (code, is_shown) = (code.filter(|_| setting() == Some("true")), subject.shows_warning());
+        let code = code.filter(|_| setting() == Some("true"));
+        let is_shown = subject.shows_warning();
         let edit = match code {
             Some(code) if !is_shown => MetadataEdit::Put(Metadata::from([(KEY_WARNING.into(), code.into())])),
             None if is_shown => MetadataEdit::Remove(vec![KEY_WARNING.into()]),

@@ -66,8 +66,8 @@ impl Naming {
         let max_age = now.since(self.registry.last_known.known_until());
         let Some(transfer) = self.transfer() else { return };
         transfer.retry_at = now + RETRY_INTERVAL;
-        let (from, last_known) =
-            (transfer.from, Some(LastKnownRequest { after: transfer.after.clone(), max_age }));
+        let from = transfer.from;
+        let last_known = Some(LastKnownRequest { after: transfer.after.clone(), max_age });
         self.send(from, DistroMessage::Load { after: None, seeds_after: None, read_ahead: 0, last_known });
     }
 

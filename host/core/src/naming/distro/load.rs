@@ -150,7 +150,8 @@ impl Naming {
         let has_begun = after.is_some();
         let is_best_source = distro.view.is_serving(from) && (has_begun || !has_alternative);
         if is_best_source && *retries < MAX_RETRIES {
-            (*until, *retries) = (now + LOAD_TIMEOUT, *retries + 1);
+            *until = now + LOAD_TIMEOUT;
+            *retries = *retries + 1;
             // If the first response is only late, two overlapping series of pages would each cause further requests.
             let request = DistroMessage::load(after.clone(), None, 0);
             return self.send(from, request);
@@ -190,7 +191,9 @@ impl Naming {
     ) -> Option<PublicationKey> {
         let awaits_providers = self.awaits_providers(now);
         let distro = self.distro.as_ref()?;
-        let (mut records, mut weight, mut last) = (Vec::new(), 0, None);
+        let mut records = Vec::new();
+        let mut weight = 0;
+        let mut last = None;
         let keys = distro.ledger.entries_after(after.as_ref()).map(|(key, _)| key);
         let mut keys = keys.take_while(|_| seeds_after.is_none()).peekable();
         while records.len() < MAX_RECORDS
@@ -255,7 +258,8 @@ impl Naming {
         }
         if next.is_some() || seeds_after.is_some() {
             *after = next.or(requested);
-            (*until, *retries) = (now + LOAD_TIMEOUT, 0);
+            *until = now + LOAD_TIMEOUT;
+            *retries = 0;
             if !is_followed {
                 let request = DistroMessage::load(after.clone(), seeds_after, READ_AHEAD);
                 self.send(sender, request);

@@ -127,7 +127,8 @@ impl Naming {
         instances: Vec<Arc<Instance>>,
         alive: bool,
     ) {
-        let (client, service) = (&key.client, &key.service);
+        let client = &key.client;
+        let service = &key.service;
         self.arm_idle(now, client);
         self.inherit_overrides(service, &instances, false);
         let known = self.registry.publication(client, service);

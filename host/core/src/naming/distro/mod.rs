@@ -369,7 +369,8 @@ impl Naming {
         let Some(distro) = &mut self.distro else { return };
         let registry = &self.registry;
         for (peer, outbox) in &mut distro.outboxes {
-            let (mut records, mut weight) = (Vec::new(), 0);
+            let mut records = Vec::new();
+            let mut weight = 0;
             let ledger = &distro.ledger;
             let next = outbox.next_batch(now, |key| {
                 let Some(record) = record(ledger, registry, key) else { return true };

@@ -125,7 +125,8 @@ impl Naming {
                 self.confirm_connection(now, &key);
                 continue;
             }
-            let (PublicationKey { client, service }, at) = (key, now - age);
+            let PublicationKey { client, service } = key;
+            let at = now - age;
             let Some(publication) = self.registry.publication(&client, &service) else { continue };
             if publication.beat.source() == ContactSource::Assumed || at > publication.beat.at() {
                 publication.beat = LastContact::new(at, ContactSource::Relayed);

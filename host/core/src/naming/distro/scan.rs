@@ -36,7 +36,8 @@ pub(super) enum ScanJob {
 impl ScanJob {
     /// Returns whether the job handles this live publication.
     fn selects(&self, view: &MemberView, key: &PublicationKey, entry: &LedgerEntry) -> bool {
-        let (node, is_connection) = (entry.version.node, matches!(key.client, ClientId::Connection(_)));
+        let node = entry.version.node;
+        let is_connection = matches!(key.client, ClientId::Connection(_));
         match self {
             Self::ListVersions { writer, by_bucket, .. } => {
                 node == *writer && by_bucket.contains_key(&entry.bucket)
@@ -92,7 +93,8 @@ impl Naming {
     pub(super) fn continue_scan(&mut self, now: Millis) {
         let Some(distro) = &mut self.distro else { return };
         let Some((mut job, after)) = distro.scans.0.pop_front() else { return };
-        let (mut slice, mut last) = (Vec::new(), None);
+        let mut slice = Vec::new();
+        let mut last = None;
         for (visits, (key, entry)) in (1..).zip(distro.ledger.entries_after(after.as_ref())) {
             if entry.removed.is_none() && job.selects(&distro.view, key, entry) {
                 slice.push((key.clone(), *entry));

@@ -79,10 +79,12 @@ impl Naming {
         writer: NodeId,
         by_bucket: BTreeMap<u8, Vec<(PublicationKey, Version)>>,
     ) {
-        let (mut buckets, mut known) = (Vec::new(), Vec::new());
+        let mut buckets = Vec::new();
+        let mut known = Vec::new();
         for (bucket, keys) in by_bucket {
             if !known.is_empty() && known.len() + keys.len() > MAX_KEYS {
-                let (buckets, known) = (std::mem::take(&mut buckets), std::mem::take(&mut known));
+                let buckets = std::mem::take(&mut buckets);
+                let known = std::mem::take(&mut known);
                 self.send(to, DistroMessage::Versions { writer, buckets, known });
             }
             buckets.push(bucket);
@@ -115,8 +117,8 @@ impl Naming {
         for keys in want.chunks(MAX_KEYS) {
             self.send(from, DistroMessage::Want { keys: keys.to_vec() });
         }
-        let (buckets, known) =
-            (buckets.iter().copied().collect(), known.into_iter().map(|(key, _)| key).collect());
+        let buckets = buckets.iter().copied().collect();
+        let known = known.into_iter().map(|(key, _)| key).collect();
         self.start_scan(now, ScanJob::SendMissing { peer: from, writer, buckets, known });
     }
 }

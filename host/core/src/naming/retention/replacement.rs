@@ -117,7 +117,8 @@ impl Naming {
     /// Returns the remote or ended publications in `service` that duplicate what live clients of this node publish.
     fn duplicates(&self, now: Millis, service: &ServiceKey) -> Vec<PublicationKey> {
         let Some(entry) = self.registry.services.get(service) else { return Vec::new() };
-        let (mut live, mut publications) = (HashMap::<InstanceSortKey<'_>, HashSet<&str>>::new(), Vec::new());
+        let mut live = HashMap::<InstanceSortKey<'_>, HashSet<&str>>::new();
+        let mut publications = Vec::new();
         for (client, publication) in entry.contested_publications() {
             let key = PublicationKey::new(client, service);
             if self.is_remote_or_ended(client) {
@@ -199,7 +200,8 @@ impl Naming {
             return;
         }
         let mut suspects = std::mem::take(&mut self.retention.replacements.suspects);
-        let (mut budget, mut replaced) = (self.cleanup_budget(), HashMap::new());
+        let mut budget = self.cleanup_budget();
+        let mut replaced = HashMap::new();
         suspects.retain(|key, suspect| {
             let is_settling =
                 suspect.reason == Suspicion::Replaced && now.since(suspect.since) < SETTLING_TIME;

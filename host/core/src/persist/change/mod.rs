@@ -127,7 +127,8 @@ fn propose<R: Rows>(
         let op = match op {
             ConfigOp::Publish { md5, metadata, gray, .. }
             | ConfigOp::CommitUpload { md5, metadata, gray, .. } => {
-                let (metadata, gray) = (metadata.clone(), gray.clone());
+                let metadata = metadata.clone();
+                let gray = gray.clone();
                 ConfigOp::Publish { content: String::new(), md5: *md5, metadata, gray, expected_md5: None }
             }
             op => op.clone(),
@@ -156,7 +157,8 @@ fn decide<R: Rows>(
     if !is_emergency && decision.outcome != ProposalOutcome::Approved {
         return Ok(Reply::Done);
     }
-    let (comment, approver) = (found.comment.clone(), decision.user.clone());
+    let comment = found.comment.clone();
+    let approver = decision.user.clone();
     let terms = EditTerms { comment, approver, is_emergency, ..EditTerms::default() };
     let mut edits = Vec::new();
     for (position, edit) in found.edits.iter().enumerate() {
@@ -167,7 +169,8 @@ fn decide<R: Rows>(
             let Some(text) = text else { return Ok(Reply::IncompleteUpload) };
             *content = text;
         }
-        let (user, ip) = (Some(found.author.clone()), found.ip.clone());
+        let user = Some(found.author.clone());
+        let ip = found.ip.clone();
         edits.push(ConfigEdit { key, op, at: decision.at, user, ip, retention, terms: terms.clone() });
     }
     apply(rows, edits)

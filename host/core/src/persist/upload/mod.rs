@@ -107,7 +107,8 @@ impl PendingUpload {
 
 /// Splits `content` into chunks that fit their pages, however much of it JSON escapes.
 pub fn split(content: &str) -> Vec<&str> {
-    let (mut chunks, mut rest) = (Vec::new(), content);
+    let mut chunks = Vec::new();
+    let mut rest = content;
     while !rest.is_empty() {
         let mut json = 0;
         let overflow = rest.bytes().position(|byte| {

@@ -128,7 +128,8 @@ impl Api {
         read: &(dyn Fn(&Value) -> Option<(K, V)> + Sync),
     ) -> Result<BTreeMap<K, V>, Error> {
         let fetch = |number: usize, size: usize| async move {
-            let (number, size) = (number.to_string(), size.to_string());
+            let number = number.to_string();
+            let size = size.to_string();
             let query = [query, &[("pageNo", number.as_str()), ("pageSize", size.as_str())]].concat();
             self.session.get(path, &query).await?.read(|page| {
                 let total =

@@ -120,7 +120,8 @@ impl Api {
     /// Returns the tenants that have a configuration, or all that are in use if it is new. A twin that nobody edits
     /// would soon differ from its original.
     pub(super) async fn tenants_to_write<'a>(&self, key: &'a ConfigKey) -> Result<Vec<&'a str>, Error> {
-        let (used, mut owners) = (self.used_tenants(key), Vec::new());
+        let used = self.used_tenants(key);
+        let mut owners = Vec::new();
         for &tenant in used.iter().filter(|_| used.len() > 1) {
             if !matches!(self.config_in(key, tenant).await?, Fetched::Missing) {
                 owners.push(tenant);
@@ -297,7 +298,8 @@ impl Api {
                 return Some(Fetched::Unusable(NoticeKind::Decrypted));
             }
             let operation = normalize::operation(item["opType"].as_str()?)?;
-            let (gray_name, ext_info) = (text(item, "grayName"), text(item, "extInfo"));
+            let gray_name = text(item, "grayName");
+            let ext_info = text(item, "extInfo");
             Some(Fetched::Found(History { version, id, operation, gray_name, ext_info }, Vec::new()))
         })
     }

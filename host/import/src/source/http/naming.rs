@@ -75,7 +75,8 @@ fn service(name: &ServiceName, detail: &Value) -> Option<ServiceDetail> {
             .map(|(name, item)| Some((name.clone(), cluster(item)?)))
             .collect(),
     };
-    let (clusters, mut notices) = (clusters?, Vec::new());
+    let clusters = clusters?;
+    let mut notices = Vec::new();
     let selector = Selector::parse(&text(&item["selector"], "type"), &text(&item["selector"], "expression"));
     notices.extend(selector.is_err().then_some(NoticeKind::UnsupportedSelector));
     let settings = clusters.values().flat_map(|cluster| cluster.checker.settings.values());
@@ -93,8 +94,10 @@ fn service(name: &ServiceName, detail: &Value) -> Option<ServiceDetail> {
 
 /// Reads a service of an overview, which does not say whether its instances are ephemeral.
 fn overview_item(namespace: &str, item: &mut Value) -> Option<(ServiceName, Vec<Instance>)> {
-    let (group, name) = (item["groupName"].as_str()?.to_owned(), item["serviceName"].as_str()?.to_owned());
-    let (name, mut instances) = (ServiceName { namespace: namespace.to_owned(), group, name }, Vec::new());
+    let group = item["groupName"].as_str()?.to_owned();
+    let name = item["serviceName"].as_str()?.to_owned();
+    let name = ServiceName { namespace: namespace.to_owned(), group, name };
+    let mut instances = Vec::new();
     for (cluster, details) in item.get_mut("clusterMap")?.as_object_mut()? {
         for host in details.get_mut("hosts")?.as_array_mut()? {
             let fields = host.as_object_mut()?;
@@ -143,7 +146,8 @@ impl Api {
         let hide_empty = self.pick("hasIpCount", "ignoreEmptyService");
         let query = [("namespaceId", namespace), ("withInstances", "false"), (hide_empty, "false")];
         let read = |item: &Value| {
-            let (group, name) = (item["groupName"].as_str()?.to_owned(), item["name"].as_str()?.to_owned());
+            let group = item["groupName"].as_str()?.to_owned();
+            let name = item["name"].as_str()?.to_owned();
             Some((ServiceName { namespace: namespace.to_owned(), group, name }, ()))
         };
         let path = self.pick("/v1/ns/catalog/services", "/v3/admin/ns/service/list");

@@ -23,9 +23,12 @@ pub(super) async fn collect<K: Ord, V, F: Future<Output = Result<Page<K, V>, Err
     page_size: usize,
     fetch: impl Fn(usize, usize) -> F,
 ) -> Result<BTreeMap<K, V>, Error> {
-    let (mut items, mut was_complete) = (BTreeMap::new(), false);
+    let mut items = BTreeMap::new();
+    let mut was_complete = false;
     for pass in 0..MAX_PASSES {
-        let (known, mut received, mut number) = (items.len(), 0, 0);
+        let known = items.len();
+        let mut received = 0;
+        let mut number = 0;
         let mut is_exhausted = false;
         let total = loop {
             number += 1;

@@ -96,7 +96,8 @@ impl Pass<'_> {
     /// Sends the selected namespaces, and returns their ids.
     async fn namespaces(&mut self) -> Result<BTreeSet<String>, Error> {
         let mut ids = BTreeSet::from([PUBLIC.to_owned()]);
-        let (api, selection) = (self.api, self.selection);
+        let api = self.api;
+        let selection = self.selection;
         let created = api.namespaces().await?;
         let has_services = selection.naming && api.has_naming;
         let mut used = if has_services { api.service_namespaces().await? } else { Vec::new() };
@@ -147,7 +148,8 @@ impl Pass<'_> {
     }
 
     async fn configs(&mut self, namespace: &str) -> Result<(), Error> {
-        let (api, since) = (self.api, self.selection.history_since);
+        let api = self.api;
+        let since = self.selection.history_since;
         let mut keys = Vec::new();
         for digest in api.digests(namespace).await? {
             self.selection.count_dubbo_metadata(&digest.key, &mut self.notices);
@@ -156,7 +158,8 @@ impl Pass<'_> {
         let mut configs = Prefetch::new(keys.into_iter().map(|key| {
             let api = Arc::clone(api);
             async move {
-                let (config, beta) = (api.config(&key).await?, api.beta(&key).await?);
+                let config = api.config(&key).await?;
+                let beta = api.beta(&key).await?;
                 let ids = match since {
                     Some(since) => api.history_ids(&key, since).await?,
                     None => Vec::new(),

@@ -36,7 +36,8 @@ impl Server {
         publication: Option<Publication<'_>>,
     ) -> Result<(), Error> {
         let api = &self.0;
-        let (mut form, mut replaces) = (Vec::new(), None);
+        let mut form = Vec::new();
+        let mut replaces = None;
         if let Some(publication) = publication {
             let [usage, effect, schema] = publication.notes;
             form = vec![
@@ -58,8 +59,8 @@ impl Server {
         let headers = replaces.as_deref().map(|md5| ("casMd5", md5));
         let method = if publication.is_some() { Method::POST } else { Method::DELETE };
         for tenant in tenants {
-            let (path, query) =
-                (api.pick("/v1/cs/configs", "/v3/admin/cs/config"), api.key_query(key, tenant));
+            let path = api.pick("/v1/cs/configs", "/v3/admin/cs/config");
+            let query = api.key_query(key, tenant);
             let reply = api.session.call(method.clone(), path, &query, &form, headers.as_slice()).await?;
             reply.read(|is_done| (*is_done == true).then_some(()))?;
         }

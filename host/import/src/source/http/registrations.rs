@@ -43,7 +43,8 @@ impl Server {
         ip: &str,
         port: u16,
     ) -> Result<Option<Publishers>, Error> {
-        let (api, port) = (&self.0, port.to_string());
+        let api = &self.0;
+        let port = port.to_string();
         let base = api.pick("/v2/ns/client", "/v3/admin/ns/client");
         let query = [
             ("namespaceId", service.namespace.as_str()),
@@ -93,7 +94,8 @@ impl Server {
     /// # Errors
     /// Returns an error if the request fails or is refused.
     pub async fn replace_overrides(&self, instance: &Instance) -> Result<(), Error> {
-        let (weight, enabled) = (instance.weight.to_string(), instance.enabled.to_string());
+        let weight = instance.weight.to_string();
+        let enabled = instance.enabled.to_string();
         let metadata = json!(instance.metadata).to_string();
         let form = [("weight", weight.as_str()), ("enabled", &enabled), ("metadata", &metadata)];
         let path = self.0.pick("/v1/ns/instance", "/v3/admin/ns/instance");

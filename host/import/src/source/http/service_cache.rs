@@ -57,7 +57,8 @@ impl ServiceCache {
     /// Returns an error if a request fails. The content is then incomplete.
     pub async fn refresh(&mut self, server: &Server, selection: &Selection) -> Result<(), Error> {
         let api = &server.0;
-        let (mut names, mut changed) = (BTreeSet::new(), Vec::new());
+        let mut names = BTreeSet::new();
+        let mut changed = Vec::new();
         for namespace in self.namespaces(server, selection).await? {
             let Some(overview) = api.overview(&namespace).await? else {
                 let all = api.service_names(&namespace).await?;
@@ -88,7 +89,8 @@ impl ServiceCache {
         oldest.sort_by_key(|(read, _)| *read);
         for (read, known) in oldest.into_iter().take(count) {
             if let Some(ServiceDetail { service, notices, .. }) = api.settings(&known.service.name).await? {
-                (known.service, known.notices) = (service, notices);
+                known.service = service;
+                known.notices = notices;
                 known.derive_kind();
             }
             *read = self.readings;

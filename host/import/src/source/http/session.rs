@@ -101,7 +101,8 @@ impl Session {
                 "the source must be http(s)://HOST:PORT[/PATH], without credentials or a query".into(),
             )
         };
-        let (mut origins, mut context_path) = (Vec::new(), None);
+        let mut origins = Vec::new();
+        let mut context_path = None;
         for url in urls {
             let url: Uri = url.parse().map_err(|_| invalid())?;
             let is_valid = url.query().is_none() && muster_client::address(&url).is_ok();
@@ -127,7 +128,8 @@ impl Session {
 
     /// Tries the servers in turn, but never repeats a write that may have been executed.
     async fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, String> {
-        let (first, count) = (self.current.load(Ordering::Relaxed), self.origins.len());
+        let first = self.current.load(Ordering::Relaxed);
+        let count = self.origins.len();
         let mut outcome = Err(String::new());
         for (index, origin) in self.origins.iter().enumerate().cycle().skip(first).take(count) {
             let mut attempt = request.clone();
@@ -232,7 +234,8 @@ impl Session {
         let built =
             builder.uri(&target).body(encode(form).into()).map_err(|error| failed(error.to_string()))?;
         let response = self.send(built).await.map_err(failed)?;
-        let (status, body) = (response.status(), response.into_body());
+        let status = response.status();
+        let body = response.into_body();
         let json: Value =
             serde_json::from_slice(&body).unwrap_or_else(|_| String::from_utf8_lossy(&body).into());
         let mut message = [&json, &json["data"], &json["message"]]

@@ -137,8 +137,8 @@ impl Index {
                 }
                 Entry::Occupied(entry) => {
                     let earlier = &mut self.versions[*entry.get()];
-                    let (differs, is_formal) =
-                        (earlier.0.md5 != content.md5, matches!(pending, Pending::Config(_)));
+                    let differs = earlier.0.md5 != content.md5;
+                    let is_formal = matches!(pending, Pending::Config(_));
                     // No client has written the copies that Nacos 3 makes.
                     let is_copy =
                         [&earlier.1, &pending].iter().any(|one| one.version().user == MIGRATION_USER);
@@ -205,7 +205,8 @@ impl Index {
         }
         self.access.extend(users.into_iter().map(Record::User));
         // Older schemas allow these rows to repeat.
-        let (mut roles, mut permissions) = (HashSet::new(), HashSet::new());
+        let mut roles = HashSet::new();
+        let mut permissions = HashSet::new();
         for row in tables.rows(&ROLES) {
             let role = RoleBinding { user: row.text("username").into(), role: row.text("role").into() };
             self.access.extend(roles.insert(role.clone()).then_some(Record::Role(role)));

@@ -81,7 +81,8 @@ impl Dump {
         options: &DumpOptions,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Self, Error> {
-        let (zone, stamp) = (Zone::new(options.time_zone.as_deref())?, stamp(path)?);
+        let zone = Zone::new(options.time_zone.as_deref())?;
+        let stamp = stamp(path)?;
         let database = options.database.as_deref().map(str::to_ascii_lowercase);
         let mut is_utf16 = false;
         let scan = scan::detect(options.dialect, |dialect| {
@@ -128,7 +129,8 @@ impl Dump {
         {
             sink(Record::Namespace(namespace.clone()))?;
         }
-        let (mut config_notices, mut other_notices) = (Notices::default(), Notices::default());
+        let mut config_notices = Notices::default();
+        let mut other_notices = Notices::default();
         if selection.access {
             index.access.iter().cloned().try_for_each(&mut *sink)?;
             other_notices = index.access_notices.clone();

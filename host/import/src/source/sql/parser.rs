@@ -155,7 +155,8 @@ impl Parser<'_, '_> {
     /// Skips to the end of the statement, and notes settings that change the dialect.
     fn skip_statement(&mut self) -> Result<(), Error> {
         let lexer = &mut *self.lexer;
-        let (line, is_set) = (lexer.line, lexer.is_word("set"));
+        let line = lexer.line;
+        let is_set = lexer.is_word("set");
         if is_set && lexer.skip_sqlplus_setting()? {
             return Ok(());
         }
@@ -191,7 +192,8 @@ impl Parser<'_, '_> {
         let line = self.lexer.line;
         self.lexer.read_line()?;
         let delimiter = self.lexer.text.trim_ascii().to_ascii_lowercase();
-        let (mut is_done, mut is_start) = (delimiter == b";", true);
+        let mut is_done = delimiter == b";";
+        let mut is_start = true;
         while !is_done {
             if !self.lexer.read_line()? {
                 return Err(Error::at(line, "`DELIMITER ;` never follows; the file may be truncated"));
@@ -230,7 +232,8 @@ impl Parser<'_, '_> {
         let Some(table) = schema::find(&name) else { return Ok(None) };
         let database = qualifier.as_ref().or(self.database.as_ref());
         if let Some(selected) = self.selected {
-            let (connection, database) = (&self.connection, database.map_or("", String::as_str));
+            let connection = &self.connection;
+            let database = database.map_or("", String::as_str);
             if connection.is_empty() && database.is_empty() {
                 return Err(Error::at(
                     line,
@@ -445,7 +448,8 @@ fn arrange(
     mut values: Vec<Value>,
     line: u64,
 ) -> Result<Vec<Value>, Error> {
-    let (count, width) = (values.len(), table.columns.len());
+    let count = values.len();
+    let width = table.columns.len();
     let expected = layout.map_or(width, Vec::len);
     if width > 0 && count != expected && !(layout.is_none() && table.older_widths.contains(&count)) {
         return Err(Error::at(

@@ -78,7 +78,8 @@ impl Scan {
         database: Option<&str>,
         zone: &Zone,
     ) -> (Self, Result<(), Error>) {
-        let (mut scan, mut lexer) = (Self::default(), Lexer::new(input, dialect));
+        let mut scan = Self::default();
+        let mut lexer = Lexer::new(input, dialect);
         let result = parser::parse(&mut lexer, database, &mut |event| scan.apply(event, zone));
         scan.dialect = lexer.dialect;
         scan.is_hinted = lexer.hints.dialect() == lexer.dialect;

@@ -38,7 +38,8 @@ impl Table {
                     Some(key) => format!("key {}", key.trim_start_matches('\0').replace('\0', "/")),
                     None => format!("id {}", id.unwrap_or_default()),
                 };
-                let (table, line) = (row.table.name, earlier.line);
+                let table = row.table.name;
+                let line = earlier.line;
                 let reason =
                     format!("duplicate {what} in {table}: line {line} has it too; remove one of the rows");
                 return Err(Error::at(row.line, reason));

@@ -89,8 +89,11 @@ pub(super) fn reorder(text: &[u8], format: &[u8]) -> Option<String> {
         let text = String::from_utf8_lossy(bytes).to_uppercase().replace("SSXFF", "SS.FF");
         text.split(|c: char| !c.is_alphanumeric()).filter(|field| !field.is_empty()).map(Into::into).collect()
     };
-    let (mut time, mut fraction, mut is_afternoon) = ([0_u32; 6], String::new(), None);
-    let (names, values) = (fields(format), fields(text));
+    let mut time = [0_u32; 6];
+    let mut fraction = String::new();
+    let mut is_afternoon = None;
+    let names = fields(format);
+    let values = fields(text);
     if values.len() > names.len() {
         return None;
     }

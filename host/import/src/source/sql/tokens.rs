@@ -72,7 +72,8 @@ impl Lexer<'_> {
 
     /// Reads a name and the schema or database before it.
     pub(super) fn qualified_name(&mut self) -> Result<(Option<String>, String), Error> {
-        let (mut qualifier, mut name) = (None, self.name()?);
+        let mut qualifier = None;
+        let mut name = self.name()?;
         while self.eat(b'.')? {
             qualifier = Some(std::mem::replace(&mut name, self.name()?));
         }
@@ -210,12 +211,14 @@ impl Lexer<'_> {
             let supported = "only `=`, `IN` and `IS NULL` on columns other than content, joined by `AND`";
             Error::at(line, format!("unsupported condition on {}: {supported}", table.name))
         };
-        let (mut conditions, mut depth) = (Vec::new(), 0_u64);
+        let mut conditions = Vec::new();
+        let mut depth = 0_u64;
         while self.eat_word(if conditions.is_empty() { "where" } else { "and" })? {
             while self.eat(b'(')? {
                 depth += 1;
             }
-            let (line, name) = (self.line, self.qualified_name()?.1);
+            let line = self.line;
+            let name = self.qualified_name()?.1;
             let column =
                 table.position(&name).filter(|_| name != "content").ok_or_else(|| unsupported(line))?;
             let texts = if self.eat_word("is")? {

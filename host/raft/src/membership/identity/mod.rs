@@ -308,7 +308,8 @@ impl IdentityRegistry {
     }
 
     async fn record_incarnation(&self, claim: &IdentityClaim) -> Result<(), DbError> {
-        let (node, incarnation) = (claim.node, claim.incarnation);
+        let node = claim.node;
+        let incarnation = claim.incarnation;
         let before = self.peers().get(&node).map(|peer| (peer.record.applied, peer.record.copies.clone()));
         let (applied, copies) = before.unwrap_or_default();
         let record = PeerRecord { incarnation, applied, copies, level: claim.level };

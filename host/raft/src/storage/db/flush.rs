@@ -105,7 +105,8 @@ type DirtyRow<'a> = (&'a [u8], Option<&'a [u8]>);
 /// empty.
 fn append(file: &mut FileRows<'_>, run: &[DirtyRow<'_>]) -> Result<usize, TxnError> {
     let [(first, _), _, ..] = run else { return Ok(0) };
-    let (mut gap, mut inserted_rows) = (file.lower_bound_mut(Bound::Included(first))?, 0);
+    let mut gap = file.lower_bound_mut(Bound::Included(first))?;
+    let mut inserted_rows = 0;
     while let Some((key, Some(value))) = run.get(inserted_rows) {
         match gap.insert_before(key, checksum::attach(key, value).as_slice()) {
             Err(CursorError::UnorderedKey) => break,

@@ -10,6 +10,8 @@ pub(in crate::grpc) fn service_key(service: &ServiceKey) -> String {
 /// Parses a key formatted by [`service_key`].
 pub(in crate::grpc) fn parse_service_key(key: &str) -> Option<ServiceKey> {
     let mut parts = key.splitn(3, "@@");
-    let (namespace, group, name) = (parts.next()?, parts.next()?, parts.next()?);
+    let namespace = parts.next()?;
+    let group = parts.next()?;
+    let name = parts.next()?;
     Some(ServiceKey::new(namespace, group, name))
 }

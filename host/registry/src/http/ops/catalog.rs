@@ -63,7 +63,8 @@ pub(crate) async fn services(
         skip_empty,
     };
     let ServicePage { total, keys } = find(call, search, page).await?;
-    let (published, plugins) = (call.app.naming.published().clone(), call.app.plugins.clone());
+    let published = call.app.naming.published().clone();
+    let plugins = call.app.plugins.clone();
     Ok((total, ServiceList { keys, with_hosts, published, plugins, principal: call.principal.clone() }))
 }
 
@@ -149,8 +150,8 @@ impl Serialize for ServiceList {
                 );
                 let mut instances: Vec<_> = detail.snapshot.instances.iter().cloned().collect();
                 instances.sort_by(|a, b| a.cluster.cmp(&b.cluster));
-                let (key, mut clusters) =
-                    (detail.snapshot.key.clone(), instances.chunk_by(|a, b| a.cluster == b.cluster));
+                let key = detail.snapshot.key.clone();
+                let mut clusters = instances.chunk_by(|a, b| a.cluster == b.cluster);
                 let hosts = || Hosts {
                     service: &key,
                     instances: clusters.next().unwrap_or_default(),

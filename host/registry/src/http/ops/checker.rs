@@ -61,7 +61,8 @@ pub(crate) async fn parse(
     text: &str,
     stored: Option<&CheckerSettings>,
 ) -> Result<CheckerSettings, CheckerError> {
-    let (app, mut checker) = (call.app, read(text)?);
+    let app = call.app;
+    let mut checker = read(text)?;
     if checker.is_none() {
         checker.settings.clear();
         return Ok(checker);

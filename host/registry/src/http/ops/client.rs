@@ -62,7 +62,8 @@ async fn read_client<T: Send + 'static>(
     read: fn(&Naming, &ClientId) -> Option<T>,
 ) -> Result<(ClientId, T), ApiError> {
     let Ok(id) = call.params.required("clientId")?.parse::<ClientId>();
-    let (principal, key) = (call.principal.clone(), id.clone());
+    let principal = call.principal.clone();
+    let key = id.clone();
     let found = call.app.naming.step(move |naming, _| {
         let is_visible =
             may_read_all(&principal) || naming.is_client_of(&key, |service| may_read(&principal, service));
@@ -110,7 +111,8 @@ pub(crate) async fn respond(app: Arc<NamingApi>, id: String) -> Option<Option<Co
 
 fn local_connection(app: &NamingApi, id: &str) -> Option<ConnectionDetails> {
     let connection = app.grpc.connection(id)?;
-    let (setup, ip) = (connection.setup()?, Some(connection.client_ip().clone()));
+    let setup = connection.setup()?;
+    let ip = Some(connection.client_ip().clone());
     Some(ConnectionDetails { version: setup.agent.clone(), app: setup.app.clone(), ip })
 }
 

@@ -101,7 +101,8 @@ pub(crate) async fn update(call: &Call<'_>) -> HttpResult {
     let Instance { ip, port, cluster, .. } = &instance;
     let is_absent = published.snapshot.find(ip, *port, cluster).is_none();
     if is_absent {
-        let (key, id) = (service.clone(), instance.metadata_id());
+        let key = service.clone();
+        let id = instance.metadata_id();
         let checked = call.app.naming.step(move |naming, _| naming.check_absent_instance_quota(&key, &id));
         checked.await?.map_err(over_quota)?;
     }
@@ -122,7 +123,8 @@ pub(crate) async fn update(call: &Call<'_>) -> HttpResult {
 pub(crate) async fn patch(call: &Call<'_>, service: ServiceKey) -> Result<(), ApiError> {
     let instance = find(call, &service)?;
     let metadata = call.params.get("metadata").map(|text| forms::metadata(Some(text))).transpose()?;
-    let (enabled, weight) = (forms::enabled(call)?, forms::weight(call)?);
+    let enabled = forms::enabled(call)?;
+    let weight = forms::weight(call)?;
     call.app.naming.patch_overlay(service, instance.metadata_id(), enabled, weight, metadata).await?;
     Ok(())
 }

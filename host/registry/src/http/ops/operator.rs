@@ -24,7 +24,8 @@ pub(crate) fn switches(call: &Call<'_>) -> Arc<Switches> {
 /// Sets a switch; with `debug`, on this node only (N175–N181).
 pub(crate) async fn set_switch(call: &Call<'_>) -> HttpResult {
     let required = |name| call.params.get(name).ok_or_else(|| ApiError::missing_in_framework(name));
-    let (entry, value) = (required("entry")?, required("value")?);
+    let entry = required("entry")?;
+    let value = required("value")?;
     let is_local = call.params.get("debug").is_some_and(is_true);
     let set = call.app.naming.set_switch(entry.to_owned(), value.to_owned(), is_local).await;
     set.map(|()| done(call)).map_err(|error| match (error, call.version) {

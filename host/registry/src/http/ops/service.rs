@@ -65,7 +65,8 @@ pub(crate) async fn delete(call: &Call<'_>, service: ServiceKey) -> HttpResult {
 /// Returns a service, or the 400 error of `GET service` (N135).
 pub(crate) fn existing(call: &Call<'_>, service: &ServiceKey) -> Result<Arc<ServiceSnapshot>, ApiError> {
     let missing = || {
-        let (namespace, grouped) = (service.namespace(), service.grouped());
+        let namespace = service.namespace();
+        let grouped = service.grouped();
         let text = format!("service not found, namespace: {namespace}, serviceName: {grouped}");
         ApiError::bad_request(codes::SERVICE_NOT_EXIST, text)
     };
@@ -180,7 +181,8 @@ pub(crate) async fn update_cluster(call: &Call<'_>) -> HttpResult {
     call.params.required("healthChecker")?;
     let metadata = cluster_metadata(call)?;
     let Some(published) = call.app.lists.current(&service)? else {
-        let (group, name) = (service.group(), service.name());
+        let group = service.group();
+        let name = service.name();
         let text = format!("service not found groupName: {group},serviceName: {name}");
         return Err(ApiError::bad_request(codes::SERVER_ERROR, text));
     };

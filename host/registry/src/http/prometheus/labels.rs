@@ -11,7 +11,8 @@ use std::collections::{BTreeMap, HashMap};
 pub(super) fn from_metadata<'a>(
     pairs: impl Iterator<Item = (&'a str, &'a str)>,
 ) -> BTreeMap<Cow<'a, str>, &'a str> {
-    let (mut labels, mut converted) = (BTreeMap::new(), Vec::new());
+    let mut labels = BTreeMap::new();
+    let mut converted = Vec::new();
     for (key, value) in pairs {
         if is_allowed(key) {
             labels.insert(Cow::Borrowed(key), value);

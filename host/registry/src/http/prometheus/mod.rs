@@ -89,7 +89,8 @@ async fn discover(call: &Call<'_>) -> HttpResult {
         ApiError::coded(StatusCode::NOT_FOUND, codes::SERVER_ERROR, expected)
     })?;
     call.app.lists.ensure_all_current()?;
-    let (published, caller) = (call.app.naming.published().clone(), long_reply::caller(call));
+    let published = call.app.naming.published().clone();
+    let caller = long_reply::caller(call);
     let principal = caller.principal.clone();
     let selected =
         call.app.lists.catalog().offload(&caller, move || scope.select(&published, &principal)).await;

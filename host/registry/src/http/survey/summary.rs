@@ -50,7 +50,8 @@ fn checkers(snapshot: &ServiceSnapshot, rules: &CheckRules) -> BTreeSet<String> 
 pub async fn services(call: &Call<'_>) -> Result<Aggregated<Vec<ServiceSummary>>, ApiError> {
     let counts = SubscriberCounts::fetch(call.app).await?;
     let missing = counts.missing();
-    let (published, principal) = (call.app.naming.published().clone(), call.principal.clone());
+    let published = call.app.naming.published().clone();
+    let principal = call.principal.clone();
     let protection = call.app.lists.protection();
     let namespace = call.params.get("namespaceId").map(str::to_owned);
     let address = call.params.get("address").map(str::to_owned);

@@ -57,7 +57,8 @@ struct ServicesView {
 
 async fn services(call: &Call<'_>) -> HttpResult {
     let flag = |name| call.params.get(name).is_some_and(is_true);
-    let (page, with_hosts) = (forms::page(call, 1, 20)?, flag("withInstances"));
+    let page = forms::page(call, 1, 20)?;
+    let with_hosts = flag("withInstances");
     let (count, service_list) = ops::services(call, page, flag("hasIpCount"), with_hosts).await?;
     let items = service_list.encoding_cost();
     if with_hosts {

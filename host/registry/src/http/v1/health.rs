@@ -21,7 +21,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
 }
 
 fn server(call: &Call<'_>) -> HttpResult {
-    let (services, port) = (call.app.published().len(), call.app.port);
+    let services = call.app.published().len();
+    let port = call.app.port;
     let msg = format!("Hello! I am Nacos-Naming and healthy! total services: {services}, local port:{port}");
     reply::json(&json!({ "msg": msg }))
 }

@@ -35,7 +35,8 @@ async fn list(call: &Call<'_>) -> HttpResult {
     let searched =
         ResourceRef::all_in(ResourceKind::Services, request.namespace_id.as_deref().unwrap_or("*"));
     let complete = call.principal.allows(Action::Read, &searched);
-    let (published, principal) = (call.app.naming.published().clone(), call.principal.clone());
+    let published = call.app.naming.published().clone();
+    let principal = call.principal.clone();
     let search = move || {
         let GetAddress { ip, port, namespace_id, .. } = request;
         // An IPv6 address has several spellings.
@@ -47,7 +48,8 @@ async fn list(call: &Call<'_>) -> HttpResult {
         };
         let mut found = Vec::new();
         for service in published.all() {
-            let (key, all) = (&service.snapshot.key, &service.snapshot.instances);
+            let key = &service.snapshot.key;
+            let all = &service.snapshot.instances;
             let instances: Vec<_> = all.iter().filter(|one| is_here(one)).cloned().collect();
             if !instances.is_empty()
                 && namespace_id.as_ref().is_none_or(|id| id == key.namespace())

@@ -41,7 +41,9 @@ pub(super) async fn run(
     let mut selected = SelectedCheck::default();
     for key in services_in(call, scope) {
         let coverage = call.app.naming.step({
-            let (key, rules, scope) = (key.clone(), rules.clone(), scope.clone());
+            let key = key.clone();
+            let rules = rules.clone();
+            let scope = scope.clone();
             move |naming, _| naming.binding_coverage(&key, &rules, &scope)
         });
         let coverage = coverage.await?;

@@ -69,7 +69,8 @@ async fn unbind(
     call: &HttpCall<'_, FilterBinder>,
     request: UnbindFilter,
 ) -> Result<Vec<PushFilterBinding>, ApiError> {
-    let (name, scope) = (&request.binding.name, scope(&request.binding));
+    let name = &request.binding.name;
+    let scope = scope(&request.binding);
     call.authorize(ResourceRef::global(ResourceKind::Plugins, name))?;
     let bindings = call.app.desired.filter_bindings();
     if !bindings.iter().any(|(plugin, bound)| plugin == name && bound.scope == scope) {

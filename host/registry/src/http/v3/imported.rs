@@ -20,7 +20,8 @@ async fn register(call: &Call<'_>) -> HttpResult {
     let (service, instance) = forms::instance(call)?;
     validate::instance(&instance.cluster, &instance.metadata).map_err(invalid_instance)?;
     let overwrite = call.params.flag("overwrite", call.bool_syntax())?.unwrap_or_default();
-    let (address, instance) = (instance.address(), Instance { ephemeral: false, ..instance });
+    let address = instance.address();
+    let instance = Instance { ephemeral: false, ..instance };
     respond_with(call.app.naming.import_instance(service, address, Some(instance), overwrite).await)
 }
 

@@ -137,7 +137,8 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedS
     if instances.max(json.services.len()) > MAX_ITEMS {
         return Err(too_large());
     }
-    let (ttl, grace) = (json.ttl_millis.unwrap_or(DEFAULT_TTL), json.grace_millis.unwrap_or(DEFAULT_GRACE));
+    let ttl = json.ttl_millis.unwrap_or(DEFAULT_TTL);
+    let grace = json.grace_millis.unwrap_or(DEFAULT_GRACE);
     if !(1..=MAX_TTL).contains(&ttl) || grace > MAX_GRACE {
         return Err(ApiError::illegal(format!(
             "ttlMillis must be 1 to {MAX_TTL}, and graceMillis at most {MAX_GRACE}"
@@ -151,9 +152,12 @@ fn parse(body: &[u8], limits: &ParamLimits) -> Result<(SeedRequest, Vec<SkippedS
         )));
     }
     let two_way = json.two_way.unwrap_or_default();
-    let (mut services, mut skipped, mut seen) = (Vec::new(), Vec::new(), HashSet::new());
+    let mut services = Vec::new();
+    let mut skipped = Vec::new();
+    let mut seen = HashSet::new();
     for SeededService { namespace_id, group_name, service_name, instances } in json.services {
-        let (namespace, group) = (namespace_id.unwrap_or_default(), group_name.unwrap_or_default());
+        let namespace = namespace_id.unwrap_or_default();
+        let group = group_name.unwrap_or_default();
         let service = ServiceKey::new(&namespace, &group, &service_name);
         if !seen.insert(service.clone()) {
             return Err(ApiError::illegal(format!(

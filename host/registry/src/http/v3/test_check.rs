@@ -65,7 +65,8 @@ async fn test(call: &Call<'_>) -> Result<CheckTest, ApiError> {
     let current = check.settings.with_port(Some(port));
     let current = OptionFuture::from(is_checked.then(|| run(call, &key, &instance, current)));
     let (result, current) = join(run(call, &key, &instance, settings), current).await;
-    let (result, current) = (result?, current.transpose()?);
+    let result = result?;
+    let current = current.transpose()?;
     // Two probes without a verdict do not agree.
     let is_inconclusive = result.outcome.0 == Outcome::Inconclusive.as_str();
     let changes = current.as_ref().is_none_or(|current| {
@@ -86,7 +87,8 @@ async fn run(
         // The probe would time out meanwhile. It reports a failure to compile.
         let _ = plugin.compile().await;
     }
-    let (key, instance) = (key.clone(), instance.clone());
+    let key = key.clone();
+    let instance = instance.clone();
     let probe = call.app.naming.step(move |naming, _| naming.unsaved_probe(&key, &instance, settings));
     let (target, checker, timeout) = probe.await?;
     let port = target.port;

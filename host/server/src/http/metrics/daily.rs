@@ -33,7 +33,8 @@ impl DailyCounts {
             i64::try_from(date.0).ok().and_then(|millis| Timestamp::from_millisecond(millis).ok());
         let day = timestamp.map(|timestamp| self.zone.to_datetime(timestamp).date());
         if day != self.day {
-            (self.day, self.maximum) = (day, 0);
+            self.day = day;
+            self.maximum = 0;
             self.totals.values_mut().for_each(|total| total.at_midnight = total.latest);
         }
     }

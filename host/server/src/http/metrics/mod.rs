@@ -143,7 +143,8 @@ async fn metrics(call: &HttpCall<'_, MetricsApi>) -> HttpResult {
     write_events(&mut scrape, &app.events);
     write_process(&mut scrape, &process);
     if call.path.starts_with(NACOS_PATH) {
-        let (machine, now) = (app.machine.clone(), clock.now());
+        let machine = app.machine.clone();
+        let now = clock.now();
         let load = tokio::task::spawn_blocking(move || machine.load(now)).await;
         let sources = nacos::Sources {
             load: load.map_err(|error| ApiError::internal(&error))?,

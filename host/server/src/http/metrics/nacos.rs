@@ -165,7 +165,9 @@ fn write_naming(monitor: &mut Samples<'_>, sources: &Sources<'_>, daily: &mut Da
 }
 
 fn write_pushes(monitor: &mut Samples<'_>, sources: &Sources<'_>, daily: &mut DailyCounts) {
-    let (grpc, udp, pushes) = (sources.grpc.counters(), sources.udp, sources.grpc.push_metrics());
+    let grpc = sources.grpc.counters();
+    let udp = sources.udp;
+    let pushes = sources.grpc.push_metrics();
     let failed = grpc.failed + grpc.dropped + udp.failed;
     for (name, total) in [("failedPush", failed), ("totalPush", grpc.acknowledged + udp.succeeded + failed)] {
         monitor.add(&["naming", name], daily.count(name, total));

@@ -18,7 +18,8 @@ pub(crate) fn verdict(mut problems: Vec<Problem>, members: Vec<MemberReport>) ->
         });
     notices.splice(..0, silent_source(&members));
     notices.extend(ignored_deregistrations(&members));
-    let (well, warning_count) = (findings.is_empty(), warnings.len() + notices.len());
+    let well = findings.is_empty();
+    let warning_count = warnings.len() + notices.len();
     let agreed = well && warnings.is_empty();
     warnings.extend(notices.into_iter().take(MAX_NOTICES));
     ClusterHealth { well, agreed, findings, warnings, warning_count, members, migration: None }

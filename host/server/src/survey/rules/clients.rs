@@ -55,8 +55,8 @@ pub(crate) fn of_service(
 
 /// Returns the problem of a service that declares a single primary, and has none or several.
 pub(crate) fn of_primaries(service: &ServiceSummary) -> Option<Problem> {
-    let (primaries, list) =
-        (service.health.primaries?, format!("muster instance list {}", arguments(service)));
+    let primaries = service.health.primaries?;
+    let list = format!("muster instance list {}", arguments(service));
     let (code, state, advice) = match primaries {
         0 => (
             Code::ServiceNoPrimary,
@@ -107,7 +107,8 @@ pub(crate) fn of_configs(
         survey.activities().flat_map(|activity| &activity.stale.items).filter(|one| is_visible(&one.key))
     {
         let (listeners, since) = found.entry(&stale.key).or_insert((0, stale.since));
-        (*listeners, *since) = (listeners.saturating_add(stale.listeners), stale.since.min(*since));
+        *listeners = listeners.saturating_add(stale.listeners);
+        *since = stale.since.min(*since);
     }
     let total = found.values().fold(0, |total: u64, (listeners, _)| total.saturating_add(*listeners));
     let problems = found.into_iter().map(|(key, (listeners, since))| {

@@ -55,7 +55,8 @@ pub(super) fn problems(survey: &ClusterSurvey, member: &SurveyedMember) -> Vec<P
 
 fn silence(survey: &ClusterSurvey, member: &SurveyedMember) -> Problem {
     const START: &str = "check its log and start it, with its data directory if that still exists";
-    let (name, reason) = (&member.listed.address, member.error.as_deref().unwrap_or("no response"));
+    let name = &member.listed.address;
+    let reason = member.error.as_deref().unwrap_or("no response");
     if member.is_up {
         let what = format!("{name} did not report its status: {reason}");
         return Problem::of_member(
@@ -186,7 +187,8 @@ fn disk(name: &str, status: &StatusReport) -> Option<Problem> {
 }
 
 fn lookup(member: &SurveyedMember) -> Option<Problem> {
-    let (name, failures) = (&member.listed.address, member.activity.as_ref()?.details.lookup.failures);
+    let name = &member.listed.address;
+    let failures = member.activity.as_ref()?.details.lookup.failures;
     (failures >= MIN_LOOKUP_FAILURES).then(|| {
         let what = format!("the member lookup has failed {failures} times in a row on {name}");
         Problem::of_member(Code::LookupFailing, name, what, "try it with `muster lookup show`")

@@ -125,11 +125,13 @@ fn quarantine(member: &str, plugin: &str) -> Finding {
 
 fn describe(member: &str, failure: &PluginFailure) -> Finding {
     let PluginFailure { plugin, message, count, .. } = failure;
-    let (service, target) = (failure.service().unwrap_or_default(), failure.target.as_deref().unwrap_or("-"));
+    let service = failure.service().unwrap_or_default();
+    let target = failure.target.as_deref().unwrap_or("-");
     let [namespace, group, name] = [&failure.namespace_id, &failure.group_name, &failure.service_name]
         .map(|name| name.as_deref().unwrap_or_default());
     let see = |subject: &str| {
-        let (service, target) = (shell::select(namespace, group, name), shell::quote(target));
+        let service = shell::select(namespace, group, name);
+        let target = shell::quote(target);
         format!("see `muster explain {subject} {service} {target}` and `muster plugin status {plugin}`")
     };
     let (subject, advice) = match failure.kind {

@@ -78,7 +78,8 @@ pub(super) fn parse_endpoint(
     if port == 0 {
         return Err(invalid("must not use port 0"));
     }
-    let (url_path, url_query) = (uri.path(), uri.query().filter(|query| !query.is_empty()));
+    let url_path = uri.path();
+    let url_query = uri.query().filter(|query| !query.is_empty());
     let path = match (path.strip_prefix('?'), url_query) {
         (Some(query), Some(url_query)) => format!("{url_path}?{url_query}&{query}"),
         (Some(query), None) => format!("{url_path}?{query}"),

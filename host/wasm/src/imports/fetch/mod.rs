@@ -403,7 +403,8 @@ impl GuestState {
     ) -> FetchResult {
         let mut prepared = self.call.prepare_request(endpoint, request, tls_options)?;
         if let (CallScope::Target(..), FetchPeer::Name(..)) = (&self.call.scope, &prepared.destination.host) {
-            let (destination, deadline) = (prepared.destination, prepared.deadline);
+            let destination = prepared.destination;
+            let deadline = prepared.deadline;
             prepared.destination = Box::pin(self.resolve_granted(destination, deadline)).await?;
         }
         // Otherwise this is the target, or the endpoint of a lookup or hook, which comes from the caller and
@@ -419,7 +420,8 @@ impl GuestState {
         deadline: Option<Instant>,
     ) -> Result<FetchDestination, FetchError> {
         let FetchPeer::Name(host, port) = &destination.host else { return Ok(destination) };
-        let (host, port) = (host.clone(), *port);
+        let host = host.clone();
+        let port = *port;
         let (name, found) = match host.parse::<IpAddr>() {
             Ok(address) => (None, vec![address]),
             Err(_) => {
@@ -453,7 +455,8 @@ impl GuestState {
 /// Redacts the secrets that were sent from the response.
 fn redact_response(secrets: &CallSecrets, response: &mut Response, max_body: usize) {
     for (name, value) in &mut response.headers {
-        (*name, *value) = (secrets.redact_text(name), secrets.redact_text(value));
+        *name = secrets.redact_text(name);
+        *value = secrets.redact_text(value);
     }
     response.body = secrets.redact(&response.body);
     response.cut |= response.body.len() > max_body;

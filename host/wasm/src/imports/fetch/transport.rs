@@ -168,7 +168,8 @@ async fn collect(response: http::Response<Incoming>, max_body: Option<usize>) ->
         (name.as_str().to_owned(), String::from_utf8_lossy(value.as_bytes()).into_owned())
     };
     let headers = if max_body.is_some() { head.headers.iter().map(pair).collect() } else { Vec::new() };
-    let (mut body, mut cut) = (Vec::new(), false);
+    let mut body = Vec::new();
+    let mut cut = false;
     // Drain an unwanted body too, up to a limit: a server may count an unread body as an error.
     let mut remaining = max_body.unwrap_or(MAX_DRAINED_BYTES);
     while let Some(frame) = incoming.frame().await {

@@ -101,7 +101,8 @@ async fn acquire_permits(
     arrived: Instant,
     timeout: Duration,
 ) -> Result<([SemaphorePermit<'_>; 2], Instant), PluginError> {
-    let (per_plugin, global) = (&plugin.permits, &plugin.shared.in_flight);
+    let per_plugin = &plugin.permits;
+    let global = &plugin.shared.in_flight;
     if let Ok(per_plugin) = per_plugin.try_acquire()
         && let Ok(global) = global.try_acquire()
     {
@@ -134,15 +135,18 @@ async fn call_with_limits<E: GuestExport>(
 ) -> CallReport<E::Output> {
     let deadline = plugin.manifest.limits.deadline.map_or(request.deadline, |max| max.min(request.deadline));
     let mut expires_at = started + deadline;
-    let (tape, reuse) = (request.tape, request.reuse);
+    let tape = request.tape;
+    let reuse = request.reuse;
     let mut call = CallState::new(&plugin.manifest, request.scope, expires_at, request.trace, tape.clone());
-    (call.settings, call.secrets, call.check_input) =
-        (request.settings, request.secrets, request.check_input);
+    call.settings = request.settings;
+    call.secrets = request.secrets;
+    call.check_input = request.check_input;
     if let Some(cpu) = request.cpu {
         call.ticks = u32::try_from(cpu.as_millis()).unwrap_or(u32::MAX);
     }
     let may_share = tape.is_none() || reuse;
-    (call.replay, call.pooled) = (request.replay, request.pooled);
+    call.replay = request.replay;
+    call.pooled = request.pooled;
     call.handover = request.handover;
     // Whether a slow target left the guest little time.
     let mut target_was_slow = false;
@@ -204,7 +208,8 @@ async fn call_with_limits<E: GuestExport>(
         };
         return CallReport::without_guest(Err(CallFailure::Plugin(error)), took);
     };
-    let (waiting, on_endpoint) = (guest.store.data().call.waiting, guest.store.data().call.on_endpoint);
+    let waiting = guest.store.data().call.waiting;
+    let on_endpoint = guest.store.data().call.on_endpoint;
     // A timeout of another endpoint says nothing about the check's target.
     let timeout_failure =
         || if on_endpoint { CallFailure::EndpointTimedOut } else { CallFailure::IoTimedOut };
@@ -298,7 +303,8 @@ fn socket_timeout(guest: &GuestInstance, busy: BusyTime, took: Duration) -> Opti
 
 /// Returns the resources used by the call.
 fn cost(plugin: &LoadedPlugin, guest: &GuestInstance) -> CallCost {
-    let (state, limits) = (guest.store.data(), &plugin.manifest.limits);
+    let state = guest.store.data();
+    let limits = &plugin.manifest.limits;
     CallCost {
         cpu_time: Duration::ZERO,
         memory: state.memory.used(),

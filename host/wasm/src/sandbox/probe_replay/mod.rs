@@ -280,7 +280,8 @@ impl ProbeReplay {
 impl PrefixRecorder {
     fn record(&mut self, call: PrefixCall, succeeded: bool) {
         let ProbePrefix { on_pooled, calls } = &mut self.prefix;
-        let (is_first, is_connected) = (calls.is_empty(), *on_pooled || !calls.is_empty());
+        let is_first = calls.is_empty();
+        let is_connected = *on_pooled || !calls.is_empty();
         let belongs = match &call {
             PrefixCall::Connect(_) | PrefixCall::Fetch(..) => is_first && !is_connected,
             PrefixCall::Write(bytes) => {

@@ -188,9 +188,10 @@ impl TraceTape {
             connections: &state.connections,
             withheld: RefCell::default(),
         };
-        let (input, withheld) = (input(&encoder), encoder.withheld.into_inner());
-        let (index, is_request) =
-            (state.steps.len(), matches!(call, "dial.write" | "udp.send" | "fetch.send"));
+        let input = input(&encoder);
+        let withheld = encoder.withheld.into_inner();
+        let index = state.steps.len();
+        let is_request = matches!(call, "dial.write" | "udp.send" | "fetch.send");
         if is_request && !withheld.is_empty() && state.mode == TapeMode::Record && index < MAX_STEPS {
             state.sent.push((index, withheld));
         }

@@ -65,7 +65,8 @@ fn field<T: std::fmt::Display + PartialEq>(field: &str, source: T, target: T) ->
 }
 
 fn fields(source: &Host, target: &Host) -> impl Iterator<Item = String> {
-    let (theirs, ours) = (&source.metadata, &target.metadata);
+    let theirs = &source.metadata;
+    let ours = &target.metadata;
     let is_copy = theirs.contains_key(COPY_MARK) || ours.contains_key(COPY_MARK);
     let is_ignored = |key: &str| is_copy && (key == COPY_MARK || key.starts_with(RESERVED_PREFIX));
     let keys = theirs.keys().chain(ours.keys()).map(String::as_str);

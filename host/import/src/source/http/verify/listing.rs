@@ -23,9 +23,12 @@ impl<E: Endpoint> Side<'_, E> {
         (path, query): (&'static str, Query<'_>),
         read: impl Fn(&Value) -> Option<T>,
     ) -> Result<BTreeSet<T>, Fault> {
-        let (mut found, size) = (BTreeSet::new(), PAGE_SIZE.to_string());
+        let mut found = BTreeSet::new();
+        let size = PAGE_SIZE.to_string();
         for _ in 0..MAX_PASSES {
-            let (known, mut total, mut has_shrunk) = (found.len(), 0, false);
+            let known = found.len();
+            let mut total = 0;
+            let mut has_shrunk = false;
             for number in 1u64.. {
                 let text = number.to_string();
                 let query = [query.as_slice(), &[("pageNo", &text), ("pageSize", &size)]].concat();

@@ -77,7 +77,8 @@ struct Sides<'a, T> {
 impl<T: Endpoint> Sides<'_, T> {
     /// Reads an item from both sides, and describes each difference.
     async fn differences(&self, item: &Item) -> Result<Vec<String>, Fault> {
-        let (source, target) = (&self.source, &self.target);
+        let source = &self.source;
+        let target = &self.target;
         match item {
             Item::Config { name, has_literal } => {
                 let (theirs, ours) = tokio::try_join!(source.content(name), target.content(name))?;
@@ -186,7 +187,8 @@ impl Verification {
         selection: &Selection,
         id: &str,
     ) -> Vec<Item> {
-        let (Sides { source, target }, mut items) = (sides, Vec::new());
+        let Sides { source, target } = sides;
+        let mut items = Vec::new();
         if selection.configs {
             let what = format!("configurations of {id}");
             let mut names = self.listed(&what, source.configs(id).await);
@@ -223,7 +225,8 @@ impl Verification {
         } else {
             self.namespaces(sides, &selection).await
         };
-        let (mut suspects, mut read) = (Vec::new(), 0);
+        let mut suspects = Vec::new();
+        let mut read = 0;
         for id in ids {
             let failures = self.unreadable.len();
             let items = self.items(sides, &selection, &id).await;

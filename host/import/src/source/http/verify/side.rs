@@ -140,14 +140,16 @@ impl Answer {
 
 impl<E: Endpoint> Side<'_, E> {
     pub(super) async fn get(&self, path: &'static str, query: &[(&str, &str)]) -> Result<Answer, Fault> {
-        let (side, response) = (self.label, Box::pin(self.endpoint.get(path, query)).await);
+        let side = self.label;
+        let response = Box::pin(self.endpoint.get(path, query)).await;
         let (status, body) = response.map_err(|reason| Fault::Unanswered { side, reason })?;
         Ok(Answer { side, path, status, body })
     }
 
     /// Returns the content that a client gets, or `None` if it is told that there is none.
     pub(super) async fn content(&self, name: &Name) -> Result<Option<Bytes>, Fault> {
-        let (id, group) = (("dataId", name.name.as_str()), name.group.as_str());
+        let id = ("dataId", name.name.as_str());
+        let group = name.group.as_str();
         if self.reads == Generation::V1 {
             let answer = self
                 .get("/v1/cs/configs", &[id, ("group", group), ("tenant", tenant(&name.namespace))])

@@ -72,7 +72,8 @@ pub(super) fn routes(table: &mut Table<'_>) {
 async fn instance(call: &Call<'_>) -> Result<InstanceExplanation, ApiError> {
     let service = forms::service(call)?;
     let (ip, port) = forms::address(call)?;
-    let (query, peers) = (ExplainInstanceQuery { service, ip: ip.to_owned(), port }, &call.app.peers);
+    let query = ExplainInstanceQuery { service, ip: ip.to_owned(), port };
+    let peers = &call.app.peers;
     let aggregation = forms::aggregation(call)?;
     let (found, mut view) = explain_instance(call.app, &query).await?;
     let mut responsible = if found.is_responsible { Some(peers.own_id()) } else { found.responsible_member };
@@ -83,7 +84,8 @@ async fn instance(call: &Call<'_>) -> Result<InstanceExplanation, ApiError> {
             Err(missing) => {
                 // This node's own values would look like a check that never ran and a client without
                 // heartbeats.
-                (view.probe, view.silent_millis) = (None, None);
+                view.probe = None;
+                view.silent_millis = None;
                 if missing.is_empty() {
                     // Every member has responded, and none has the connection.
                     origin.kind = OriginKind::Retained;
@@ -161,7 +163,8 @@ async fn explain_instance(
 
 /// Explains a subscriber's list, step by step.
 async fn subscriber(call: &Call<'_>) -> Result<ListExplanation, ApiError> {
-    let (service, peers) = (forms::service(call)?, &call.app.peers);
+    let service = forms::service(call)?;
+    let peers = &call.app.peers;
     let ip = call.params.required("ip")?;
     let subscriber_query = SubscriberQuery { service: service.clone(), ip: Some(ip.to_owned()) };
     let Aggregated { value: known, mut missing } = subscribers::find(call, &subscriber_query).await?;

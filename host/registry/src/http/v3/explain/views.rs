@@ -132,7 +132,8 @@ pub(super) fn list_view(
     query: &InstanceQuery<'_>,
     explanation: &ListExplanation,
 ) -> ListSelection {
-    let (trace, shown) = (&explanation.trace, explanation.result.instances.len());
+    let trace = &explanation.trace;
+    let shown = explanation.result.instances.len();
     let step = |step, left, left_out| ListStep { step, left, left_out, protection: None, filter: None };
     let mut remaining = snapshot.instances.len();
     let mut steps = Vec::new();
@@ -199,11 +200,15 @@ fn protection(mode: Protection, check: Option<ThresholdCheck>) -> ProtectionStat
 fn filter(filter: &FilterExplanation) -> FilterStep {
     let (asked, fault) = match filter.result.outcome.clone() {
         FilterOutcome::Selected { inputs } => {
-            let (address, app, agent, labels) = (inputs.address, inputs.app, inputs.agent, inputs.labels);
+            let address = inputs.address;
+            let app = inputs.app;
+            let agent = inputs.agent;
+            let labels = inputs.labels;
             (Some(FilterInputs { address, app, agent, labels }), None)
         }
         FilterOutcome::Fault { code, policy, used_last_result } => {
-            let (code, policy) = (code.into(), policy.as_str().into());
+            let code = code.into();
+            let policy = policy.as_str().into();
             (None, Some(FilterFault { code, policy, last_answer_known: used_last_result }))
         }
     };
