@@ -56,6 +56,8 @@ fn tutorial_works_from_an_empty_directory() {
     let commands: String =
         all.filter(|session| session.setup == "tutorial").map(|session| session.commands).collect();
     let output = bash(dir.path(), &commands, &environment);
+    let results: Vec<_> = output.lines().filter_map(|line| line.strip_suffix(", says your plugin")).collect();
+    assert_eq!(results, ["healthy", "unhealthy", "refused"], "{output}");
     for line in [
         r"< +PONG\r\n",
         "test result: ok. 3 passed",
@@ -65,8 +67,6 @@ fn tutorial_works_from_an_empty_directory() {
         "dial.write",
         "replay    the same build of ping matched the trace",
         "no faults, and no dead target passed",
-        "healthy, says your plugin",
-        "unhealthy, says your plugin",
         "ping.wasm\n  package sha256:",
         "taken, it is signed by our team",
         "does not match these files",
